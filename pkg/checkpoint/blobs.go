@@ -43,13 +43,16 @@ func blobsIn(content []byte) (found []string) {
 // stand, two words of 8 bytes at this stride are all digits. Those have one of two bits,
 // letters up to f the other.
 func skipToDigits(content []byte, from int) int {
-	const words, stride, bits = 16, blobDigits - 16 + 1, 0x4040404040404040
-	for i := from; i+words <= len(content); i += stride {
-		at := (*[words]byte)(content[i:])
-		a, b := binary.LittleEndian.Uint64(at[:8]), binary.LittleEndian.Uint64(at[8:])
-		if (a^a<<2)&(b^b<<2)&bits == bits && isHexDigit(at[0]) {
-			return i
+	const words, stride, bits = 16, blobDigits - 16, 0x4040404040404040
+	rest := content[from:]
+	for ; len(rest) > stride; rest = rest[stride:] {
+		a, b := binary.LittleEndian.Uint64(rest), binary.LittleEndian.Uint64(rest[8:])
+		if (a^a<<2)&(b^b<<2)&bits == bits && isHexDigit(byte(a)) {
+			break
 		}
+	}
+	if len(rest) >= words && isHexDigit(rest[0]) {
+		return len(content) - len(rest)
 	}
 	return len(content)
 }

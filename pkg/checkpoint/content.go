@@ -15,7 +15,7 @@ import (
 // separators, a seal in place of the content where there is one. It is cut short
 // and unframed by history; evidence is neither.
 func ContentChecksum(configuration []byte, artifacts []Artifact) string {
-	return newContentStream(configuration).checksumWith(artifacts)
+	return newContentStream(configuration).checksumWith(slices.Clone(artifacts))
 }
 
 // StreamContentChecksum computes the content checksum of a checkpoint of which
@@ -57,8 +57,8 @@ func (s contentStream) digest() (sum [sha256.Size]byte) {
 	return sum
 }
 
+// checksumWith sorts the artifacts.
 func (s contentStream) checksumWith(artifacts []Artifact) string {
-	artifacts = slices.Clone(artifacts)
 	slices.SortStableFunc(artifacts, func(a, b Artifact) int { return compareStreamed(a.Descriptor, b.Descriptor) })
 	for _, a := range artifacts {
 		s.add(a.Descriptor, a.Content)

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -34,18 +35,15 @@ var (
 // payload holds what was readable: the artifacts of a plan that is not.
 func decodePayload(retainedPlan string) (*payload, error) {
 	p := &payload{}
-	outer, size, err := readLayer[outerPayload](p, retainedPlan, MaxTotal)
+	raw, err := unpack(retainedPlan, MaxTotal)
 	if err == nil {
-		err = outer.check()
+		err = p.readOuter(raw)
 	}
 	if err != nil {
 		return p, fmt.Errorf("outer layer: %w", err)
 	}
-	p.outer = *outer
-	inner, _, err := readLayer[innerPayload](p, outer.Plan, MaxTotal-size)
-	if err == nil {
-		p.inner = *inner
-		err = p.readPlan()
+	if raw, err = unpack(p.outer.Plan, MaxTotal-int64(len(raw))); err == nil && !p.readInnerAsWritten(raw) {
+		err = p.readInner(raw)
 	}
 	if err != nil {
 		return p, fmt.Errorf("inner layer: %w", err)
@@ -63,24 +61,19 @@ func PlanIn(retainedPlan string) (*plan.Plan, error) {
 	return p.decoded.Plan, nil
 }
 
-func readLayer[T any](p *payload, text string, bound int64) (layer *T, size int64, err error) {
-	raw, err := unpack(text, bound)
-	if err != nil {
-		return nil, 0, err
-	}
-	layer, unknown, err := plan.Read[T](raw)
-	p.noteUnknown("", unknown)
-	return layer, int64(len(raw)), err
-}
-
 func (p *payload) noteUnknown(prefix, member string) {
 	if member != "" {
 		p.unknownMembers = append(p.unknownMembers, prefix+member)
 	}
 }
 
-// check bounds the artifacts and reads them as all readers do.
-func (o *outerPayload) check() error {
+// readOuter bounds the artifacts and reads them as all readers do.
+func (p *payload) readOuter(raw []byte) error {
+	o, unknown, err := plan.Read[outerPayload](raw)
+	if err != nil {
+		return err
+	}
+	p.noteUnknown("", unknown)
 	if o.Plan == "" {
 		return errNoPlan
 	}
@@ -95,7 +88,41 @@ func (o *outerPayload) check() error {
 	if longest > maxText {
 		return errLongText
 	}
+	p.outer = *o
 	return nil
+}
+
+// maxRetried is the size in bytes up to which a layer may be read a second time: more
+// than an agent takes of a plan is not worth the memory.
+const maxRetried = 8 << 20
+
+// readInnerAsWritten reads a sound inner layer that has its two members as all known
+// releases write them, without a pass over the plan to find its end. If both pieces
+// are JSON, the cut was the right one. Everything else is left to readInner.
+func (p *payload) readInnerAsWritten(raw []byte) bool {
+	const between = `,"backends":`
+	rest, begins := bytes.CutPrefix(raw, []byte(`{"plan":`))
+	rest, ends := bytes.CutSuffix(rest, []byte(`}`))
+	at := bytes.LastIndex(rest, []byte("}"+between)) + 1
+	if !begins || !ends || at == 0 || rest[0] != '{' || len(raw) > maxRetried {
+		return false
+	}
+	backends, unknown, err := plan.Read[map[string]BackendText](rest[at+len(between):])
+	if err != nil || unknown != "" {
+		return false
+	}
+	p.inner = innerPayload{Plan: rest[:at], Backends: *backends}
+	return p.readPlan() == nil
+}
+
+func (p *payload) readInner(raw []byte) error {
+	inner, unknown, err := plan.Read[innerPayload](raw)
+	if err != nil {
+		return err
+	}
+	p.noteUnknown("", unknown)
+	p.inner = *inner
+	return p.readPlan()
 }
 
 func (p *payload) readPlan() error {

@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"slices"
 	"strings"
-	"unique"
 
 	"github.com/holdfast-project/holdfast/pkg/intern"
 )
@@ -78,8 +77,9 @@ type ChildFacts struct {
 	// object without controlling it. There are hardly ever any.
 	blobs  []string
 	owners []Owner
-	// role is kept once for all children that have it in common.
-	role unique.Handle[childRole]
+	// role is a *childRole while the object is at hand. In facts that outlive it, it is
+	// a handle: kept once for all children that have it in common.
+	role interface{ Value() childRole }
 }
 
 // childRole is what a file is in its template, whatever its content: the children
@@ -95,12 +95,14 @@ type childRole struct {
 	owner Owner
 }
 
-func newChildRole(s *StoredChild) unique.Handle[childRole] {
-	return unique.Make(childRole{
+func newChildRole(s *StoredChild) *childRole {
+	return &childRole{
 		namespace: s.Namespace, kind: s.Kind, family: s.Family, path: s.Path, fileName: s.FileName,
 		haproxyReads: s.HAProxyReads, retainedFor: s.RetainedFor, runtimeConfig: s.RuntimeConfig, owner: s.controller(),
-	})
+	}
 }
+
+func (r *childRole) Value() childRole { return *r }
 
 // Kind is the object's.
 func (f *ChildFacts) Kind() string { return f.role.Value().kind }

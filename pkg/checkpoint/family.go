@@ -47,6 +47,7 @@ type traits struct {
 }
 
 var families = [...]traits{
+	0:            {name: "unknown"},
 	Map:          {name: "Map", kind: KindMapFile, fileKind: plan.FileMap, stem: "map"},
 	General:      {name: "General", kind: KindGeneralFile, fileKind: plan.FileGeneral, stem: "file", general: true},
 	Certificate:  {name: "Certificate", kind: KindSecret, fileKind: plan.FileCert, stem: "cert"},
@@ -60,11 +61,11 @@ var families = [...]traits{
 // Valid tells whether this package knows the family.
 func (f Family) Valid() bool { return f >= Map && f <= SensitiveMap }
 
-func (f Family) traits() traits {
+func (f Family) traits() *traits {
 	if !f.Valid() {
-		return traits{name: "unknown"}
+		return &families[0]
 	}
-	return families[f]
+	return &families[f]
 }
 
 // String is the family's name as views show it, or "unknown".

@@ -87,7 +87,8 @@ var boundReasons = map[string]Reason{plan.BoundFiles: ReasonTooManyFiles, plan.B
 // checkDescriptors keeps the declared artifacts and finds those that contradict
 // each other.
 func (f *CheckpointFacts) checkDescriptors(p *payload) {
-	runtimePaths := map[string]string{plan.ConfigPath: ""}
+	runtimePaths := make(map[string]string, 1+len(p.outer.Artifacts))
+	runtimePaths[plan.ConfigPath] = ""
 	paths := make(map[artifactKey]bool, len(p.outer.Artifacts))
 	names := make(map[artifactKey]string, len(p.outer.Artifacts))
 	f.Descriptors = make([]Descriptor, 0, len(p.outer.Artifacts))

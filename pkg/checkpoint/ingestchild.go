@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"unique"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -14,6 +15,7 @@ import (
 // IngestChild reads a stored child and keeps nothing of its bytes.
 func IngestChild(s *StoredChild) *ChildFacts {
 	facts, _ := readChild(s, nil)
+	facts.role = unique.Make(facts.role.Value())
 	return facts
 }
 

@@ -158,7 +158,7 @@ func (f *findings) checkPlanFile(field string, file planFile, sum *Sum) bool {
 // walk, since all that follows is displaced; a wrong digest does not.
 func (f *CheckpointFacts) checkSections(p *plan.Plan, configuration []byte) {
 	rest := configuration
-	backends, profiles := map[string]bool{}, map[string]bool{}
+	backends, profiles := make(map[string]bool, len(p.Backends)), map[string]bool{}
 	for i, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(rest)) {
 			f.damaged(ReasonSectionMismatch, "section %d %s: length is %d, %d bytes are left",

@@ -56,7 +56,7 @@ func (j *judge) judge() Verdict {
 	j.judgeIdentity()
 	j.judgeReceipt()
 
-	j.Findings = j.before.list
+	j.Findings, j.Artifacts = j.before.list, slices.Grow(j.Artifacts, len(j.items))
 	for i := range j.items {
 		j.Findings = append(j.Findings, j.items[i].list...)
 		j.Artifacts = append(j.Artifacts, j.items[i].verdict())
@@ -90,6 +90,7 @@ func (j *judge) judgeWhole() {
 
 // sums are the artifacts' sums in walk order, and whether all are known.
 func (j *judge) sums() (sums []DescribedSum, size int64, complete bool) {
+	sums = make([]DescribedSum, 0, len(j.items))
 	complete = j.Checkpoint.readable && j.Configuration != nil
 	if j.Configuration != nil {
 		size = j.Configuration.Size

@@ -59,6 +59,7 @@ func (j *judge) judgeReferences() {
 		j.before.damaged(ReasonTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
 	}
 	seen := make(map[objectName]bool, len(refs.Lists))
+	j.items = make([]item, 0, len(refs.Lists))
 	for i := range refs.Lists[:min(len(refs.Lists), MaxFiles)] {
 		ref := &refs.Lists[i]
 		object := objectName{ref.Kind, ref.Name}

@@ -34,13 +34,19 @@ func checkpointNameFor(template, binding string) string {
 
 // payloadBinding is the hex digest that ends a checkpoint's name.
 func payloadBinding(checksum, retainedPlan string) string {
+	return hexDigest([]byte(checksum+"\x00"), viewBytes(retainedPlan))
+}
+
+// hexDigest is SHA-256 of the parts, one after another.
+func hexDigest(parts ...[]byte) string {
 	h := sha256.New()
-	// A hash in memory never fails to take bytes.
-	_, _ = h.Write([]byte(checksum))
-	_, _ = h.Write([]byte{0})
-	_, _ = h.Write(viewBytes(retainedPlan))
+	for _, part := range parts {
+		// A hash in memory never fails to take bytes.
+		_, _ = h.Write(part)
+	}
 	var sum [sha256.Size]byte
-	return hex.EncodeToString(h.Sum(sum[:0]))
+	var text [2 * sha256.Size]byte
+	return string(hex.AppendEncode(text[:0], h.Sum(sum[:0])))
 }
 
 // RetainedStateLeaseName is the name of the Lease that holds a template's intent.
@@ -71,8 +77,7 @@ func disambiguatedName(base, suffix, id string) string {
 	tail := "-" + hashPrefix(id, 6) + suffix
 	room := maxNameLength - len(tail)
 	if room < 1 {
-		sum := sha256.Sum256([]byte(id))
-		return "haptic-" + hex.EncodeToString(sum[:])
+		return "haptic-" + hexDigest([]byte(id))
 	}
 	stem := cleanStem(base, room)
 	if stem == "" {
@@ -89,10 +94,7 @@ func cleanStem(base string, room int) string {
 	return strings.TrimRight(stem[:min(room, len(stem))], "-")
 }
 
-func hashPrefix(s string, bytes int) string {
-	sum := sha256.Sum256([]byte(s))
-	return hex.EncodeToString(sum[:bytes])
-}
+func hashPrefix(s string, bytes int) string { return hexDigest([]byte(s))[:2*bytes] }
 
 const (
 	lowerAlnum = "abcdefghijklmnopqrstuvwxyz0123456789"
@@ -124,9 +126,8 @@ const contentInfix = "-content-"
 // ContentSuffix is the part of a child's name that binds it to its content: a
 // digest of kind, full path, identity checksum and CA role.
 func ContentSuffix(kind, path, identityChecksum string, ca bool) string {
-	fields := []string{kind, path, identityChecksum, strconv.FormatBool(ca)}
-	sum := sha256.Sum256([]byte(strings.Join(fields, "\x00")))
-	return contentInfix + hex.EncodeToString(sum[:])
+	nul := []byte{0}
+	return contentInfix + hexDigest([]byte(kind), nul, []byte(path), nul, []byte(identityChecksum), nul, []byte(strconv.FormatBool(ca)))
 }
 
 // ContentSuffix is the content suffix of the artifact with this file checksum.

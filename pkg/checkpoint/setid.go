@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -93,7 +92,7 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 	slices.SortStableFunc(order, func(a, b int) int {
 		return compareStreamed(descriptors[a], descriptors[b])
 	})
-	s := &fileSet{}
+	s := &fileSet{checksums: make([]byte, 0, len(checksums)*(len(sealPrefix)+2*sha256.Size))}
 	var document setDocument
 	for _, i := range order {
 		switch d := &descriptors[i]; d.Family {
@@ -142,8 +141,7 @@ func (s *fileSet) ids() map[string]SetIDForm {
 }
 
 func (s *fileSet) id(form SetIDForm) string {
-	document := bytes.TrimSuffix(s.fiveLists, []byte("}"))
-	text := append(make([]byte, 0, len(document)+len(s.checksums)+64), document...)
+	var text []byte
 	if form != FiveLists {
 		secrets := s.secretFiles
 		if form != SevenLists {
@@ -157,8 +155,7 @@ func (s *fileSet) id(form SetIDForm) string {
 	if form == SevenLists || form == SevenListsEarly {
 		text = append(append(text, `,"SensitiveMapFiles":`...), encodedSet(s.sensitiveMapFiles)...)
 	}
-	sum := sha256.Sum256(append(append(text, '}'), s.checksums...))
-	return setIDPrefix + hex.EncodeToString(sum[:])
+	return setIDPrefix + hexDigest(bytes.TrimSuffix(s.fiveLists, []byte("}")), append(text, '}'), s.checksums)
 }
 
 func encodedSet(part any) []byte {

@@ -72,14 +72,14 @@ func (d *Decoded) computeID() (err error) {
 // textDigest too.
 func (d *Decoded) RecordHolds(key string, form01 bool) bool {
 	backend := d.Plan.Backends[key]
-	holds := func(record []byte) bool {
-		stored := backend.RecordDigest
-		return digestEmptied(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored ||
-			form01 && digestEmptied(record, "recordDigest", stored) == stored
+	encodes := func(textDigest string) bool {
+		own, emptied := writer{json: d.own[:0]}, backend
+		emptied.RecordDigest, emptied.TextDigest = "", textDigest
+		own.backend(&emptied)
+		d.own = own.json
+		return Digest(own.json[:len(own.json)-1]) == backend.RecordDigest
 	}
-	own := writer{json: d.own[:0]}
-	own.backend(&backend)
-	if d.own = own.json; holds(own.json[:len(own.json)-1]) {
+	if encodes("") || form01 && encodes(backend.TextDigest) {
 		return true
 	}
 	if d.UnknownMember == "" {
@@ -94,7 +94,9 @@ func (d *Decoded) RecordHolds(key string, form01 bool) bool {
 		}
 		d.records = plan.Backends
 	}
-	return holds(compacted(d.records[key]))
+	record, stored := compacted(d.records[key]), backend.RecordDigest
+	return digestEmptied(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored ||
+		form01 && digestEmptied(record, "recordDigest", stored) == stored
 }
 
 // digestEmptied is the digest of compact JSON with empty strings as the values of
