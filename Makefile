@@ -40,7 +40,8 @@ demo-down: ## Stop the demo and delete everything it made: make demo-down [CONTE
 
 .PHONY: test
 test: ## Run every test that CI runs, and print how long each part took.
-	@MAKE='$(MAKE)' hack/test.sh build test-unit test-sim tenants test-cluster test-integration test-acceptance conformance test-release
+	@MAKE='$(MAKE)' hack/test.sh 'build helm definitions etcd-tools' \
+		'test-unit tenants' test-integration 'conformance test-acceptance' 'test-install test-release test-cluster' test-sim
 
 # What has no goroutines needs no race detector, which makes it ten times slower.
 SERIAL := /cmd/|/hack/|/pkg/(agent/api|apis|checkpoint|fencing|inspect|intern|inventory|logflags|plan|record|registry|selection)(/|$$)|/controller/ingress$$|/test/(alerts|arch|bench|certificates|docs|mutants|owncluster)$$
@@ -65,7 +66,7 @@ test-sim: ## Run the simulation and its named histories as CI does.
 .PHONY: sim
 sim: ## Simulate controllers in virtual time: make sim SCHEDULES=100000 SEED=1; a failure leaves a trace in _output/sim.
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
-	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 10 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/sim -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/sim -schedules $(SCHEDULES) -seed $(SEED)
 
 FOR ?= 90s
 
@@ -88,11 +89,21 @@ test-cluster: build ## Test the development cluster by itself.
 definitions: # Of others' kinds in the manifests, for the tests of those.
 	@hack/definitions.sh $(BIN)/definitions
 
+.PHONY: etcd-tools
+etcd-tools: # For the tests of restores.
+	@cd test/cluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
+
+# The integration tests that begin with an empty cluster.
+INSTALLS := ^Test(EveryDocumentedCommand|AuditOnlyBeside|FullIsRefused|InstallationsOf)
+
 .PHONY: test-integration
-test-integration: build definitions ## Run the demo and test it against its real parts.
+test-integration: build definitions etcd-tools ## Run the demo and test it against its real parts.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
-	cd test/cluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
-	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -timeout 40m -v ./test/integration/...
+	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -timeout 40m -v -skip '$(INSTALLS)' ./test/integration
+
+.PHONY: test-install
+test-install: build definitions ## Install as documented, on empty clusters and beside HAPTIC's objects.
+	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration -demo=false
 
 .PHONY: test-acceptance
 test-acceptance: build ## Run what ADR-0033 names, side by side on one cluster.

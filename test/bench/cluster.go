@@ -13,6 +13,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/test/owncluster"
 )
 
 // Namespaces, as in manifests/.
@@ -64,27 +65,6 @@ func connect(ctx context.Context, s settings, demo bool) (*cluster, error) {
 	return c, c.certify(ctx)
 }
 
-const pollInterval = 200 * time.Millisecond
-
-// eventually polls until check passes, and fails with its last complaint.
-func eventually(ctx context.Context, what string, limit time.Duration, check func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for {
-		err := check(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s: not within %s: %w", what, limit, err)
-		case <-ticker.C:
-		}
-	}
-}
-
 // verifyLimit bounds the first verification of all checkpoints. The API server
 // reads every file of every checkpoint once, at a bounded rate.
 const verifyLimit = 10 * time.Minute
@@ -93,7 +73,7 @@ const verifyLimit = 10 * time.Minute
 // measured before: wrong answers may well be faster.
 func (c *cluster) verified(ctx context.Context, namespace string) error {
 	p := progress{what: "checkpoints that verify", total: c.checkpoints}
-	return eventually(ctx, "verification in "+namespace, verifyLimit, func(ctx context.Context) error {
+	return owncluster.Poll(ctx, "verification in "+namespace, verifyLimit, func(ctx context.Context) error {
 		opts := metav1.ListOptions{FieldSelector: "status.verified=True"}
 		list, err := c.stored.RetainedV1alpha1().RetainedCheckpoints(namespace).List(ctx, opts)
 		if err != nil {

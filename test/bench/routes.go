@@ -13,6 +13,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/owncluster"
 )
 
 const (
@@ -83,7 +85,7 @@ func measureApps(ctx context.Context, c *cluster, _ settings, r *report) error {
 // workers are the runs of HAProxy's workers by pod, once all run the newest output.
 func (c *cluster) workers(ctx context.Context) (map[string]string, error) {
 	var found map[string]string
-	err := eventually(ctx, "the proxies to run the newest output", routeLimit, func(ctx context.Context) error {
+	err := owncluster.Poll(ctx, "the proxies to run the newest output", routeLimit, func(ctx context.Context) error {
 		output, err := c.stored.HapticV1alpha1().HAProxyCfgs("edge").Get(ctx, "edge-haproxycfg", metav1.GetOptions{})
 		if err != nil {
 			return err

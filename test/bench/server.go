@@ -19,6 +19,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
+
+	"github.com/holdfast-project/holdfast/test/owncluster"
 )
 
 const (
@@ -89,7 +91,7 @@ func (c *cluster) served(ctx context.Context, namespace string, generation int64
 	if c.server != nil {
 		before = c.server.pod
 	}
-	err := eventually(ctx, "API server for "+namespace, serveLimit, func(ctx context.Context) error {
+	err := owncluster.Poll(ctx, "API server for "+namespace, serveLimit, func(ctx context.Context) error {
 		d, err := c.core.AppsV1().Deployments(systemNamespace).Get(ctx, deployment, metav1.GetOptions{})
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/owncluster"
 )
 
 const (
@@ -61,7 +62,7 @@ func measureSoak(ctx context.Context, c *cluster, s settings, r *report) error {
 	if soak.replaced == 0 || len(soak.gone) == 0 {
 		return fmt.Errorf("%s was too short: %d replaced servers, %d deleted checkpoints", s.soak, soak.replaced, len(soak.gone))
 	}
-	err = eventually(ctx, "the informer's store to equal the truth", soakSettle, func(ctx context.Context) error {
+	err = owncluster.Poll(ctx, "the informer's store to equal the truth", soakSettle, func(ctx context.Context) error {
 		return soak.compare(ctx, informer.GetStore())
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -171,18 +172,12 @@ func startServer(t *testing.T) {
 
 // eventually polls until something holds.
 func eventually(ctx context.Context, holds func(ctx context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
-	defer cancel()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for !holds(ctx) {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %w", readyLimit, ctx.Err())
-		case <-ticker.C:
+	return owncluster.Poll(ctx, "waiting for the server", readyLimit, func(ctx context.Context) error {
+		if !holds(ctx) {
+			return errors.New("it does not show what is expected")
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // answer is a whole answer.

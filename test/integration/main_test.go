@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,8 @@ import (
 // limits of its own, whose messages are more precise.
 const startLimit = 8 * time.Minute
 
+var withDemo = flag.Bool("demo", true, "start the demo; tests that start a cluster of their own do without")
+
 func TestMain(m *testing.M) {
 	code, err := runAll(m)
 	if err != nil {
@@ -28,8 +31,8 @@ func TestMain(m *testing.M) {
 // runAll starts the demo twice, because a second start must find its way, runs
 // the tests, and checks that stopping leaves nothing.
 func runAll(m *testing.M) (int, error) {
-	if os.Getenv(storedVariable) != "" {
-		return m.Run(), nil // a test started it for another cluster
+	if flag.Parse(); !*withDemo {
+		return m.Run(), nil
 	}
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {

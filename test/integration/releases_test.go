@@ -66,7 +66,7 @@ func TestInstallationsOfEveryReleaseAreShownAsThePluginJudgesThem(t *testing.T) 
 				t.Fatal(err)
 			}
 			want := judgements(t, out)
-			if out, err := cluster(t.Context(), "exec", "--", "env", storedVariable+"="+file, os.Args[0], "-test.run=^TestStore$").CombinedOutput(); err != nil {
+			if out, err := cluster(t.Context(), "exec", "--", "env", storedVariable+"="+file, os.Args[0], "-test.run=^TestStore$", "-demo=false").CombinedOutput(); err != nil {
 				t.Fatalf("storing: %v: %s", err, out)
 			}
 			eventually(t, "the API shows what the plugin says", func(ctx context.Context) error {

@@ -10,35 +10,46 @@ import (
 	"time"
 )
 
-// pollPeriod is how often Eventually looks.
-const pollPeriod = 50 * time.Millisecond
+// Bounds of the pause between two checks. Within them it is three times what the last one
+// took: a check that starts kubectl would else take a processor from what it waits for.
+const (
+	minPause = 50 * time.Millisecond
+	maxPause = time.Second
+)
 
-// Eventually polls until check passes, says how long that took, and fails with its last
-// complaint. That of a call which ran into the end of the wait tells nothing.
-func Eventually(t testing.TB, what string, limit time.Duration, check func(ctx context.Context) error) time.Duration {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+// Poll checks until check passes, and else returns its last complaint. That of a call
+// which ran into the end of the wait tells nothing.
+func Poll(ctx context.Context, what string, limit time.Duration, check func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	began := time.Now()
-	ticker := time.NewTicker(pollPeriod)
-	defer ticker.Stop()
 	var last error
 	for {
+		began := time.Now()
 		err := check(ctx)
 		if err == nil {
-			took := time.Since(began)
-			t.Logf("%s: after %.1f s", what, took.Seconds())
-			return took
+			return nil
 		}
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("%s: not within %s: %v", what, limit, last)
-		case <-ticker.C:
+			return fmt.Errorf("%s: not within %s: %w", what, limit, last)
+		case <-time.After(min(max(3*time.Since(began), minPause), maxPause)):
 		}
 	}
+}
+
+// Eventually is Poll for a test, and says how long it took.
+func Eventually(t testing.TB, what string, limit time.Duration, check func(ctx context.Context) error) time.Duration {
+	t.Helper()
+	began := time.Now()
+	if err := Poll(t.Context(), what, limit, check); err != nil {
+		t.Fatal(err)
+	}
+	took := time.Since(began)
+	t.Logf("%s: after %.1f s", what, took.Seconds())
+	return took
 }
 
 // Output runs a command and returns what it printed. An error holds what it complained of.
