@@ -14,24 +14,23 @@ import (
 	"github.com/holdfast-project/holdfast/test/certificates"
 )
 
-// documentedAudit are the policy and the flags that docs/security.md gives.
+// documentedAudit are the policy and the flags of the component audit-log.
 func documentedAudit(t *testing.T) (policy string, flags []string) {
 	t.Helper()
-	raw, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
+	read := func(name string) string {
+		raw, err := os.ReadFile("../../manifests/components/audit-log/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(raw)
 	}
-	_, section, _ := strings.Cut(string(raw), "\n## Who asked for what\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, policy, _ = strings.Cut(section, "```yaml\n")
-	policy, _, _ = strings.Cut(policy, "```")
-	for _, match := range regexp.MustCompile(`value: (--audit-[a-z-]+=[^}\s]+)}`).FindAllStringSubmatch(section, -1) {
+	for _, match := range regexp.MustCompile(`value: (--audit-[a-z-]+=[^}\s]+)}`).FindAllStringSubmatch(read("kustomization.yaml"), -1) {
 		flags = append(flags, match[1])
 	}
 	if len(flags) != 2 {
-		t.Fatalf("docs/security.md gives the flags %q", flags)
+		t.Fatalf("the component gives the flags %q", flags)
 	}
-	return policy, flags
+	return read("policy.yaml"), flags
 }
 
 // standardOutput leads what is written to standard output from here on into a file.

@@ -124,7 +124,7 @@ func (e *docExample) check(t *testing.T) {
 
 func TestExamplesOfTheDocumentationRenderAsWritten(t *testing.T) {
 	examples := docExamples(t)
-	if len(examples) < 5 {
+	if len(examples) < 4 {
 		t.Errorf("only %d examples were found", len(examples))
 	}
 	for _, e := range examples {
