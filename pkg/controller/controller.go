@@ -5,21 +5,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/pflag"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
+	templateinformers "github.com/holdfast-project/holdfast/generated/informers/externalversions/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/agent/client"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
@@ -32,6 +42,51 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/kubeconfig"
 	"github.com/holdfast-project/holdfast/pkg/probes"
 )
+
+// Options are the flags of a controller.
+type Options struct {
+	Kubeconfig    string
+	Namespace     string
+	Template      string
+	Identity      string
+	AgentPort     int
+	AgentCertDir  string
+	HAProxy       string
+	GateDir       string
+	HealthAddress string
+}
+
+// AddFlags defines the flags. What the downward API puts into the environment
+// is their default. The ports are those of the project's manifests.
+func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
+	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "kubeconfig file; empty uses the pod's service account")
+	flags.StringVar(&o.Namespace, "namespace", env("POD_NAMESPACE"), "namespace of the template and of everything stored for it ($POD_NAMESPACE)")
+	flags.StringVar(&o.Template, "template", "", "name of the HAProxyTemplateConfig to serve")
+	flags.StringVar(&o.Identity, "identity", env("POD_NAME"), "name of this process in leader election; a suffix makes it unique ($POD_NAME, else the host name)")
+	flags.IntVar(&o.AgentPort, "agent-port", 9444, "port of the agents")
+	flags.StringVar(&o.AgentCertDir, "agent-cert-dir", "/etc/holdfast/tls", "directory with tls.crt, tls.key and ca.crt of the controller's role, re-read while running")
+	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that checks outputs; it should be the version the proxies run")
+	flags.StringVar(&o.GateDir, "gate-dir", "", "directory in which outputs are laid out for their check, keys included; empty uses the system's for temporary files")
+	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "address of /healthz, /readyz, /livez and /metrics ($POD_IP)")
+}
+
+// Validate reports every problem of the flags at once.
+func (o *Options) Validate() error {
+	var problems []error
+	if o.Namespace == "" {
+		problems = append(problems, errors.New("--namespace must name the template's namespace"))
+	}
+	if o.Template == "" {
+		problems = append(problems, errors.New("--template must name a HAProxyTemplateConfig"))
+	}
+	if o.AgentPort < 1 || o.AgentPort > 65535 {
+		problems = append(problems, fmt.Errorf("--agent-port must be a port, is %d", o.AgentPort))
+	}
+	if _, _, err := net.SplitHostPort(o.HealthAddress); err != nil {
+		problems = append(problems, fmt.Errorf("--health-address: %w", err))
+	}
+	return errors.Join(problems...)
+}
 
 // Controller is the process. Its parts outlive terms and hold nothing of one.
 type Controller struct {
@@ -132,7 +187,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	}, nil
 }
 
-// Run works and tells of itself until ctx ends, which is a graceful stop: the
+// Run works and serves health and metrics until ctx ends, which is a graceful stop: the
 // term is drained and the Lease released before it returns nil.
 func (c *Controller) Run(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -187,3 +242,89 @@ func (c *Controller) serve(ctx, life context.Context, background *sync.WaitGroup
 
 // current is the template as it is now, or nil.
 func (c *Controller) current() *v1alpha1.HAProxyTemplateConfig { return c.template.Load() }
+
+// watch starts everything that outlives terms, until life ends.
+func (c *Controller) watch(ctx, life context.Context, background *sync.WaitGroup) error {
+	c.inputs = render.NewInputs(life, render.InputsConfig{
+		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.changed.Raise,
+	})
+	c.registry.MustRegister(c.inputs)
+	c.documents = httpsource.New(life, httpsource.Config{
+		Changed: c.changed.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.Documents,
+	})
+	only := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
+	template := templateinformers.NewFilteredHAProxyTemplateConfigInformer(c.haptic, c.options.Namespace, 0, cache.Indexers{},
+		func(o *metav1.ListOptions) { o.FieldSelector = only })
+	pods := informers.NewSharedInformerFactoryWithOptions(c.kubernetes, 0,
+		informers.WithNamespace(c.options.Namespace), informers.WithTransform(fleet.Trim),
+	).Core().V1().Pods()
+	c.pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.current, Port: c.options.AgentPort}
+
+	_, templateErr := template.AddEventHandler(c.templateHandler(life))
+	// Readiness changes most often, and makes no pod due.
+	wake := func(any) { c.wakeTerm() }
+	_, podsErr := pods.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: wake, DeleteFunc: wake, UpdateFunc: func(before, after any) {
+		if fleet.HasMoved(before.(*corev1.Pod), after.(*corev1.Pod)) {
+			c.wakeTerm()
+		}
+	}})
+	if err := errors.Join(templateErr, podsErr); err != nil {
+		return err
+	}
+	for _, informer := range []cache.SharedIndexInformer{template, pods.Informer()} {
+		background.Go(func() { informer.RunWithContext(life) })
+	}
+	c.health.set(componentStart, "the template and the pods are not read yet")
+	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, pods.Informer().HasSynced) && ctx.Err() == nil {
+		return errors.New("watches ended before they began")
+	}
+	background.Go(func() {
+		_ = wait.PollUntilContextCancel(life, observePause, false, func(ctx context.Context) (done bool, err error) {
+			c.observeInputs(ctx)
+			return false, nil
+		})
+	})
+	return nil
+}
+
+// templateHandler keeps the newest template, with the watches it asks for.
+func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHandler {
+	take := func(template *v1alpha1.HAProxyTemplateConfig) {
+		before := c.current()
+		// Generations go back with a restored store, so that one may mean two specs.
+		news := template == nil || before == nil || before.UID != template.UID || !reflect.DeepEqual(before.Spec, template.Spec)
+		if news {
+			// First the watches, so that no render meets a template whose inputs
+			// are not read yet.
+			var spec v1alpha1.HAProxyTemplateConfigSpec
+			if template != nil {
+				spec = template.Spec
+			}
+			// The next render says the same to the template's owner.
+			if err := c.inputs.Update(spec.WatchedResources); err != nil {
+				klog.FromContext(ctx).V(2).Info("Kept the previous watches", "err", err)
+			}
+			if err := c.documents.Update(spec.HTTPResources); err != nil {
+				klog.FromContext(ctx).V(2).Info("Kept the previous documents", "err", err)
+			}
+		}
+		c.template.Store(template)
+		if news {
+			c.templateChanged.Raise()
+			c.changed.Raise()
+			c.wakeTerm()
+		}
+	}
+	return cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(object any) { take(object.(*v1alpha1.HAProxyTemplateConfig)) },
+		UpdateFunc: func(_, object any) { take(object.(*v1alpha1.HAProxyTemplateConfig)) },
+		DeleteFunc: func(any) { take(nil) },
+	}
+}
+
+// wakeTerm makes the running term look at the fleet again.
+func (c *Controller) wakeTerm() {
+	if w := c.work.Load(); w != nil {
+		w.fleet.Wake()
+	}
+}

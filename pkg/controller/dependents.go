@@ -39,15 +39,14 @@ func dependents(
 			found[key] = on
 			continue
 		}
-		walkNames(changes[key].New.Object, words, func(word, name string) bool {
+		walkNames(changes[key].New.Object, words, func(word, name string) {
 			for _, other := range byName[name] {
+				_, known := found[key]
 				near := other.Namespace == key.Namespace || other.Namespace == "" || strings.Contains(name, "/")
-				if near && other != key && (word == "" || word == strings.ToLower(missing[other].GetKind())) {
+				if !known && near && other != key && (word == "" || word == strings.ToLower(missing[other].GetKind())) {
 					found[key] = other
-					return false
 				}
 			}
-			return true
 		})
 	}
 	return found
@@ -67,42 +66,36 @@ func targetsOf(object *unstructured.Unstructured) (names []string) {
 }
 
 // walkNames calls visit with every text of an object that may be a name, and with
-// the kind that the fields around it speak of, if any, until visit is false. Labels
+// the kind that the fields around it speak of, if any. Labels
 // and targets of policies name nothing that the object depends on.
-func walkNames(object map[string]any, words map[string]bool, visit func(word, name string) bool) {
-	var walk func(value any, word string) bool
-	walk = func(value any, word string) bool {
+func walkNames(object map[string]any, words map[string]bool, visit func(word, name string)) {
+	var walk func(value any, word string)
+	walk = func(value any, word string) {
 		switch v := value.(type) {
 		case string:
-			return visit(word, v)
+			visit(word, v)
 		case []any:
 			for _, each := range v {
-				if !walk(each, word) {
-					return false
-				}
+				walk(each, word)
 			}
 		case map[string]any:
 			if kind, ok := v["kind"].(string); ok && words[strings.ToLower(kind)] {
 				word = strings.ToLower(kind)
 			}
 			for field, each := range v {
-				if field == "targetRef" || field == "targetRefs" {
-					continue
-				}
-				if !walk(each, wordIn(field, words, word)) {
-					return false
+				if field != "targetRef" && field != "targetRefs" {
+					walk(each, wordIn(field, words, word))
 				}
 			}
 		}
-		return true
 	}
 	for field, value := range object {
 		if field == "metadata" {
 			metadata, _ := value.(map[string]any)
 			value = metadata["annotations"]
 		}
-		if field != "kind" && field != "apiVersion" && field != "status" && !walk(value, "") {
-			return
+		if field != "kind" && field != "apiVersion" && field != "status" {
+			walk(value, "")
 		}
 	}
 }

@@ -45,7 +45,7 @@ type isolation struct {
 	// HAProxy's answer, so that it costs no other check.
 	suspects [][]render.ObjectKey
 	// checks counts the attempts of the search under way, and limit is after how
-	// many the rest is reported; zero without a search.
+	// many the rest is reported. Without a search limit is zero, and checks means nothing.
 	checks, limit int
 	// expected are the inputs that the leader before held back.
 	expected sets.Set[render.ObjectKey]
@@ -127,10 +127,7 @@ func (s *isolation) next(newest render.Snapshot, now time.Time) attempt {
 	a := s.over(newest)
 	s.forget(a.changes)
 	s.revisit(now)
-	suspected := sets.New[render.ObjectKey]()
-	for _, group := range s.suspects {
-		suspected.Insert(group...)
-	}
+	suspected := sets.New(slices.Concat(s.suspects...)...)
 	for key := range a.changes {
 		if s.rejected[key] == nil && !suspected.Has(key) {
 			a.added = append(a.added, key)
@@ -208,23 +205,23 @@ func (s *isolation) forget(changes map[render.ObjectKey]render.Change) {
 		}
 	}
 	if s.suspects = kept; len(kept) == 0 {
-		s.checks, s.limit = 0, 0
+		s.limit = 0
 	}
 }
 
 // revisit puts one rejected input under suspicion again whose conflict may be over.
 func (s *isolation) revisit(now time.Time) {
-	if next, due := s.nextRevisit(); len(s.suspects) == 0 && next != (render.ObjectKey{}) && !now.Before(due) {
+	if next, due := s.nextRevisit(); len(s.suspects) == 0 && next != nil && !now.Before(due) {
 		s.revisited = now
-		s.suspects = [][]render.ObjectKey{{next}}
+		s.suspects = [][]render.ObjectKey{{next.key}}
 	}
 }
 
 // nextRevisit is the rejected input that is to be tried again next, if any, and when.
-func (s *isolation) nextRevisit() (next render.ObjectKey, due time.Time) {
-	for key, r := range s.rejected {
-		if r.stale && r.by == (render.ObjectKey{}) && (next == (render.ObjectKey{}) || r.due.Before(due)) {
-			next, due = key, r.due
+func (s *isolation) nextRevisit() (next *rejection, due time.Time) {
+	for _, r := range s.rejected {
+		if r.stale && r.by == (render.ObjectKey{}) && (next == nil || r.due.Before(due)) {
+			next, due = r, r.due
 		}
 	}
 	if earliest := s.revisited.Add(firstRevisit); due.Before(earliest) {
@@ -237,7 +234,7 @@ func (s *isolation) nextRevisit() (next render.ObjectKey, due time.Time) {
 // if none will be.
 func (s *isolation) revisitPause(now time.Time) time.Duration {
 	next, due := s.nextRevisit()
-	if next == (render.ObjectKey{}) {
+	if next == nil {
 		return 0
 	}
 	return max(due.Sub(now), time.Millisecond)
@@ -246,12 +243,7 @@ func (s *isolation) revisitPause(now time.Time) time.Duration {
 // divide puts the parts of a refused group under suspicion: what the refusal names
 // comes last, else the newer half does.
 func (s *isolation) divide(keys, named []render.ObjectKey, changes map[render.ObjectKey]render.Change) {
-	var others []render.ObjectKey
-	for _, key := range keys {
-		if !slices.Contains(named, key) {
-			others = append(others, key)
-		}
-	}
+	others := slices.DeleteFunc(slices.Clone(keys), func(key render.ObjectKey) bool { return slices.Contains(named, key) })
 	if len(named) > 0 && len(others) > 0 {
 		for _, key := range named {
 			s.suspects = append(s.suspects, []render.ObjectKey{key})
@@ -290,20 +282,14 @@ func (s *isolation) accept(a attempt, inherited bool) {
 			r.stale = true
 		}
 	}
-	s.count()
-}
-
-func (s *isolation) count() {
-	if s.limit > 0 {
-		s.checks++
-	}
+	s.checks++
 }
 
 // refuse notes that an attempt has no valid output, why, and which of its inputs
 // the refusal names. It reports false if no input can be blamed: then the fault is
 // the template's, and everything is tried again when anything changes.
 func (s *isolation) refuse(a attempt, cause string, named []render.ObjectKey, now time.Time) bool {
-	s.count()
+	s.checks++
 	keys := slices.DeleteFunc(slices.Clone(a.added), func(key render.ObjectKey) bool {
 		return a.changes[key].Old == nil && isCritical(a.changes[key].New)
 	})

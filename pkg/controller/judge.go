@@ -155,8 +155,7 @@ func (l *loop) snapshot(ctx context.Context, template *v1alpha1.HAProxyTemplateC
 // refusalOf is why an attempt could not be rendered, in the words of a condition.
 func refusalOf(err error, try attempt) *refusal {
 	r := &refusal{reason: string(render.ReasonRenderFailed), message: err.Error(), passing: true}
-	var e *render.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*render.Error](err); ok {
 		r.reason, r.named = string(e.Reason), changed(e.Objects, try)
 		r.ofTemplate = e.Reason == render.ReasonTemplateInvalid
 		r.passing = e.Reason == render.ReasonInputUnavailable

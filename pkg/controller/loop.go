@@ -53,11 +53,12 @@ type outcome struct {
 	// all inputs that can be used.
 	owners  *ingress.Report
 	started time.Time
-	took    time.Duration
 }
 
-// sources are what a render is made from.
-type sources struct {
+// loop takes the newest inputs to the fleet for one term, again and again. It
+// begins without an output, and alone knows which one is current.
+type loop struct {
+	// What a render is made from.
 	template func() *v1alpha1.HAProxyTemplateConfig
 	objects  interface {
 		Snapshot(ctx context.Context) (render.Snapshot, error)
@@ -73,10 +74,8 @@ type sources struct {
 	checkSize func(output *checkpoint.Output) error
 	// changed is raised when any of them might give another output.
 	changed fleet.Signal
-}
 
-// outlets take what a render ends in.
-type outlets struct {
+	// What takes the result.
 	term interface {
 		Record(ctx context.Context, o fencing.Output) error
 		Intent(ctx context.Context) (fencing.Intent, error)
@@ -93,13 +92,7 @@ type outlets struct {
 	outcomes func() map[string]fencing.Outcome
 	// report is called after each turn with news.
 	report func(ctx context.Context, o outcome)
-}
 
-// loop takes the newest inputs to the fleet for one term, again and again. It
-// begins without an output, and alone knows which one is current.
-type loop struct {
-	sources
-	outlets
 	inputs *isolation
 
 	// accepted is the last output that HAProxy accepted, with its warnings, and
@@ -257,7 +250,7 @@ func (l *loop) searchOn(ctx context.Context, o outcome) time.Duration {
 	if l.inputs.served && (!searching || l.inputs.isOverdue() && now.Sub(l.reported) >= reportPause) {
 		l.reported = now
 		o.reason, o.served, o.warnings = reasonAccepted, true, l.warnings
-		l.tell(ctx, o)
+		l.reportTurn(ctx, o)
 	}
 	if searching {
 		return atOnce
@@ -286,7 +279,7 @@ func (l *loop) fail(ctx, renders context.Context, o outcome, r *refusal) time.Du
 	// and no pod is started from a checkpoint any more.
 	undelivered := l.wanted != nil && l.deliver(ctx, renders, l.wanted) != nil
 	o.failed, o.served, o.reason, o.message = true, l.inputs.served, r.reason, r.message
-	l.tell(renders, o)
+	l.reportTurn(renders, o)
 	if r.passing || undelivered {
 		return l.retryPause()
 	}
@@ -294,8 +287,7 @@ func (l *loop) fail(ctx, renders context.Context, o outcome, r *refusal) time.Du
 	return 0
 }
 
-func (l *loop) tell(ctx context.Context, o outcome) {
-	o.took = time.Since(o.started)
+func (l *loop) reportTurn(ctx context.Context, o outcome) {
 	o.rejected = l.inputs.report()
 	o.unreadable, o.unfetched = l.objects.Problems(), l.documents.Problems()
 	l.report(ctx, o)

@@ -212,21 +212,19 @@ func inLoop(t *testing.T, w *world, test func(t *testing.T)) {
 			t.Fatal(err)
 		}
 		w.loop = &loop{
-			sources: sources{
-				template: func() *v1alpha1.HAProxyTemplateConfig {
-					w.mu.Lock()
-					defer w.mu.Unlock()
-					return w.template
-				},
-				objects: w, documents: fetched, gate: w, changed: w.changed,
-				checkSize: func(*checkpoint.Output) error {
-					w.mu.Lock()
-					defer w.mu.Unlock()
-					return w.size
-				},
+			template: func() *v1alpha1.HAProxyTemplateConfig {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				return w.template
 			},
-			outlets: outlets{term: w, fleet: w, recorded: func(error) {}, retain: func(*fleet.Prepared) {}, outcomes: func() map[string]fencing.Outcome { return nil }, report: w.report},
-			inputs:  newIsolation(nil, nil),
+			objects: w, documents: fetched, gate: w, changed: w.changed,
+			checkSize: func(*checkpoint.Output) error {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				return w.size
+			},
+			term: w, fleet: w, recorded: func(error) {}, retain: func(*fleet.Prepared) {}, outcomes: func() map[string]fencing.Outcome { return nil }, report: w.report,
+			inputs: newIsolation(nil, nil),
 		}
 		renders, stop := context.WithCancel(ctx)
 		w.stop, w.ended = stop, make(chan struct{})

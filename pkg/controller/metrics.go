@@ -2,6 +2,7 @@ package controller
 
 import (
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -54,7 +55,7 @@ func (m *Metrics) rendered(o outcome) {
 		result, blocked = "failed", 1
 	}
 	m.Renders.WithLabelValues(result).Inc()
-	m.RenderSeconds.Observe(o.took.Seconds())
+	m.RenderSeconds.Observe(time.Since(o.started).Seconds())
 	m.Blocked.Set(blocked)
 	m.Rejected.Reset()
 	for _, h := range o.rejected {

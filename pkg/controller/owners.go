@@ -29,7 +29,7 @@ const (
 	problemPause = 100 * time.Millisecond
 	// addressRetry is the time until addresses are written again after a failure.
 	addressRetry = 30 * time.Second
-	// addressConfirmed is how long one look at the Leases allows addresses to be written.
+	// addressConfirmed is how long one check of the Leases allows addresses to be written.
 	// Each write has the version of its Ingress as well.
 	addressConfirmed = time.Second
 	// eventHostServed is the end of ReasonHostTaken without a change of the Ingress.

@@ -62,11 +62,13 @@ func (c *Controller) follow(ctx context.Context) error {
 	return nil
 }
 
-// run stands for election until ctx ends or the template has other settings. Then the
+// run takes part in leader election until ctx ends or the template has other settings. Then the
 // term under way is drained.
 func (s *session) run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	var background sync.WaitGroup
+	defer background.Wait()
+	defer end()
 	background.Go(func() { s.status.Run(ctx) })
 	background.Go(func() {
 		defer end()
@@ -83,15 +85,11 @@ func (s *session) run(ctx context.Context) error {
 	settings.Refused = s.refused
 	e, err := election.New(settings, s.kubernetes.CoordinationV1().Leases(s.options.Namespace), s.templates, s, s.electionMetrics)
 	s.refused(err)
-	if err == nil {
-		err = e.Run(ctx)
-	} else {
+	if err != nil {
 		<-ctx.Done() // only another template can help
-		err = nil
+		return nil
 	}
-	end()
-	background.Wait()
-	return err
+	return e.Run(ctx)
 }
 
 // serves reports a template for which the same election and the same intervals are

@@ -16,7 +16,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/ingress"
@@ -87,7 +86,6 @@ func (s *session) Lead(ctx context.Context, term *election.Term) {
 // begin makes the pieces of a term.
 func (s *session) begin(term *election.Term) *work {
 	settings := publish.SettingsFor(s.template)
-	template := checkpoint.Template{Namespace: s.template.Namespace, Name: s.template.Name, UID: string(s.template.UID)}
 	w := &work{
 		session: s, statuses: map[string]v1alpha1.PodDeploymentStatus{}, failures: map[string]string{}, rendered: make(chan struct{}),
 	}
@@ -98,7 +96,7 @@ func (s *session) begin(term *election.Term) *work {
 	w.owners = &owners{template: s.template, events: s.events, check: term.Check, patch: s.patchIngress, newest: make(chan ingress.Report, 1), warned: map[string]time.Time{}}
 	dataplane, none := s.template.Spec.Dataplane, metav1.Duration{}
 	w.fleet = fleet.New(fleet.Settings{
-		Template:          template,
+		Template:          settings.Template,
 		MinReloadInterval: ptr.Deref(dataplane.MinDeploymentInterval, none).Duration,
 		DriftInterval:     ptr.Deref(dataplane.DriftPreventionInterval, none).Duration,
 		Timeout:           ptr.Deref(dataplane.DeploymentTimeout, none).Duration,
@@ -108,16 +106,12 @@ func (s *session) begin(term *election.Term) *work {
 		Check: s.Gate.Check, Promoted: w.publisher.Promoted,
 	}, s.fleetMetrics)
 	w.loop = &loop{
-		sources: sources{
-			template: s.current, objects: s.inputs, documents: s.documents, gate: s.Gate, changed: s.changed,
-			checkSize: w.publisher.CheckSize,
-		},
-		outlets: outlets{
-			term: term, fleet: w.fleet, report: w.report, outcomes: w.outcomes,
-			recorded: func(err error) { w.health.set(componentDeploy, textOf(err)) },
-			retain:   func(o *fleet.Prepared) { w.publisher.Accepted(o.Output, o.Sequence) },
-		},
-		inputs: newIsolation(s.accepted.revisions(), heldBefore(s.current())),
+		template: s.current, objects: s.inputs, documents: s.documents, gate: s.Gate, changed: s.changed,
+		checkSize: w.publisher.CheckSize,
+		term:      term, fleet: w.fleet, report: w.report, outcomes: w.outcomes,
+		recorded: func(err error) { w.health.set(componentDeploy, textOf(err)) },
+		retain:   func(o *fleet.Prepared) { w.publisher.Accepted(o.Output, o.Sequence) },
+		inputs:   newIsolation(s.accepted.revisions(), heldBefore(s.current())),
 	}
 	return w
 }
@@ -204,8 +198,7 @@ func (w *work) Served(r fleet.Report) {
 		delete(w.failures, r.Pod.UID)
 	}
 	if r.Rejected {
-		checksum := r.Output.Checksum()
-		w.rejected.Store(&checksum)
+		w.rejected.Store(new(r.Output.Checksum()))
 	}
 	// One failed attempt is no news: pods start, move and end.
 	if (r.Rejected || r.Failures >= 3) && w.failures[r.Pod.UID] != r.Entry.LastError {
