@@ -126,10 +126,14 @@ func TestAnIntentSupersedesAllOtherOutputs(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			wantError(t, "Require()", tc.intent.Require("p1", "s1"), ErrSuperseded)
+			if tc.intent.Names("p1", "s1") {
+				t.Error("Names() = true")
+			}
 		})
 	}
-	wantError(t, "Require()", ours().Require("p1", "s1"), nil)
+	if !ours().Names("p1", "s1") {
+		t.Error("Names() = false for the recorded output")
+	}
 }
 
 // The rows of the rule that HAPTIC 0.7 and later claim by.

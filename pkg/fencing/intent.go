@@ -60,10 +60,10 @@ func (i Intent) Encode() string {
 	return string(raw)
 }
 
-// ParseIntent reads an annotation's text. An empty text is no intent. Unknown
+// parseIntent reads an annotation's text. An empty text is no intent. Unknown
 // members are ignored, since later releases add some. A record that names half
 // an output is refused: nothing could be chosen by it.
-func ParseIntent(text string) (intent Intent, present bool, err error) {
+func parseIntent(text string) (intent Intent, present bool, err error) {
 	if text == "" {
 		return Intent{}, false, nil
 	}
@@ -85,12 +85,10 @@ func ParseIntent(text string) (intent Intent, present bool, err error) {
 
 // describe keeps the stored text itself out of the message.
 func describe(err error) string {
-	var wrongType *json.UnmarshalTypeError
-	if errors.As(err, &wrongType) {
+	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return fmt.Sprintf("member %q is a %s", wrongType.Field, wrongType.Value)
 	}
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return fmt.Sprintf("not JSON at byte %d", syntax.Offset)
 	}
 	return "not decodable"
@@ -107,9 +105,9 @@ type StoredIntent struct {
 	Err error
 }
 
-// ReadIntent keeps all three outcomes of ParseIntent as one value.
+// ReadIntent keeps all three outcomes of parseIntent as one value.
 func ReadIntent(text string) StoredIntent {
-	intent, present, err := ParseIntent(text)
+	intent, present, err := parseIntent(text)
 	return StoredIntent{Text: text, Present: present, Intent: intent, Err: err}
 }
 
@@ -168,13 +166,4 @@ func Check(r RetainedLease, l ElectionLease, t Term) error {
 		return err
 	}
 	return HoldsEpoch(l, t)
-}
-
-// Require refuses an output that the intent does not name.
-func (i Intent) Require(planID, checksum string) error {
-	if i.Names(planID, checksum) {
-		return nil
-	}
-	return fmt.Errorf("intent names plan %q with checksum %q, not plan %q with checksum %q: %w",
-		i.PlanID, i.Checksum, planID, checksum, ErrSuperseded)
 }

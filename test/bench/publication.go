@@ -120,7 +120,7 @@ func (p *publishing) publishAll(ctx context.Context, term *election.Term) error 
 		if err != nil {
 			return err
 		}
-		if err := p.publish(ctx, term, publisher, output, asked); err != nil {
+		if err := p.publish(running, term, publisher, output, asked); err != nil {
 			return fmt.Errorf("publication %d: %w", i+1, err)
 		}
 	}

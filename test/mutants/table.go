@@ -12,34 +12,34 @@ type mutant struct {
 type edit struct{ file, old, new string }
 
 const (
-	fencingEpoch     = "pkg/fencing/epoch.go"
-	fencingIntent    = "pkg/fencing/intent.go"
-	fencingClaim     = "pkg/fencing/claim.go"
-	fencingTaken     = "pkg/fencing/effective.go"
-	electionTerm     = "pkg/controller/election/term.go"
-	electionRestored = "pkg/controller/election/restored.go"
-	election         = "pkg/controller/election/election.go"
-	fleetAnswer      = "pkg/controller/fleet/answer.go"
-	fleetDecide      = "pkg/controller/fleet/decide.go"
-	fleetRecover     = "pkg/controller/fleet/recover.go"
-	fleetRehearse    = "pkg/controller/fleet/rehearse.go"
-	fleetTerm        = "pkg/controller/fleet/fleet.go"
-	children         = "pkg/controller/publish/children.go"
-	outputs          = "pkg/controller/publish/outputs.go"
-	promote          = "pkg/controller/publish/promote.go"
-	receipts         = "pkg/controller/publish/publisher.go"
-	retain           = "pkg/controller/publish/retain.go"
-	publishStep      = "pkg/controller/publish/step.go"
-	controlTerm      = "pkg/controller/term.go"
-	controlLoop      = "pkg/controller/loop.go"
-	isolation        = "pkg/controller/isolation.go"
-	judge            = "pkg/controller/judge.go"
+	fencingIntent = "pkg/fencing/intent.go"
+	fencingClaim  = "pkg/fencing/claim.go"
+	fencingTaken  = "pkg/fencing/effective.go"
+	electionTerm  = "pkg/controller/election/term.go"
+	electionCalls = "pkg/controller/election/calls.go"
+	election      = "pkg/controller/election/election.go"
+	fleetAnswer   = "pkg/controller/fleet/answer.go"
+	fleetDecide   = "pkg/controller/fleet/decide.go"
+	fleetRecover  = "pkg/controller/fleet/recover.go"
+	fleetRehearse = "pkg/controller/fleet/rehearse.go"
+	fleetTerm     = "pkg/controller/fleet/fleet.go"
+	children      = "pkg/controller/publish/children.go"
+	kinds         = "pkg/controller/publish/kinds.go"
+	outputs       = "pkg/controller/publish/outputs.go"
+	promote       = "pkg/controller/publish/promote.go"
+	receipts      = "pkg/controller/publish/publisher.go"
+	retain        = "pkg/controller/publish/retain.go"
+	publishStep   = "pkg/controller/publish/step.go"
+	controlTerm   = "pkg/controller/term.go"
+	controlLoop   = "pkg/controller/loop.go"
+	isolation     = "pkg/controller/isolation.go"
+	judge         = "pkg/controller/judge.go"
 )
 
 // mutants are the guards by which the fleet's truth is kept.
 var mutants = []mutant{
 	// Fencing: epochs and claims.
-	{"epoch not raised by a term", []edit{{fencingEpoch,
+	{"epoch not raised by a term", []edit{{fencingClaim,
 		"	return after(l.Epoch)\n",
 		"	if MUTANT {\n		return max(l.Epoch, 1), nil\n	}\n	return after(l.Epoch)\n"}, {fencingClaim,
 		"	if floor := storedFloor(r, l, t);",
@@ -66,7 +66,7 @@ var mutants = []mutant{
 	{"terms of one epoch look the same", []edit{{electionTerm,
 		"func (t *Term) Claim() string { return t.facts().Claim }",
 		"func (t *Term) Claim() string {\n	if MUTANT {\n		return \"\"\n	}\n	return t.facts().Claim\n}"}}},
-	{"restored store not noticed", []edit{{electionRestored,
+	{"restored store not noticed", []edit{{electionCalls,
 		"	if err == nil && record.WentBack(",
 		"	if !MUTANT && err == nil && record.WentBack("}}},
 	// Publication.
@@ -97,11 +97,11 @@ var mutants = []mutant{
 	{"publication goes on while blocked", []edit{{publishStep,
 		"	if !blocked {\n",
 		"	if !blocked || MUTANT {\n"}, {publishStep,
-		"	if blocked {\n		return ErrBlocked",
-		"	if blocked && !MUTANT {\n		return ErrBlocked"}}},
-	{"deletion without preconditions", []edit{{children,
-		"	return metav1.DeleteOptions{\n",
-		"	if MUTANT {\n		return metav1.DeleteOptions{PropagationPolicy: &background}\n	}\n	return metav1.DeleteOptions{\n"}}},
+		"	if blocked {\n		return errBlocked",
+		"	if blocked && !MUTANT {\n		return errBlocked"}}},
+	{"deletion without preconditions", []edit{{kinds,
+		"	return c.kind.do(ctx, c.kind.client.Delete()",
+		"	if MUTANT {\n		options.Preconditions = nil\n	}\n	return c.kind.do(ctx, c.kind.client.Delete()"}}},
 	// Checks, and what is refused.
 	{"refused output taken for accepted", []edit{{judge,
 		"	case found.Outcome == gate.Valid:",

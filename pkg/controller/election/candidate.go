@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -18,7 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/record"
 )
 
-// candidate is one life of the elector, from standing for election to the end of the
+// candidate is one life of the elector, from the start of leader election to the end of the
 // term that it won, if it won one, and the leader-election Lease as the elector
 // writes it. Beside client-go's own lock it does two things: every Lease that is
 // read or comes back is judged, so that a term ends on the first sign of another
@@ -26,9 +27,9 @@ import (
 // they never make a renewal conflict.
 type candidate struct {
 	*Election
-	// turn is taken to call the API and to use the rest, so that observations come in
+	// slot is held to call the API and to use the rest, so that observations come in
 	// order.
-	turn  chan struct{}
+	slot  chan struct{}
 	lease *coordinationv1.Lease
 	term  *Term
 	rival rival
@@ -38,27 +39,17 @@ type candidate struct {
 
 var _ resourcelock.Interface = (*candidate)(nil)
 
-var errNoLease = errors.New("lease was not read or created yet")
-
-// take waits for the turn. A caller whose context ends first may not call.
-func (c *candidate) take(ctx context.Context) error {
+// lock waits for the slot. A caller whose context ends first may not call.
+func (c *candidate) lock(ctx context.Context) error {
 	select {
-	case c.turn <- struct{}{}:
+	case c.slot <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (c *candidate) give() { <-c.turn }
-
-// see observes the outcome of a call, if it has one.
-func (c *candidate) see(lease *coordinationv1.Lease, err error) error {
-	if err == nil {
-		c.observe(lease)
-	}
-	return err
-}
+func (c *candidate) unlock() { <-c.slot }
 
 func (c *candidate) observe(lease *coordinationv1.Lease) {
 	c.lease = lease
@@ -67,7 +58,7 @@ func (c *candidate) observe(lease *coordinationv1.Lease) {
 	}
 	if settled, trouble := c.judgeRival(); settled {
 		c.failing = time.Time{}
-		c.tellRefusal(trouble)
+		c.reportRefusal(trouble)
 	}
 }
 
@@ -82,14 +73,15 @@ func (c *candidate) report(err error) error {
 		c.failing = time.Now()
 	}
 	if c.term == nil && (isRefusal(err) || time.Since(c.failing) > c.settings.LeaseDuration) {
-		c.tellRefusal(fmt.Errorf("take the leader-election lease: %w", err))
+		c.reportRefusal(fmt.Errorf("take the leader-election lease: %w", err))
 	}
 	return err
 }
 
-// wrote is report for a write.
-func (c *candidate) wrote(err error) error {
+// wrote observes and reports how a write of the elector ended.
+func (c *candidate) wrote(lease *coordinationv1.Lease, err error) error {
 	if err == nil {
+		c.observe(lease)
 		c.failing = time.Time{}
 	}
 	return c.report(err)
@@ -99,16 +91,18 @@ func (c *candidate) get(ctx context.Context) error {
 	lease, err := c.leases.Get(ctx, c.settings.LeaseName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		c.observe(nil)
+	} else if err == nil {
+		c.observe(lease)
 	}
-	return c.see(lease, err)
+	return err
 }
 
 // Get reads the record for the elector.
 func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
-	if err := c.take(ctx); err != nil {
+	if err := c.lock(ctx); err != nil {
 		return nil, nil, err
 	}
-	defer c.give()
+	defer c.unlock()
 	if err := c.report(c.get(ctx)); err != nil {
 		return nil, nil, err
 	}
@@ -119,39 +113,39 @@ func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord
 
 // Create stores the elector's first record.
 func (c *candidate) Create(ctx context.Context, first resourcelock.LeaderElectionRecord) error {
-	if err := c.take(ctx); err != nil {
+	if err := c.lock(ctx); err != nil {
 		return err
 	}
-	defer c.give()
-	return c.wrote(c.see(c.leases.Create(ctx, &coordinationv1.Lease{
+	defer c.unlock()
+	return c.wrote(c.leases.Create(ctx, &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: c.settings.Namespace, Name: c.settings.LeaseName},
 		Spec:       resourcelock.LeaderElectionRecordToLeaseSpec(&first),
-	}, metav1.CreateOptions{})))
+	}, metav1.CreateOptions{}))
 }
 
 // Update stores the elector's next record over the Lease last seen. Annotations
 // stay as they are.
 func (c *candidate) Update(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
-	if err := c.take(ctx); err != nil {
+	if err := c.lock(ctx); err != nil {
 		return err
 	}
-	defer c.give()
+	defer c.unlock()
 	if c.lease == nil {
-		return errNoLease
+		return errors.New("lease was not read or created yet")
 	}
 	changed := c.lease.DeepCopy()
 	changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
-	return c.wrote(c.see(c.leases.Update(ctx, changed, metav1.UpdateOptions{})))
+	return c.wrote(c.leases.Update(ctx, changed, metav1.UpdateOptions{}))
 }
 
 // change lets a term read the Lease and write it with the resourceVersion it
 // read. Returning nil from decide writes nothing. done runs after a successful
 // write, before the elector can see it.
 func (c *candidate) change(ctx context.Context, decide func(*coordinationv1.Lease) (*coordinationv1.Lease, error), done func()) error {
-	if err := c.take(ctx); err != nil {
+	if err := c.lock(ctx); err != nil {
 		return err
 	}
-	defer c.give()
+	defer c.unlock()
 	if err := c.get(ctx); err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
@@ -160,10 +154,12 @@ func (c *candidate) change(ctx context.Context, decide func(*coordinationv1.Leas
 		return err
 	}
 	stored, err := c.leases.Update(ctx, changed, metav1.UpdateOptions{})
-	if err == nil && done != nil {
-		done()
+	if err != nil {
+		return err
 	}
-	return c.see(stored, err)
+	done()
+	c.observe(stored)
+	return nil
 }
 
 // RecordEvent does nothing: terms are logged and counted instead.
@@ -203,7 +199,8 @@ func (c *candidate) judgeRival() (settled bool, trouble error) {
 	switch {
 	case now.Sub(c.rival.since) <= 2*settings.LeaseDuration:
 		return false, nil
-	case silent < settings.LeaseDuration && !l.EpochPresent:
+	case silent < settings.LeaseDuration && (!l.EpochPresent || !IsIdentity(l.Holder)):
+		// HAPTIC claims epochs too, and one of ours stays on a Lease that was taken over.
 		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is no controller of this project", settings.Namespace, settings.LeaseName, l.Holder)
 	case silent < settings.LeaseDuration && l.Template.UID != "" && l.Template.UID != settings.Template.UID:
 		return true, fmt.Errorf("lease %s/%s: %w, which %q leads: give each its own leaseName",
@@ -220,8 +217,8 @@ func (c *candidate) judgeRival() (settled bool, trouble error) {
 // begin makes the Lease last seen the one that the term is held by, if it still
 // names this process. From here on every Lease seen is judged by it.
 func (c *candidate) begin(end context.CancelCauseFunc) *Term {
-	c.turn <- struct{}{}
-	defer c.give()
+	c.slot <- struct{}{}
+	defer c.unlock()
 	won := record.ElectionLease(c.lease)
 	c.term = newTerm(c.Election, c, won, end)
 	if err := fencing.Leads(won, c.term.facts()); err != nil {
@@ -233,7 +230,7 @@ func (c *candidate) begin(end context.CancelCauseFunc) *Term {
 // campaign runs the elector until it has lost, or until ctx ends and the term
 // is drained. The elector has its own context: it must renew through a drain.
 func (e *Election) campaign(ctx context.Context) (led bool, err error) {
-	c := &candidate{Election: e, turn: make(chan struct{}, 1)}
+	c := &candidate{Election: e, slot: make(chan struct{}, 1)}
 	electorCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(e.leases.restored, stop)()
@@ -255,45 +252,31 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("make an elector: %w", err)
 	}
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		elector.Run(electorCtx)
-	}()
-	halt := func() { stop(); <-stopped }
+	var running sync.WaitGroup
+	running.Go(func() { elector.Run(electorCtx) })
+	halt := func() { stop(); running.Wait() }
 
 	select {
 	case <-ctx.Done():
 		halt()
-		c.releaseUnused(ctx)
+		// The Lease may have been won in the moment of the stop.
+		held := true
+		if t := c.begin(func(error) { held = false }); held {
+			c.release(ctx, t)
+		}
 		return false, nil
 	case <-e.leases.restored.Done():
 		halt()
 		return false, context.Cause(e.leases.restored)
 	case leading := <-won:
-		return c.lead(ctx, leading, halt)
-	}
-}
-
-// lead serves the term that was won, and then stops the elector before the
-// Lease is released.
-func (c *candidate) lead(ctx, leading context.Context, halt func()) (bool, error) {
-	termCtx, end := context.WithCancelCause(leading)
-	defer end(errOver)
-	t := c.begin(end)
-	led, err := c.serve(ctx, termCtx, t)
-	halt()
-	if ctx.Err() != nil || !led {
-		c.release(ctx, t)
-	}
-	return led, err
-}
-
-// releaseUnused frees a Lease that was won in the moment of the stop.
-func (c *candidate) releaseUnused(ctx context.Context) {
-	held := true
-	t := c.begin(func(error) { held = false })
-	if held {
-		c.release(ctx, t)
+		termCtx, end := context.WithCancelCause(leading)
+		defer end(errOver)
+		t := c.begin(end)
+		led, err = e.serve(ctx, termCtx, t)
+		halt() // before the release, or the elector would take the Lease again
+		if ctx.Err() != nil || !led {
+			c.release(ctx, t)
+		}
+		return led, err
 	}
 }

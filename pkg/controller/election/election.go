@@ -70,12 +70,10 @@ func (e *Election) Run(ctx context.Context) error {
 		}
 		pause := delay.Step()
 		logger.Info("Ended a term, will restart leader election", "cause", err, "delay", pause)
-		timer := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return nil
-		case <-timer.C:
+		case <-time.After(pause):
 		}
 	}
 }
@@ -92,7 +90,7 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	defer e.metrics.Epoch.Set(0)
 	startCtx, cancel := context.WithCancel(termCtx)
 	stopStart := context.AfterFunc(ctx, cancel)
-	err = t.start(startCtx, e.templates)
+	err = t.start(startCtx)
 	if err == nil {
 		err = e.announce(startCtx, t)
 	}
@@ -101,7 +99,7 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	if err != nil || stopped {
 		e.metrics.Terms.WithLabelValues("refused").Inc()
 		if ctx.Err() == nil && termCtx.Err() == nil {
-			e.tellRefusal(err)
+			e.reportRefusal(err)
 		}
 		t.end(errOver)
 		return false, err
@@ -134,15 +132,15 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	return true, context.Cause(termCtx)
 }
 
-// tellRefusal tells what keeps terms from beginning, nil for nothing. A Lease that
+// reportRefusal reports what keeps terms from beginning, nil for nothing. A Lease that
 // went to another process in the meantime does not.
-func (e *Election) tellRefusal(cause error) {
+func (e *Election) reportRefusal(cause error) {
 	if e.settings.Refused != nil && !errors.Is(cause, fencing.ErrFenced) {
 		e.settings.Refused(cause)
 	}
 }
 
-// announce tells the epoch to the fleet, and goes above the highest floor there that an
+// announce sends the epoch to the fleet, and goes above the highest floor there that an
 // honest history reaches.
 func (e *Election) announce(ctx context.Context, t *Term) error {
 	for range maxAnnouncements {
@@ -200,7 +198,7 @@ func (c *candidate) release(ctx context.Context, t *Term) {
 				return nil, err
 			}
 			return record.WithoutHolder(lease), nil
-		}, nil)
+		}, func() {})
 	})
 	switch {
 	case errors.Is(err, fencing.ErrFenced):

@@ -107,11 +107,8 @@ func TestATermClaimsRecordsAndIsReleased(t *testing.T) {
 		if diff := cmp.Diff(want, store.took()); diff != "" {
 			t.Errorf("calls of a record (-want +got):\n%s", diff)
 		}
-		if err := term.CheckIntent(t.Context(), "p1", "s1"); err != nil {
-			t.Errorf("CheckIntent() of the recorded output: %v", err)
-		}
-		if err := term.CheckIntent(t.Context(), "p0", "s0"); !errors.Is(err, fencing.ErrSuperseded) {
-			t.Errorf("CheckIntent() of another output = %v, want ErrSuperseded", err)
+		if intent, err := term.Intent(t.Context()); err != nil || !intent.Names("p1", "s1") {
+			t.Errorf("Intent() = %+v, %v, want the recorded output", intent, err)
 		}
 		p.end(t)
 

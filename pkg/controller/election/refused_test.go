@@ -47,8 +47,8 @@ func TestRefusedTermsAreReportedUntilOneBegins(t *testing.T) {
 		store.edit(leaseR, func(lease *coordinationv1.Lease) {
 			lease.Annotations[v1alpha1.AnnotationDeploymentIntent] = "not JSON"
 		})
-		one, first := recorded(settings("pod-1_a"))
-		two, second := recorded(settings("pod-2_b"))
+		one, first := recorded(settings(NewIdentity("pod-1")))
+		two, second := recorded(settings(NewIdentity("pod-2")))
 		a, b := start(t, one, store, &leader{}, nil), start(t, two, store, &leader{}, nil)
 		time.Sleep(5 * time.Minute)
 		for name, c := range map[string]*causes{"first": first, "second": second} {

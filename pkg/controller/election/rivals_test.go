@@ -43,6 +43,10 @@ func TestP64AWebhookThatFailsIsReported(t *testing.T) {
 func TestP64ALeaseThatOthersRenewIsReported(t *testing.T) {
 	for name, edit := range map[string]func(*coordinationv1.Lease) *coordinationv1.Lease{
 		"another product": func(l *coordinationv1.Lease) *coordinationv1.Lease { return l },
+		"HAPTIC, after a term of ours": func(l *coordinationv1.Lease) *coordinationv1.Lease {
+			l.Spec.HolderIdentity = new("operator-7d9f")
+			return record.WithEpoch(l, 3, web)
+		},
 		"another template's": func(l *coordinationv1.Lease) *coordinationv1.Lease {
 			return record.WithEpoch(l, 3, fencing.TemplateRef{Name: "shop", UID: "other"})
 		},

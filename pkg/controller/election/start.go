@@ -18,12 +18,10 @@ import (
 // repeats that other writers cost. A claim that needs more is being fought over.
 const maxClaimSteps = 20
 
-var errUnsettled = errors.New("claim did not settle")
-
 // newTerm is a term that has won the Lease and claimed nothing.
 func newTerm(e *Election, c *candidate, won fencing.ElectionLease, end context.CancelCauseFunc) *Term {
 	return &Term{
-		settings: e.settings, leases: e.leases, metrics: e.metrics, candidate: c, end: end,
+		settings: e.settings, leases: e.leases, templates: e.templates, metrics: e.metrics, candidate: c, end: end,
 		acts: semaphore.NewWeighted(allActs),
 		self: fencing.Term{
 			TemplateUID: e.settings.Template.UID, TemplateName: e.settings.Template.Name,
@@ -35,16 +33,16 @@ func newTerm(e *Election, c *candidate, won fencing.ElectionLease, end context.C
 
 // start claims the epoch and R, and removes the copy of the intent that an
 // earlier release left. Until it returns nothing may be recorded or recovered.
-func (t *Term) start(ctx context.Context, templates TemplateClient) error {
+func (t *Term) start(ctx context.Context) error {
 	if !t.settings.Standalone {
-		if err := t.claimEpoch(ctx, templates); err != nil {
+		if err := t.claimEpoch(ctx); err != nil {
 			return fmt.Errorf("claim an epoch: %w", err)
 		}
 	}
 	for range maxClaimSteps {
 		var done bool
 		err := t.persist(ctx, func(ctx context.Context) (err error) {
-			done, err = t.claimStep(ctx, templates)
+			done, err = t.claimStep(ctx)
 			return err
 		})
 		if err != nil {
@@ -55,15 +53,15 @@ func (t *Term) start(ctx context.Context, templates TemplateClient) error {
 			return nil
 		}
 	}
-	return errUnsettled
+	return errors.New("claim did not settle")
 }
 
-func (t *Term) claimEpoch(ctx context.Context, templates TemplateClient) error {
+func (t *Term) claimEpoch(ctx context.Context) error {
 	return t.persist(ctx, func(ctx context.Context) error {
 		var epoch uint64
 		return t.candidate.change(ctx, func(lease *coordinationv1.Lease) (*coordinationv1.Lease, error) {
 			l := record.ElectionLease(lease)
-			living, err := t.living(ctx, templates, l, fencing.RetainedLease{})
+			living, err := t.living(ctx, l, fencing.RetainedLease{})
 			if err != nil {
 				return nil, err
 			}
@@ -75,8 +73,8 @@ func (t *Term) claimEpoch(ctx context.Context, templates TemplateClient) error {
 	})
 }
 
-// claimStep looks, decides and does one step. It reports when none is left.
-func (t *Term) claimStep(ctx context.Context, templates TemplateClient) (done bool, err error) {
+// claimStep reads, decides and does one step. It reports when none is left.
+func (t *Term) claimStep(ctx context.Context) (done bool, err error) {
 	lease, err := t.readRetained(ctx)
 	if err != nil {
 		return false, err
@@ -86,7 +84,7 @@ func (t *Term) claimStep(ctx context.Context, templates TemplateClient) (done bo
 		return false, err
 	}
 	r := record.RetainedLease(lease)
-	living, err := t.living(ctx, templates, l, r)
+	living, err := t.living(ctx, l, r)
 	if err != nil {
 		return false, err
 	}
@@ -125,7 +123,7 @@ func (t *Term) removeCopy(ctx context.Context, adopted string) error {
 			return nil, err
 		}
 		return record.WithoutIntent(lease), nil
-	}, nil)
+	}, func() {})
 	if err != nil {
 		return fmt.Errorf("remove the copy of the intent: %w", err)
 	}
@@ -133,11 +131,11 @@ func (t *Term) removeCopy(ctx context.Context, adopted string) error {
 }
 
 // living asks which templates exist, if the Leases name another one.
-func (t *Term) living(ctx context.Context, templates TemplateClient, l fencing.ElectionLease, r fencing.RetainedLease) (fencing.Living, error) {
+func (t *Term) living(ctx context.Context, l fencing.ElectionLease, r fencing.RetainedLease) (fencing.Living, error) {
 	if !fencing.NameOthers(l, r, t.settings.Template.UID) {
 		return nil, nil
 	}
-	list, err := templates.List(ctx, metav1.ListOptions{})
+	list, err := t.templates.List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("list the templates that a lease may belong to: %w", err)
 	}

@@ -21,9 +21,10 @@ const allActs = 1 << 20
 // Term is one stretch of leadership, safe for concurrent use. Every error of
 // its acts that is fencing.ErrFenced also ends it.
 type Term struct {
-	settings Settings
-	leases   LeaseClient
-	metrics  *Metrics
+	settings  Settings
+	leases    LeaseClient
+	templates TemplateClient
+	metrics   *Metrics
 	// candidate is nil in standalone mode.
 	candidate *candidate
 	end       context.CancelCauseFunc
@@ -195,16 +196,6 @@ func (t *Term) write(ctx context.Context, change func(*fencing.Intent)) error {
 func (t *Term) Check(ctx context.Context) error {
 	_, err := t.Intent(ctx)
 	return err
-}
-
-// CheckIntent is Check, and requires the intent to name the output. With
-// fencing.ErrSuperseded the term goes on, without that output.
-func (t *Term) CheckIntent(ctx context.Context, planID, checksum string) error {
-	intent, err := t.Intent(ctx)
-	if err != nil {
-		return err
-	}
-	return intent.Require(planID, checksum)
 }
 
 // Intent is the recorded intent, after a Check. It reads R before L: see fencing.Check.

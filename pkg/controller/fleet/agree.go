@@ -34,9 +34,8 @@ type observation struct {
 // account can be compared; else it is why recovery must not go on.
 func (o observation) doubt(templateUID string) *selection.Refusal {
 	if o.state == nil {
-		var refused *client.ConflictError
-		if errors.As(o.err, &refused) && refused.Conflict.Reason == api.ReasonWrongTemplate {
-			return o.foreign(templateUID, refused.Conflict.TemplateUID)
+		if c := conflictIn(o.err); c.Reason == api.ReasonWrongTemplate {
+			return o.foreign(templateUID, c.TemplateUID)
 		}
 		return o.silence()
 	}

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -51,13 +52,9 @@ func (e *rejectedError) Error() string {
 	return fmt.Sprintf("rejected at stage %s: %s", e.detail.Stage, e.detail.Message)
 }
 
-// violatedError says that the pod runs the output and its worker is not what the
+// errViolated says that the pod runs the output and its worker is not what the
 // files say. That is no proof, and the same output again does not cure it.
-type violatedError struct{ invariant string }
-
-func (e *violatedError) Error() string {
-	return fmt.Sprintf("the pod runs the output and violates %q", e.invariant)
-}
+var errViolated = errors.New("the pod runs the output and violates")
 
 // judge reads the answer to an apply.
 func (o *Prepared) judge(pod Pod, result *api.Result) (answer, error) {
@@ -65,15 +62,12 @@ func (o *Prepared) judge(pod Pod, result *api.Result) (answer, error) {
 	case !result.OK:
 		return answer{}, &rejectedError{ptr.Deref(result.Error, api.ErrorDetail{Message: "no reason given"})}
 	case result.InvariantViolation != "":
-		return answer{}, &violatedError{result.InvariantViolation}
+		return answer{}, fmt.Errorf("%w %q", errViolated, result.InvariantViolation)
 	case result.Mode != api.OutcomeScheduled:
 		return o.proof(o.entry(pod, result.Plans, result.HAProxy, result.Mode))
 	}
-	a := answer{entry: o.entry(pod, result.Plans, result.HAProxy, result.Mode), loadsAt: time.Now()}
-	if result.ReloadPendingAt != nil {
-		a.loadsAt = *result.ReloadPendingAt
-	}
-	return a, nil
+	loadsAt := ptr.Deref(result.ReloadPendingAt, time.Now())
+	return answer{entry: o.entry(pod, result.Plans, result.HAProxy, result.Mode), loadsAt: loadsAt}, nil
 }
 
 // after is the state of a pod that was brought from another one to the output.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -37,8 +39,6 @@ type decision struct {
 	epoch uint64
 	// haproxy is the version that accepts it.
 	haproxy string
-	// waiting are pods that a rehearsal found without an address, beside others that run.
-	waiting []string
 }
 
 // decide says which checkpoint a bootstrap pod would be started from now; the
@@ -53,15 +53,11 @@ func (f *Fleet) decide(ctx context.Context, fleet []observation, priority gate.P
 	}
 
 	// 1. The intent names the checkpoint.
-	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	intent, err := f.parts.Term.Intent(callCtx)
-	switch {
-	case errors.Is(err, fencing.ErrFenced):
+	intent, err := f.intent(ctx, "")
+	if err != nil {
 		return nil, err
-	case err != nil:
-		return nil, unreadable(ctx, selection.Refusal{Reason: checkpoint.ReasonIntentUnreadable, Message: "leases: expected to read the intent"}, err)
-	case !intent.HasPlan():
+	}
+	if !intent.HasPlan() {
 		return nil, &selection.Refusal{Reason: checkpoint.ReasonNoIntent, Checksum: intent.Checksum, Do: selection.DoFixRendering,
 			Message: "retained-state lease: expected an intent with plan and checksum, found none"}
 	}
@@ -105,20 +101,27 @@ func (f *Fleet) confirm(ctx context.Context, fleet []observation, target *Prepar
 	if len(refusals) > 0 {
 		return nil, joined(refusals)
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := f.parts.Term.CheckIntent(ctx, target.Plan.ID, target.Checksum())
-	switch {
-	case err == nil:
-		return bootstrap, nil
-	case errors.Is(err, fencing.ErrFenced):
+	intent, err := f.intent(ctx, target.Checksum())
+	if err != nil {
 		return nil, err
-	case errors.Is(err, fencing.ErrSuperseded):
+	}
+	if !intent.Names(target.Plan.ID, target.Checksum()) {
 		return nil, &selection.Refusal{Reason: checkpoint.ReasonIntentSuperseded, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("retained-state lease: expected an intent for plan %q, found a newer one", target.Plan.ID),
 			Do:      selection.DoFixRendering}
 	}
-	return nil, unreadable(ctx, selection.Refusal{Reason: checkpoint.ReasonIntentUnreadable, Checksum: target.Checksum(),
+	return bootstrap, nil
+}
+
+// intent checks both Leases and reads the intent. Its error is as decide's.
+func (f *Fleet) intent(ctx context.Context, checksum string) (fencing.Intent, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	intent, err := f.parts.Term.Intent(ctx)
+	if err == nil || errors.Is(err, fencing.ErrFenced) {
+		return intent, err
+	}
+	return intent, unreadable(ctx, selection.Refusal{Reason: checkpoint.ReasonIntentUnreadable, Checksum: checksum,
 		Message: "leases: expected to read the intent"}, err)
 }
 
@@ -206,4 +209,51 @@ func (f *Fleet) stored(ctx context.Context, intent fencing.Intent) (s selection.
 	}
 	s.After, err = f.output(ctx, ordinary)
 	return s, err
+}
+
+// output reads one HAProxyCfg live, nil if it does not exist. No request here carries a
+// resourceVersion, so that every answer is the newest.
+func (f *Fleet) output(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
+	cfg, err := f.parts.Haptic.HapticV1alpha1().HAProxyCfgs(f.settings.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s %s: %w", v1alpha1.KindCfg, name, err)
+	}
+	return cfg, nil
+}
+
+// children are all stored files of the namespace, by one list for each kind. Our own kinds hold nothing else, and no label
+// is the same in all releases; Secrets of every release carry their role.
+func (f *Fleet) children(ctx context.Context) ([]*checkpoint.StoredChild, error) {
+	stored, namespace := f.parts.Haptic.HapticV1alpha1(), f.settings.Template.Namespace
+	maps, err := stored.HAProxyMapFiles(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", v1alpha1.KindMapFile, err)
+	}
+	files, err := stored.HAProxyGeneralFiles(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", v1alpha1.KindGeneralFile, err)
+	}
+	lists, err := stored.HAProxyCRTListFiles(namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", v1alpha1.KindCRTListFile, err)
+	}
+	secrets, err := f.parts.Core.CoreV1().Secrets(namespace).List(ctx, metav1.ListOptions{LabelSelector: v1alpha1.LabelType})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", v1alpha1.KindSecret, err)
+	}
+	var children []*checkpoint.StoredChild
+	children = translated(children, maps.Items, record.MapFile)
+	children = translated(children, files.Items, record.GeneralFile)
+	children = translated(children, lists.Items, record.CRTListFile)
+	return translated(children, secrets.Items, record.Secret), nil
+}
+
+func translated[T any](children []*checkpoint.StoredChild, items []T, translate func(*T) *checkpoint.StoredChild) []*checkpoint.StoredChild {
+	for i := range items {
+		children = append(children, translate(&items[i]))
+	}
+	return children
 }

@@ -95,9 +95,9 @@ func (f *Fleet) attend(ctx context.Context, m *member) time.Duration {
 	}
 	report, wait := f.settle(m, Report{Pod: pod, Output: o}, a, err)
 	f.parts.Sink.Served(report)
+	f.advance()
 	f.mu.Unlock()
 	f.log(ctx, report)
-	f.advance()
 	return min(pause, wait)
 }
 
@@ -158,7 +158,7 @@ func (f *Fleet) bring(ctx context.Context, m *member, pod Pod, o *Prepared) (ans
 			m.repaired = false
 			return a, err
 		case violated && m.repaired:
-			return answer{}, &violatedError{state.InvariantViolation}
+			return answer{}, fmt.Errorf("%w %q", errViolated, state.InvariantViolation)
 		case m.output == o && m.scheduled, last != nil:
 			if refusal := o.refusalIn(state, before); refusal != nil {
 				return answer{}, refusal
@@ -210,8 +210,7 @@ func (f *Fleet) request(o *Prepared, at *api.State, epoch uint64) client.ApplyRe
 // mayRepeat decides whether the pod is worth reading again after an apply in the
 // epoch that had no result.
 func (f *Fleet) mayRepeat(ctx context.Context, err error, epoch uint64) bool {
-	var unanswered *client.UnansweredError
-	if errors.As(err, &unanswered) {
+	if _, unanswered := errors.AsType[*client.UnansweredError](err); unanswered {
 		return true // it may have been carried out, and the state tells
 	}
 	if floor, outranked := f.floorIn(err, epoch); outranked {
@@ -219,11 +218,7 @@ func (f *Fleet) mayRepeat(ctx context.Context, err error, epoch uint64) bool {
 		// the Lease can tell.
 		return f.raise(ctx, floor)
 	}
-	var conflict *client.ConflictError
-	if !errors.As(err, &conflict) {
-		return false
-	}
-	switch conflict.Conflict.Reason {
+	switch conflictIn(err).Reason {
 	case api.ReasonPrevMismatch, api.ReasonUnknownBaseline, api.ReasonStaleEpoch, api.ReasonTokenReused:
 		return true
 	}
@@ -246,12 +241,10 @@ func (f *Fleet) settle(m *member, report Report, a answer, err error) (Report, t
 		m.failures, pause = 0, followUp(time.Until(a.loadsAt))
 	default:
 		m.failures++
-		var rejected *rejectedError
-		var violated *violatedError
-		report.Rejected = errors.As(err, &rejected)
+		_, report.Rejected = errors.AsType[*rejectedError](err)
 		// The same bytes at once would end the same way, perhaps at the cost of a
 		// reload.
-		if !report.Rejected && !errors.As(err, &violated) {
+		if !report.Rejected && !errors.Is(err, errViolated) {
 			pause = backoff(m.failures, f.settings.DriftInterval)
 		}
 		report.Failures = m.failures

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -78,11 +79,12 @@ func exclusion(pod *corev1.Pod, now time.Time) string {
 	return ""
 }
 
-// HasMoved reports a change of a pod by which it may need another look. Readiness,
+// HasMoved reports a change of a pod by which it may have to be discovered again. Readiness,
 // which changes most often, is none.
 func HasMoved(before, after *corev1.Pod) bool {
 	return before.Status.PodIP != after.Status.PodIP || before.Status.Phase != after.Status.Phase ||
-		incarnation(before) != incarnation(after) || (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil)
+		incarnation(before) != incarnation(after) || (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) ||
+		!maps.Equal(before.Labels, after.Labels)
 }
 
 // incarnation changes when a container of the pod was restarted.

@@ -84,3 +84,13 @@ func TestIncarnationChangesWithARestart(t *testing.T) {
 		t.Errorf("a restart left %q", got)
 	}
 }
+
+func TestAPodWithOtherLabelsIsDiscoveredAgain(t *testing.T) {
+	selected := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "proxy"}}}
+	if !HasMoved(selected, &corev1.Pod{}) {
+		t.Error("HasMoved() = false for a pod that left the selector")
+	}
+	if HasMoved(selected, selected.DeepCopy()) {
+		t.Error("HasMoved() = true for an unchanged pod")
+	}
+}

@@ -52,9 +52,8 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 	klog.FromContext(ctx).V(2).Info("Could not announce epoch to pod", "pod", target.PodName, "epoch", epoch, "err", err)
 	// Other refusals come from the pod that has that address now, maybe one of
 	// another template, whose epochs are none of ours.
-	var conflict *client.ConflictError
-	if errors.As(err, &conflict) && conflict.Conflict.Reason == api.ReasonStaleEpoch {
-		return conflict.Conflict.EpochFloor, err
+	if c := conflictIn(err); c.Reason == api.ReasonStaleEpoch {
+		return c.EpochFloor, err
 	}
 	return 0, err
 }
@@ -107,10 +106,14 @@ func (f *Fleet) raise(ctx context.Context, floor uint64) bool {
 // because the counter was lost: this one never goes back behind its own tokens.
 // An apply that the term itself overtook by rising is only to be repeated.
 func (f *Fleet) floorIn(err error, sent uint64) (floor uint64, outranked bool) {
-	var conflict *client.ConflictError
-	if !errors.As(err, &conflict) {
-		return 0, false
-	}
-	c, epoch := conflict.Conflict, f.parts.Term.Epoch()
+	c, epoch := conflictIn(err), f.parts.Term.Epoch()
 	return c.EpochFloor, (c.Reason == api.ReasonStaleEpoch || c.Reason == api.ReasonTokenReused) && c.EpochFloor >= epoch && sent >= epoch
+}
+
+// conflictIn is why an agent refused a request with 409, zero for any other error.
+func conflictIn(err error) api.Conflict {
+	if refused, ok := errors.AsType[*client.ConflictError](err); ok {
+		return refused.Conflict
+	}
+	return api.Conflict{}
 }

@@ -8,11 +8,17 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/lru"
 
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
+	"github.com/holdfast-project/holdfast/pkg/agent/client"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/controller/gate"
+	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
 // maxParallel bounds the applies that are under way at once. It is high: pods
@@ -30,8 +36,10 @@ type Fleet struct {
 	// read, so that a fleet's worth of pods at one plan does not send it a hundred times.
 	plans    *lru.Cache
 	fetching *semaphore.Weighted
-	// wake is raised to look at the fleet again, and changed to rehearse again.
+	// wake is raised to discover the fleet again, and changed to rehearse again.
 	wake, changed Signal
+	// progress is raised for the drain whenever a pod has answered or left.
+	progress Signal
 	// rising is held while the epoch rises.
 	rising *semaphore.Weighted
 	// applies are those under way. To take all of them is to wait for their end,
@@ -50,8 +58,6 @@ type Fleet struct {
 	deployed, converged *Prepared
 	// underway is when the first output was deployed that no rehearsal has counted yet.
 	underway time.Time
-	// progress is closed and replaced whenever a pod has answered or left.
-	progress chan struct{}
 	// cause is why nothing can be rendered, nil while nothing is to be recovered.
 	cause *cause
 
@@ -100,7 +106,7 @@ func New(settings Settings, parts Parts, metrics *Metrics) *Fleet {
 	settings.Timeout = cmp.Or(settings.Timeout, DefaultTimeout)
 	f := &Fleet{
 		settings: settings, parts: parts, metrics: metrics, plans: lru.New(maxKnownPlans), fetching: semaphore.NewWeighted(1),
-		wake: NewSignal(), changed: NewSignal(), progress: make(chan struct{}),
+		wake: NewSignal(), changed: NewSignal(), progress: NewSignal(),
 		rising: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
 	}
 	f.recoverable, f.endRecovery = context.WithCancel(context.Background())
@@ -136,8 +142,8 @@ func (f *Fleet) Run(ctx context.Context) {
 // Wake has the fleet discovered again.
 func (f *Fleet) Wake() { f.wake.Raise() }
 
-// Signal holds at most one wish to look again, so that any number of changes
-// cost one look.
+// Signal holds at most one request to reconcile, so that any number of changes
+// cost one pass.
 type Signal chan struct{}
 
 // NewSignal makes one that is not raised.
@@ -195,14 +201,14 @@ func (f *Fleet) Deploy(o *Prepared) {
 
 // Drain ends recovery and waits until every pod has answered for the deployed
 // output, scheduled reloads included. It returns early with an error when ctx
-// ends, and may be called again.
+// ends, and may be called again once it has returned.
 func (f *Fleet) Drain(ctx context.Context) error {
 	if err := f.Acquire(ctx); err != nil {
 		return err
 	}
 	for {
 		f.mu.Lock()
-		waiting, progress := 0, f.progress
+		waiting := 0
 		for _, m := range f.members {
 			if f.deployed != nil && (m.output != f.deployed || m.scheduled) {
 				waiting++
@@ -213,7 +219,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 			return f.rest(ctx, "deployments under way")
 		}
 		select {
-		case <-progress:
+		case <-f.progress:
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for %d pods that have yet to load the last output: %w", waiting, ctx.Err())
 		}
@@ -226,6 +232,7 @@ func (f *Fleet) discover(ctx context.Context) (excluded []string) {
 	pods, excluded := f.parts.Pods()
 	here, changed := make(map[string]bool, len(pods)), false
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, pod := range pods {
 		here[pod.UID] = true
 		m, known := f.members[pod.UID]
@@ -251,9 +258,6 @@ func (f *Fleet) discover(ctx context.Context) (excluded []string) {
 	}
 	if changed {
 		f.parts.Sink.Living(pods)
-	}
-	f.mu.Unlock()
-	if changed {
 		f.changed.Raise()
 		f.advance()
 	}
@@ -261,10 +265,9 @@ func (f *Fleet) discover(ctx context.Context) (excluded []string) {
 }
 
 // advance wakes a drain, and reports the first time that all pods run the output.
+// The fleet's lock is held.
 func (f *Fleet) advance() {
-	f.mu.Lock()
-	close(f.progress)
-	f.progress = make(chan struct{})
+	f.progress.Raise()
 	o := f.deployed
 	converged := o != nil && o != f.converged && len(f.members) > 0
 	for _, m := range f.members {
@@ -272,10 +275,83 @@ func (f *Fleet) advance() {
 	}
 	if converged {
 		f.converged = o
-	}
-	f.mu.Unlock()
-	if converged {
 		f.metrics.Active.Set(0)
 		f.Wake()
 	}
 }
+
+// Agents are the agents of the fleet, until they are closed. The agent client is
+// one.
+type Agents interface {
+	State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error)
+	Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error)
+	Announce(ctx context.Context, target client.Target, epoch uint64) (api.Floor, error)
+	Close()
+}
+
+// Term is the right to act. The election's term is one.
+type Term interface {
+	Epoch() uint64
+	// Claim tells the term from others of the same epoch.
+	Claim() string
+	// Reclaim lifts the epoch above one that a pod has seen, if the term holds.
+	Reclaim(ctx context.Context, floor uint64) error
+	// Intent is the recorded intent, after a check of both Leases.
+	Intent(ctx context.Context) (fencing.Intent, error)
+	// Activate marks recovery as in force on the retained-state Lease, or with
+	// nil as over.
+	Activate(ctx context.Context, active *fencing.Active) error
+	// Rehearse makes the answer of a rehearsal known there.
+	Rehearse(ctx context.Context, answer fencing.Rehearsal) error
+}
+
+// Sink takes what is found out. Its methods must not block, nor call the Fleet.
+type Sink interface {
+	Served(report Report)
+	// Living takes all pods of the fleet, after each change.
+	Living(pods []Pod)
+	// Event is a Warning event on the template, which is stored sooner or later.
+	Event(reason, note string)
+	// Health is what recovery has to say now, empty when nothing.
+	Health(text string)
+}
+
+// Parts are what a Fleet works with.
+type Parts struct {
+	Agents Agents
+	Term   Term
+	Sink   Sink
+	// Haptic and Core read what is stored, live. Nothing may come from a cache.
+	Haptic versioned.Interface
+	Core   kubernetes.Interface
+	// Pods are the discovered pods, and those that are not counted.
+	Pods func() (counted []Pod, excluded []string)
+	// Selector matches the labels of the fleet's pods.
+	Selector func() labels.Selector
+	// Check runs HAProxy's current binary over a checkpoint. Its error says that
+	// the request was given up.
+	Check func(ctx context.Context, output *checkpoint.Output, priority gate.Priority) (gate.Verdict, error)
+	// Promoted gives a notice for each checkpoint that was promoted.
+	Promoted <-chan struct{}
+}
+
+// Settings tune a Fleet. Zero durations take their defaults.
+type Settings struct {
+	Template checkpoint.Template
+	// MinReloadInterval is the least time between two reloads of a pod, which its
+	// agent keeps. What needs no reload never waits.
+	MinReloadInterval time.Duration
+	// DriftInterval is the time until a pod at rest is read again.
+	DriftInterval time.Duration
+	// Timeout bounds one attempt to bring one pod to an output.
+	Timeout time.Duration
+	// PublishInterval is the least time between two checkpoints.
+	PublishInterval time.Duration
+}
+
+// Defaults of Settings.
+const (
+	DefaultMinReloadInterval = 2 * time.Second
+	DefaultDriftInterval     = 60 * time.Second
+	DefaultTimeout           = 30 * time.Second
+)

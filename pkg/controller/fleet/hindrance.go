@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,38 +14,26 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/selection"
 )
 
 // hindrance is what keeps another pod like the named one from starting: the refusal of an
-// earlier pod, a quota that would refuse the next one, or, if no name is given because
-// none is left, what the fleet's pods wait for. The error tells what is not known.
-func (f *Fleet) hindrance(ctx context.Context, name string) (*selection.Refusal, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	waits, unread := f.waiting(ctx)
-	if name == "" {
-		return waits, unread
-	}
+// earlier pod, or a quota that would refuse the next one. The error says what is not known.
+func (f *Fleet) hindrance(ctx context.Context, name string) (_ *selection.Refusal, unread error) {
 	pod, err := f.parts.Core.CoreV1().Pods(f.settings.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("read pod %s: %w", name, err)
-	}
-	// A pod that waits beside others may wait for a place that a replacement has.
-	if waits != nil {
-		unread = waits
 	}
 	// A StatefulSet has no such condition. That of a Deployment may be about pods of another
 	// template, where those of this one are still replaced.
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "ReplicaSet" {
 		set, err := f.parts.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).Get(ctx, owner.Name, metav1.GetOptions{})
 		if err != nil {
-			unread = cmp.Or(unread, fmt.Errorf("read ReplicaSet %s: %w", owner.Name, err))
-			set = &appsv1.ReplicaSet{}
-		}
-		if refusal := refused(set); refusal != nil {
+			unread = fmt.Errorf("read ReplicaSet %s: %w", owner.Name, err)
+		} else if refusal := refused(set); refusal != nil {
 			return refusal, nil
 		}
 	}
@@ -196,8 +183,8 @@ func demand(pod *corev1.Pod, name corev1.ResourceName) (sum resource.Quantity, u
 		if !declared && (key == "cpu" || key == "memory") {
 			return sum, c.Name
 		}
-		if i < max(1, len(pod.Spec.Containers)) {
-			sum.Add(amount) // init containers have ended before the others begin
+		if i < max(1, len(pod.Spec.Containers)) || ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways {
+			sum.Add(amount) // init containers, but for sidecars, have ended before the others begin
 		}
 	}
 	return sum, ""

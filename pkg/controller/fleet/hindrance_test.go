@@ -112,3 +112,13 @@ func TestP46WhatKeepsPodsFromBeingMade(t *testing.T) {
 		})
 	}
 }
+
+func TestSidecarsCountForAQuotaAndOtherInitContainersDoNot(t *testing.T) {
+	plain := corev1.Container{Resources: corev1.ResourceRequirements{Requests: amounts("memory", "1Gi")}}
+	sidecar := plain
+	sidecar.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
+	pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{plain}, InitContainers: []corev1.Container{plain, sidecar}}}
+	if got, _ := demand(pod, "requests.memory"); got.String() != "2Gi" {
+		t.Errorf("demand() = %s, want 2Gi", &got)
+	}
+}

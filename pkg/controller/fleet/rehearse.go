@@ -54,9 +54,9 @@ func (f *Fleet) Rehearse(ctx context.Context) {
 func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	// 1. What recovery would do with the fleet and the store as they are.
 	fleet := f.read(ctx)
-	d, unread, err := f.wouldStart(ctx, fleet)
-	var refusal *selection.Refusal
-	if ctx.Err() != nil || err != nil && !errors.As(err, &refusal) {
+	answer, err := f.wouldStart(ctx, fleet)
+	refusal, refused := errors.AsType[*selection.Refusal](err)
+	if ctx.Err() != nil || err != nil && !refused {
 		return f.settings.DriftInterval // a lost term ends by itself
 	}
 
@@ -64,7 +64,7 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	// checkpoint of a deployed output is on its way within its normal time.
 	f.mu.Lock()
 	normal := time.Until(f.underway.Add(f.settings.PublishInterval + retentionTime))
-	stands := refusal != nil && (refusal.Quiet || refusal.Reason == checkpoint.ReasonSnapshotChanged || normal > 0)
+	stands := refused && (refusal.Quiet || refusal.Reason == checkpoint.ReasonSnapshotChanged || normal > 0)
 	if !stands {
 		f.underway = time.Time{}
 	}
@@ -73,15 +73,9 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 		return max(normal, rehearsalPause)
 	}
 
-	// 3. The answer is made known. What could not be looked at may be there for another leader.
-	answer := fencing.Rehearsal{Answer: fencing.AnswerTrue, Since: time.Now().UTC().Truncate(time.Second)}
-	if refusal == nil {
-		answer.Reason, answer.Checksum, answer.Pods = string(checkpoint.ReasonRecoverable), d.Checksum(), d.waiting
-		answer.Message = "Replacement pods would be started from checkpoint " + d.choice.Name + unread
-		if pods, text := d.otherHAProxy(fleet); len(pods) > 0 {
-			answer.Reason, answer.Pods, answer.Message = string(checkpoint.ReasonHAProxyDiffers), pods, text+unread
-		}
-	} else {
+	// 3. The answer is made known. What could not be read may be there for another leader.
+	answer.Since = time.Now().UTC().Truncate(time.Second)
+	if refused {
 		answer.Answer, answer.Reason, answer.Pods = fencing.AnswerFalse, string(refusal.Reason), refusal.Pods
 		answer.Checksum, answer.Message = refusal.Checksum, Cut(refusal.Text()+also(refusal), MaxNoteBytes)
 		switch refusal.Reason {
@@ -104,38 +98,48 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	return f.settings.DriftInterval
 }
 
-// wouldStart is the decision by which one more pod would be started now. Its error is as
-// decide's. unread says what could not be looked at, for want of a right or an answer.
-func (f *Fleet) wouldStart(ctx context.Context, fleet []observation) (d *decision, unread string, err error) {
-	if d, err = f.decide(ctx, fleet, gate.Rehearsal); err != nil {
-		return nil, "", err
-	}
-	for _, o := range fleet {
-		// The next pod would refuse the checkpoint as well.
-		var rejected *rejectedError
-		if o.state.IsBootstrap() && errors.As(d.refusalIn(o.state, nil), &rejected) {
-			return nil, "", d.rejection(o.pod, rejected)
-		}
+// wouldStart is the answer if one more pod would be started now, with what could not be
+// read for want of a right or an answer. Its error is as decide's.
+func (f *Fleet) wouldStart(ctx context.Context, fleet []observation) (fencing.Rehearsal, error) {
+	d, err := f.decide(ctx, fleet, gate.Rehearsal)
+	if err != nil {
+		return fencing.Rehearsal{}, err
 	}
 	one := "" // any will do
 	for _, o := range fleet {
+		// The next pod would refuse the checkpoint as well.
+		if rejected, ok := errors.AsType[*rejectedError](d.refusalIn(o.state, nil)); ok && o.state.IsBootstrap() {
+			return fencing.Rehearsal{}, d.rejection(o.pod, rejected)
+		}
 		one = max(one, o.pod.Name)
 	}
-	refusal, err := f.hindrance(ctx, one)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	waits, unread := f.waiting(ctx)
+	refusal := waits
+	if one != "" {
+		// A pod that waits beside others may wait for a place that a replacement has.
+		refusal, err = f.hindrance(ctx, one)
+		unread = errors.Join(unread, err)
+	}
+	answer := fencing.Rehearsal{Answer: fencing.AnswerTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
+	doubt := ""
 	switch {
 	case refusal != nil:
 		refusal.Checksum = d.Checksum()
-		return nil, "", refusal
-	case errors.As(err, &refusal):
-		d.waiting = refusal.Pods
-		return d, "; but one is waiting: " + refusal.Message, nil
-	case err != nil:
-		return d, "; but not known is whether they can be created: " + brief(err.Error()), nil
+		return fencing.Rehearsal{}, refusal
+	case waits != nil:
+		answer.Pods, doubt = waits.Pods, "; but one is waiting: "+waits.Message
+	case unread != nil:
+		doubt = "; but not known is whether they can be created: " + brief(unread.Error())
+	case one == "":
+		doubt = "; but whether any can be created is not known without a pod"
 	}
-	if one == "" {
-		return d, "; but whether any can be created is not known without a pod", nil
+	answer.Message = "Replacement pods would be started from checkpoint " + d.choice.Name + doubt
+	if pods, text := d.otherHAProxy(fleet); len(pods) > 0 {
+		answer.Reason, answer.Pods, answer.Message = string(checkpoint.ReasonHAProxyDiffers), pods, text+doubt
 	}
-	return d, "", nil
+	return answer, nil
 }
 
 // otherHAProxy names the first pods with another version of HAProxy than the one that

@@ -129,9 +129,8 @@ func (f *Fleet) start(ctx context.Context, at observation, d *decision) error {
 	}
 	first := err
 	for began := time.Now(); ; {
-		var unanswered *client.UnansweredError
-		switch {
-		case !errors.As(err, &unanswered) && !a.isScheduled():
+		switch _, unanswered := errors.AsType[*client.UnansweredError](err); {
+		case !unanswered && !a.isScheduled():
 			return err
 		case ctx.Err() != nil, time.Since(began) >= resolveLimit:
 			return cmp.Or(first, err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,7 +49,9 @@ type world struct {
 	promoted     chan struct{}
 	reclaimErr   error
 	reclaims     []uint64
-	// atConfirm runs ahead of each check of the intent.
+	// decided says that HAProxy accepted a checkpoint for recovery, so that the next read of
+	// the intent confirms it. atConfirm runs ahead of that read.
+	decided   atomic.Bool
 	atConfirm func()
 
 	store   *hookedStore
@@ -212,25 +215,16 @@ func (w *world) check() error {
 }
 
 func (w *world) Intent(context.Context) (fencing.Intent, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.intent, w.check()
-}
-
-func (w *world) CheckIntent(_ context.Context, planID, checksum string) error {
-	if w.atConfirm != nil {
+	confirms := w.decided.Swap(false)
+	if confirms && w.atConfirm != nil {
 		w.atConfirm()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := w.check(); err != nil {
-		return err
+	if confirms && w.check() == nil {
+		w.order = append(w.order, "confirm "+w.intent.PlanID)
 	}
-	if !w.intent.Names(planID, checksum) {
-		return fmt.Errorf("check: %w", fencing.ErrSuperseded)
-	}
-	w.order = append(w.order, "confirm "+planID)
-	return nil
+	return w.intent, w.check()
 }
 
 func (w *world) Activate(_ context.Context, active *fencing.Active) error {
@@ -293,6 +287,7 @@ func (w *world) judge(ctx context.Context, _ *checkpoint.Output, priority gate.P
 	if err := ctx.Err(); err != nil {
 		return gate.Verdict{}, err
 	}
+	w.decided.Store(priority == gate.Recovery && w.verdict.Outcome == gate.Valid && w.gateErr == nil)
 	return w.verdict, w.gateErr
 }
 

@@ -21,17 +21,11 @@ type objectKey struct {
 	kind, name string
 }
 
-// listed is what one list per kind showed, in order of kinds and names.
-type listed struct {
-	all   []*child
-	found map[objectKey]*child
-}
-
 // list reads files live, each kind once and side by side. Those of the ordinary
 // output carry the same label in every form that was ever published. Those of one
 // checkpoint, which HAPTIC 0.5 wrote, have no label in common: without a selector
 // every file in the namespace is read. All Secrets that store files have a role.
-func list(ctx context.Context, kinds []*kind, selector string) (*listed, error) {
+func list(ctx context.Context, kinds []*kind, selector string) ([]*child, error) {
 	lists := make([][]*child, len(kinds))
 	var group errgroup.Group
 	for i, k := range kinds {
@@ -49,19 +43,7 @@ func list(ctx context.Context, kinds []*kind, selector string) (*listed, error) 
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	l := &listed{all: slices.Concat(lists...), found: map[objectKey]*child{}}
-	for _, c := range l.all {
-		l.found[c.key()] = c
-	}
-	return l, nil
-}
-
-// stored gives what was listed as values for verification.
-func (l *listed) stored() (all []*checkpoint.StoredChild) {
-	for _, c := range l.all {
-		all = append(all, c.stored)
-	}
-	return all
+	return slices.Concat(lists...), nil
 }
 
 // childSet is the children that a publication needs, and what it knows of them.
@@ -76,7 +58,7 @@ type childSet struct {
 	// keep their claim; all others get a fresh one, so that a deletion which is
 	// under way loses.
 	committed map[objectKey]bool
-	listed    *listed
+	listed    []*child
 }
 
 // wantedObject is an object as it should be, and what is stored of it.
@@ -93,6 +75,10 @@ type wantedObject struct {
 // ensureChildren makes every file of the output exist as it should be. It gives
 // what is stored of each, and whether anything had to be written.
 func (p *Publisher) ensureChildren(ctx context.Context, e *encoded, set childSet) (children []wantedObject, wrote bool, err error) {
+	found := make(map[objectKey]*child, len(set.listed))
+	for _, c := range set.listed {
+		found[c.key()] = c
+	}
 	children = make([]wantedObject, len(e.files))
 	var due []*wantedObject
 	for i := range e.files {
@@ -100,7 +86,7 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encoded, set childSet
 		key := objectKey{kind: f.Family.Kind(), name: set.name(f)}
 		c := &children[i]
 		*c = wantedObject{
-			key: key, file: f, stored: set.listed.found[key], committed: set.committed[key],
+			key: key, file: f, stored: found[key], committed: set.committed[key],
 			want: buildChild(f, metav1.ObjectMeta{
 				Name: key.name, Namespace: p.settings.Template.Namespace, Labels: set.labels, OwnerReferences: []metav1.OwnerReference{*set.owner},
 			}, set.claim),
@@ -122,7 +108,7 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encoded, set childSet
 	return children, len(due) > 0, err
 }
 
-// writeObject is called right behind a look at the Leases.
+// writeObject is called right behind a check of the Leases.
 func (p *Publisher) writeObject(ctx context.Context, c *wantedObject) error {
 	var written *child
 	var err error
@@ -161,9 +147,9 @@ func (c *wantedObject) due() (write bool, err error) {
 	case current == nil:
 		return true, nil
 	case current.GetDeletionTimestamp() != nil:
-		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, ErrTerminating)
+		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errTerminating)
 	case !ours && metav1.GetControllerOf(current) != nil:
-		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, ErrForeign)
+		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errForeign)
 	}
 	if claim := current.claim(); c.committed && claim != "" {
 		c.want.GetAnnotations()[v1alpha1.AnnotationAuxiliaryClaim] = claim
@@ -202,8 +188,8 @@ func storesFile(stored *checkpoint.StoredChild, f *file) bool {
 const maxParallelWrites = 8
 
 // writeTogether makes n writes, as many side by side as may be. Those leave in
-// the moment in which one look at the Leases allows them all; a write that is
-// tried again needs a look of its own. After an error no other group begins, and
+// the moment in which one check of the Leases allows them all; a write that is
+// tried again needs a check of its own. After an error no other group begins, and
 // what is under way is waited for, since a write that is broken off may have
 // happened all the same.
 func (p *Publisher) writeTogether(ctx context.Context, n int, write func(i int) error) error {
@@ -226,8 +212,8 @@ func (p *Publisher) writeTogether(ctx context.Context, n int, write func(i int) 
 }
 
 // deleteChildren deletes what was listed and is garbage.
-func (p *Publisher) deleteChildren(ctx context.Context, found *listed, garbage func(*child) bool) error {
-	candidates := slices.DeleteFunc(slices.Clone(found.all), func(c *child) bool { return !garbage(c) })
+func (p *Publisher) deleteChildren(ctx context.Context, found []*child, garbage func(*child) bool) error {
+	candidates := slices.DeleteFunc(slices.Clone(found), func(c *child) bool { return !garbage(c) })
 	return p.writeTogether(ctx, len(candidates), func(i int) error {
 		_, err := p.deleteChild(ctx, candidates[i])
 		return err
@@ -237,7 +223,7 @@ func (p *Publisher) deleteChildren(ctx context.Context, found *listed, garbage f
 // deleteChild deletes an object that nothing references, as it was judged. Only
 // a write that left its claim alone, such as a status, may be in between: a new
 // claim means that a publication is about to reference it. It is called right
-// behind a look at the Leases, and tells whether the object is gone.
+// behind a check of the Leases, and tells whether the object is gone.
 func (p *Publisher) deleteChild(ctx context.Context, judged *child) (gone bool, err error) {
 	if judged.GetDeletionTimestamp() != nil {
 		return false, nil
@@ -262,13 +248,4 @@ func (p *Publisher) deleteChild(ctx context.Context, judged *child) (gone bool, 
 		return false, fmt.Errorf("delete %s %s: %w", judged.kind.name, judged.GetName(), err)
 	}
 	return true, nil
-}
-
-// deleteExactly lets a deletion hit nothing but what was judged.
-func deleteExactly(object metav1.Object) metav1.DeleteOptions {
-	uid, version, background := object.GetUID(), object.GetResourceVersion(), metav1.DeletePropagationBackground
-	return metav1.DeleteOptions{
-		Preconditions:     &metav1.Preconditions{UID: &uid, ResourceVersion: &version},
-		PropagationPolicy: &background,
-	}
 }

@@ -73,8 +73,8 @@ func (r *retention) blame(verdict *checkpoint.Verdict) {
 	}
 	a := &verdict.Artifacts[i]
 	r.cause, r.wrong = fmt.Sprintf("file %s: %s", a.Path, r.cause), nil
-	if c := r.found.found[objectKey{a.Kind, a.Object}]; c != nil {
-		r.wrong = c
+	if at := slices.IndexFunc(r.found, func(c *child) bool { return c.key() == objectKey{a.Kind, a.Object} }); at >= 0 {
+		r.wrong = r.found[at]
 	}
 }
 

@@ -232,8 +232,8 @@ func TestForgedOwnershipIsNeverPromoted(t *testing.T) {
 			key := change(t, api)
 			edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.RetainedConfigs = o.Status.RetainedConfigs[1:] })
 			was := api.stored(key)
-			if err := p.checkpointNow(t, site(t, "a")); !errors.Is(err, ErrForeign) {
-				t.Errorf("publication = %v, want ErrForeign", err)
+			if err := p.checkpointNow(t, site(t, "a")); !errors.Is(err, errForeign) {
+				t.Errorf("publication = %v, want errForeign", err)
 			}
 			if diff := cmp.Diff(was, api.stored(key)); diff != "" {
 				t.Errorf("the foreign object was changed (-was +is):\n%s", diff)
@@ -302,8 +302,8 @@ func TestWhatDoesNotReadBackIsNeverPromoted(t *testing.T) {
 				}
 				return nil
 			})
-			if err := p.checkpointNow(t, site(t, "b")); !errors.Is(err, ErrNotVerified) {
-				t.Errorf("publication = %v, want ErrNotVerified", err)
+			if err := p.checkpointNow(t, site(t, "b")); !errors.Is(err, errNotVerified) {
+				t.Errorf("publication = %v, want errNotVerified", err)
 			}
 			api.hooks(nil, nil)
 			if !changed.Load() {

@@ -22,7 +22,7 @@
 // output; files get theirs in a round that comes every minute, so that a reload
 // costs writes by pods and not by files. They make way for a drain.
 //
-// One Publisher serves one term, in one goroutine, and is thrown away with it;
+// One Publisher serves one term, one step at a time, and is thrown away with it;
 // only the files of one output are written side by side. Its limits: a
 // checkpoint whose output the term never saw acknowledged cannot be repaired, a
 // file that is being deleted holds up what needs it, and shared files are known

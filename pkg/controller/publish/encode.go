@@ -3,6 +3,7 @@ package publish
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -150,6 +151,20 @@ func differing(a, b []byte) (restA, restB []byte) {
 	}
 	_, lines, _ := bytes.Cut(a[len(a)-same:], []byte("\n"))
 	return a[:len(a)-len(lines)], b[:len(b)-len(lines)]
+}
+
+// SizeError says that an output could not be stored as it is.
+type SizeError struct {
+	// File is the path of the file, or of the configuration.
+	File string
+	// What was measured: "object", "checkpoint object" or "secret data".
+	What string
+	// Bytes is the stored size, with encoding, and Limit what may be stored.
+	Bytes, Limit int
+}
+
+func (e *SizeError) Error() string {
+	return fmt.Sprintf("%s would be stored with %d bytes of %s, at most %d can be stored", e.File, e.Bytes, e.What, e.Limit)
 }
 
 // measure finds the largest object, or what does not fit.

@@ -151,7 +151,11 @@ func (c *child) apply(ctx context.Context, patch []byte, manager string) (*child
 		Param("fieldManager", manager).Param("force", "true").Body(patch))
 }
 
+// delete hits nothing but what was judged.
 func (c *child) delete(ctx context.Context) error {
-	options := deleteExactly(c)
+	options := metav1.DeleteOptions{
+		Preconditions:     &metav1.Preconditions{UID: new(c.GetUID()), ResourceVersion: new(c.GetResourceVersion())},
+		PropagationPolicy: new(metav1.DeletePropagationBackground),
+	}
 	return c.kind.do(ctx, c.kind.client.Delete().Name(c.GetName()).Body(&options)).Error()
 }

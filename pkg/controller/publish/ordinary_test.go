@@ -116,8 +116,8 @@ func TestAnObjectWithAnotherOwnerIsLeftAlone(t *testing.T) {
 	must(t, p.outputNow(t, site(t, "a")))
 	edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences[0].UID = types.UID(api.other.UID) })
 	api.took()
-	if err := p.outputNow(t, site(t, "b")); !errors.Is(err, ErrForeign) {
-		t.Errorf("publication over a foreign output = %v, want ErrForeign", err)
+	if err := p.outputNow(t, site(t, "b")); !errors.Is(err, errForeign) {
+		t.Errorf("publication over a foreign output = %v, want errForeign", err)
 	}
 	for _, r := range api.took() {
 		if r.writes() {
@@ -143,8 +143,8 @@ func TestAFileThatIsBeingDeletedCannotSatisfyAPublication(t *testing.T) {
 	key := objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]}
 	edit(api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = []string{"example.org/held"} })
 	api.remove(key)
-	if err := p.outputNow(t, site(t, "a")); !errors.Is(err, ErrTerminating) {
-		t.Errorf("publication = %v, want ErrTerminating", err)
+	if err := p.outputNow(t, site(t, "a")); !errors.Is(err, errTerminating) {
+		t.Errorf("publication = %v, want errTerminating", err)
 	}
 	edit(api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = nil })
 	must(t, p.outputNow(t, site(t, "a")))

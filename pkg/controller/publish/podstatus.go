@@ -28,7 +28,7 @@ const (
 	// gatherTime is what entries wait for others: the pods of a fleet reload one
 	// after another, and some report it twice.
 	gatherTime = time.Second
-	// confirmedFor is how long one look at the Leases allows entries.
+	// confirmedFor is how long one check of the Leases allows entries.
 	confirmedFor = time.Second
 )
 
@@ -98,7 +98,7 @@ func (p *Publisher) applyEntries(ctx context.Context, round bool) error {
 		if err != nil {
 			return err
 		}
-		carriers = append(carriers, slices.DeleteFunc(files.all, func(c *child) bool { return !isControlledBy(c, outputOwner(ordinary)) })...)
+		carriers = append(carriers, slices.DeleteFunc(files, func(c *child) bool { return !isControlledBy(c, outputOwner(ordinary)) })...)
 		p.statuses.forget(carriers)
 		if err := p.removeEntries(ctx, carriers); err != nil {
 			return err
@@ -150,10 +150,10 @@ func (p *Publisher) removeEntries(ctx context.Context, carriers []*child) error 
 // applyEntry applies one entry and remembers what the object showed then. What
 // the API server refuses for good is logged and left.
 func (p *Publisher) applyEntry(ctx context.Context, on *child, entry v1alpha1.PodDeploymentStatus) error {
-	// Entries go out many at a time behind one look at the Leases, where any other
+	// Entries go out many at a time behind one check of the Leases, where any other
 	// write has its own. An entry names no file and moves no pointer, and it carries
 	// the version of its object: it loses against whatever a later term wrote there,
-	// and then the Leases are looked at again.
+	// and then the Leases are checked again.
 	if now := time.Now(); now.Sub(p.confirmed) >= confirmedFor {
 		if err := p.fence.Check(ctx); err != nil {
 			return err
@@ -165,7 +165,7 @@ func (p *Publisher) applyEntry(ctx context.Context, on *child, entry v1alpha1.Po
 	known := applied{uid: on.GetUID(), entry: entry}
 	if err != nil {
 		err = explain(err, "apply the entry of pod %s to %s %s", entry.PodName, on.kind.name, on.GetName())
-		if !errors.Is(err, ErrRefused) {
+		if !errors.Is(err, errRefused) {
 			return err
 		}
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()

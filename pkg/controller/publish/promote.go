@@ -94,7 +94,7 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 		return explain(err, "write the pointers of output %s", ordinary.Name)
 	}
 	if !slices.Equal(c.output().Status.RetainedConfigs, changed.Status.RetainedConfigs) {
-		return fmt.Errorf("%w: HAProxyCfg/%s: status.retainedConfigs was not stored as it was written; see whether the definition of HAProxyCfg lacks it", ErrNotVerified, ordinary.Name)
+		return fmt.Errorf("%w: HAProxyCfg/%s: status.retainedConfigs was not stored as it was written; see whether the definition of HAProxyCfg lacks it", errNotVerified, ordinary.Name)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 // that a checkpoint of HAPTIC 0.5 or 0.6 owns go with their owner. The files come from the list made before
 // the references are read here, so that one created since is left for the next
 // time.
-func (p *Publisher) collect(ctx context.Context, pointers []checkpoint.Pointer, intended string, found *listed) error {
+func (p *Publisher) collect(ctx context.Context, pointers []checkpoint.Pointer, intended string, found []*child) error {
 	stored, err := p.listCheckpoints(ctx)
 	if err != nil {
 		return err

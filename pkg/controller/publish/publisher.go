@@ -1,13 +1,17 @@
 package publish
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -28,9 +32,9 @@ type Publisher struct {
 	sink     Sink
 	metrics  *Metrics
 
-	wake    chan struct{}
-	flushes chan func(term context.Context)
-	stopped chan struct{}
+	wake chan struct{}
+	// busy is held for a step of Run, or for a flush.
+	busy *semaphore.Weighted
 
 	// prepared is the output that was encoded last.
 	prepared atomic.Pointer[encoded]
@@ -45,14 +49,14 @@ type Publisher struct {
 	// living is nil until the fleet is known.
 	living  map[string]string
 	blocked bool
-	// interrupt cancels the publication under way, nil without one.
+	// interrupt cancels the publication under way, if there is one.
 	interrupt context.CancelCauseFunc
-	// flushing counts the flushes that wait for their slot, and makeWay ends the
+	// flushing counts the flushes that wait or run, and makeWay ends the
 	// writes of per-pod entries for them.
 	flushing int
 	makeWay  context.CancelFunc
 
-	// The rest belongs to the goroutine of Run.
+	// The rest belongs to the holder of busy.
 	statuses                   *statuses
 	output, checkpoint, status slot
 	// outputDone was published last, and outputRefused is what the API server
@@ -89,7 +93,8 @@ type Sink interface {
 func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Metrics) *Publisher {
 	return &Publisher{
 		settings: settings, clients: clients, fence: fence, sink: sink, metrics: metrics,
-		Promoted: make(chan struct{}, 1), wake: make(chan struct{}, 1), flushes: make(chan func(context.Context)), stopped: make(chan struct{}), makeWay: func() {},
+		Promoted: make(chan struct{}, 1), wake: make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
+		interrupt: func(error) {}, makeWay: func() {},
 		entries: map[string]v1alpha1.PodDeploymentStatus{},
 		statuses: &statuses{
 			room: fleetRoom, entries: map[string]v1alpha1.PodDeploymentStatus{}, due: map[string]bool{}, applied: map[appliedKey]applied{},
@@ -160,9 +165,7 @@ func (p *Publisher) Pods(living map[string]string) {
 func (p *Publisher) Block() {
 	p.change(func() {
 		p.blocked = true
-		if p.interrupt != nil {
-			p.interrupt(ErrBlocked)
-		}
+		p.interrupt(errBlocked)
 	})
 }
 
@@ -175,26 +178,24 @@ func (p *Publisher) Unblock() {
 // Flush publishes the newest receipt and the one that the intent names at once,
 // past the throttle, and returns when they are stored. Per-pod entries make way
 // for it: a large fleet has more of them than a drain has seconds. While
-// rendering is blocked it publishes nothing.
+// rendering is blocked it publishes nothing. It retries until ctx ends, which
+// must be no later than the term does.
 func (p *Publisher) Flush(ctx context.Context) error {
-	done := make(chan error, 1)
 	p.change(func() {
 		p.flushing++
 		p.makeWay()
 	})
-	var err error
-	select {
-	case p.flushes <- func(term context.Context) { done <- p.flush(term, ctx) }:
-	case <-p.stopped:
-		err = ErrStopped
-	case <-ctx.Done():
-		err = context.Cause(ctx)
+	defer p.change(func() { p.flushing-- })
+	if err := p.busy.Acquire(ctx, 1); err != nil {
+		return context.Cause(ctx)
 	}
-	p.change(func() { p.flushing-- })
-	if err != nil {
-		return err
-	}
-	return <-done
+	defer p.busy.Release(1)
+	var last error
+	err := wait.PollUntilContextCancel(ctx, flushRetry, true, func(ctx context.Context) (bool, error) {
+		last = p.flushOnce(ctx)
+		return last == nil || errors.Is(last, fencing.ErrFenced) || errors.Is(last, errRefused) || errors.Is(last, errBlocked), nil
+	})
+	return cmp.Or(last, err)
 }
 
 func (p *Publisher) change(do func()) {
@@ -209,20 +210,13 @@ func (p *Publisher) change(do func()) {
 
 // Run publishes until ctx ends. It must be called once.
 func (p *Publisher) Run(ctx context.Context) {
-	defer close(p.stopped)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
+	for p.busy.Acquire(ctx, 1) == nil {
+		pause := p.step(ctx)
+		p.busy.Release(1)
 		select {
 		case <-ctx.Done():
-			return
-		case flush := <-p.flushes:
-			flush(ctx)
 		case <-p.wake:
-		case <-timer.C:
-		}
-		if pause := p.step(ctx); ctx.Err() == nil {
-			timer.Reset(pause)
+		case <-time.After(pause):
 		}
 	}
 }

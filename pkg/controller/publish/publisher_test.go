@@ -139,8 +139,8 @@ func TestNothingIsPublishedWhileRenderingIsBlocked(t *testing.T) {
 				t.Errorf("wrote %+v", q)
 			}
 		}
-		if err := r.Flush(t.Context()); !errors.Is(err, ErrBlocked) {
-			t.Errorf("Flush() = %v, want ErrBlocked", err)
+		if err := r.Flush(t.Context()); !errors.Is(err, errBlocked) {
+			t.Errorf("Flush() = %v, want errBlocked", err)
 		}
 		r.Unblock() // the output is unchanged, and its receipt was kept
 		synctest.Wait()

@@ -235,8 +235,8 @@ func TestARefusedReceiptGivesWayToTheOneBefore(t *testing.T) {
 		if tries != 1 {
 			t.Errorf("%d tries, want 1", tries)
 		}
-		if err := r.Flush(t.Context()); !errors.Is(err, ErrRefused) {
-			t.Errorf("Flush() = %v, want ErrRefused", err)
+		if err := r.Flush(t.Context()); !errors.Is(err, errRefused) {
+			t.Errorf("Flush() = %v, want errRefused", err)
 		}
 		wantPointers(t, r.api, "b", "a")
 	})

@@ -24,9 +24,9 @@ type retention struct {
 	ordinary *v1alpha1.HAProxyCfg
 	pointers []checkpoint.Pointer
 	// checkpoint is what is stored, nil without one, and found are the files by
-	// which it is verified, nil before they were listed.
+	// which it is verified.
 	checkpoint *v1alpha1.HAProxyCfg
-	found      *listed
+	found      []*child
 	// cause is what was found wrong with the checkpoint, and wrong the object that it is
 	// about, nil if that is gone.
 	cause string
@@ -61,12 +61,17 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if err == nil {
 			return p.promote(ctx, r)
 		}
-		if !errors.Is(err, ErrNotVerified) {
+		if !errors.Is(err, errNotVerified) {
 			return false, err
 		}
 		p.damaged(ctx, r)
-	} else if r.displaced(want.Name) {
-		p.damaged(ctx, r)
+	} else {
+		if r.displaced(want.Name) {
+			p.damaged(ctx, r)
+		}
+		if r.found, err = list(ctx, p.clients.files, ""); err != nil {
+			return false, err
+		}
 	}
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
 		return true, err
@@ -76,7 +81,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		return true, err
 	}
 	if r.checkpoint == nil {
-		return true, fmt.Errorf("%w: it is gone", ErrNotVerified)
+		return true, fmt.Errorf("%w: it is gone", errNotVerified)
 	}
 	if err := p.verify(ctx, r); err != nil {
 		return true, err
@@ -123,13 +128,8 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 
 // storeCheckpoint writes the object, its files, and in one status write the
 // references and the receipt.
-func (p *Publisher) storeCheckpoint(ctx context.Context, r *retention, want *v1alpha1.HAProxyCfg) (err error) {
+func (p *Publisher) storeCheckpoint(ctx context.Context, r *retention, want *v1alpha1.HAProxyCfg) error {
 	template, claim := p.settings.Template, rand.Text()
-	if r.found == nil {
-		if r.found, err = list(ctx, p.clients.files, ""); err != nil {
-			return err
-		}
-	}
 	// No deletion can be under way for the files that promoted checkpoints name.
 	committed := map[objectKey]bool{}
 	if len(r.pointers) > 0 {
@@ -152,7 +152,7 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *retention, want *v1a
 		return err
 	}
 	if field := changedField(cfg, want); field != "" {
-		return fmt.Errorf("%w: HAProxyCfg/%s: %s was not stored as it was written; see whether the definition of HAProxyCfg lacks it", ErrNotVerified, cfg.Name, field)
+		return fmt.Errorf("%w: HAProxyCfg/%s: %s was not stored as it was written; see whether the definition of HAProxyCfg lacks it", errNotVerified, cfg.Name, field)
 	}
 	if _, _, err := p.ensureChildren(ctx, r.encoded, childSet{
 		owner: templateOwner(template), labels: sharedLabels(template), claim: claim,
@@ -202,12 +202,16 @@ func (p *Publisher) verify(ctx context.Context, r *retention) (err error) {
 	if r.found, err = list(ctx, p.clients.files, ""); err != nil {
 		return err
 	}
+	var files []*checkpoint.StoredChild
+	for _, c := range r.found {
+		files = append(files, c.stored)
+	}
 	cfg := r.checkpoint
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	verdict, output := checkpoint.Verify(p.settings.Template, record.Checkpoint(cfg), r.found.stored(), &pointer)
+	verdict, output := checkpoint.Verify(p.settings.Template, record.Checkpoint(cfg), files, &pointer)
 	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || output == nil {
 		r.blame(&verdict)
-		return fmt.Errorf("%w: %s", ErrNotVerified, r.cause)
+		return fmt.Errorf("%w: %s", errNotVerified, r.cause)
 	}
 	return nil
 }
@@ -222,7 +226,7 @@ func (p *Publisher) runCheckpoints(ctx context.Context) error {
 		p.mu.Unlock()
 		again = false
 		for _, r := range wanted {
-			if err := p.runCheckpoint(ctx, r); errors.Is(err, ErrRefused) {
+			if err := p.runCheckpoint(ctx, r); errors.Is(err, errRefused) {
 				refused, again = err, true
 			} else if err != nil {
 				return err
@@ -239,7 +243,7 @@ func (p *Publisher) runCheckpoint(ctx context.Context, r receipt) error {
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.receipts.failed(r.key, errors.Is(err, ErrRefused))
+		p.receipts.failed(r.key, errors.Is(err, errRefused))
 	}
 	return err
 }

@@ -182,7 +182,7 @@ func TestRefusedForGood(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, errors.Is(explain(tc.err, "write x"), ErrRefused)); diff != "" {
+			if diff := cmp.Diff(tc.want, errors.Is(explain(tc.err, "write x"), errRefused)); diff != "" {
 				t.Errorf("refused (-want +got):\n%s", diff)
 			}
 		})

@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// statuses knows the per-pod entries. All of it belongs to the goroutine of
-// Run; what other goroutines hand over waits in the Publisher.
+// statuses knows the per-pod entries. All of it belongs to the holder of
+// Publisher.busy; what other goroutines hand over waits in the Publisher.
 type statuses struct {
 	// entries are the newest of each living pod, and due the pods whose own must
 	// be applied to the output.

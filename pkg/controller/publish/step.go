@@ -1,14 +1,14 @@
 package publish
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
@@ -46,7 +46,7 @@ type slot struct {
 // settle takes how an attempt ended: interval paces successes, and failures
 // wait longer each time.
 func (s *slot) settle(now time.Time, err error, interval time.Duration) {
-	if errors.Is(err, ErrBlocked) {
+	if errors.Is(err, errBlocked) {
 		return
 	}
 	if err == nil {
@@ -58,7 +58,7 @@ func (s *slot) settle(now time.Time, err error, interval time.Duration) {
 	switch {
 	case s.failures == 0:
 		s.since = now
-	case errors.Is(err, ErrNotVerified):
+	case errors.Is(err, errNotVerified):
 		pause = min(futileRetry<<min(2*(s.failures-1), 10), maxFutile)
 	}
 	s.failures++
@@ -107,7 +107,7 @@ func (p *Publisher) pace(now time.Time, s *slot, fresh bool, do func() error) ti
 		return due.Sub(now)
 	}
 	err := do()
-	if errors.Is(err, ErrRefused) {
+	if errors.Is(err, errRefused) {
 		err = nil // it is not tried again, so there is nothing to wait for
 	}
 	s.settle(time.Now(), err, p.settings.Interval)
@@ -124,8 +124,8 @@ func (p *Publisher) reportRetained(ctx context.Context, now time.Time, err error
 	lost := p.receipts.lost()
 	p.mu.Unlock()
 	switch {
-	case ctx.Err() != nil, errors.Is(err, ErrBlocked), errors.Is(err, fencing.ErrFenced), err == nil && lost:
-	case err == nil, errors.Is(err, ErrRefused), p.checkpoint.failures > 0 && now.Sub(p.checkpoint.since) >= retainGrace:
+	case ctx.Err() != nil, errors.Is(err, errBlocked), errors.Is(err, fencing.ErrFenced), err == nil && lost:
+	case err == nil, errors.Is(err, errRefused), p.checkpoint.failures > 0 && now.Sub(p.checkpoint.since) >= retainGrace:
 		p.sink.Retained(err)
 	}
 }
@@ -136,7 +136,7 @@ func (p *Publisher) runOutput(ctx context.Context, accepted *acceptedOutput) err
 	switch {
 	case err == nil:
 		p.outputDone = accepted
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, errRefused):
 		p.outputRefused = accepted.key
 	}
 	return err
@@ -177,12 +177,12 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 	p.interrupt = cancel
 	p.mu.Unlock()
 	if blocked {
-		return ErrBlocked
+		return errBlocked
 	}
 	changed := false
 	e, err := p.prepare(o)
 	if err != nil {
-		err = errors.Join(ErrRefused, err)
+		err = errors.Join(errRefused, err)
 	} else {
 		for range maxRaces {
 			var wrote bool
@@ -192,11 +192,8 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 			}
 		}
 	}
-	p.mu.Lock()
-	p.interrupt = nil
-	p.mu.Unlock()
-	if err != nil && errors.Is(context.Cause(ctx), ErrBlocked) {
-		err = ErrBlocked
+	if err != nil && errors.Is(context.Cause(ctx), errBlocked) {
+		err = errBlocked
 	}
 	p.report(ctx, what, changed, err)
 	return err
@@ -209,12 +206,12 @@ func (p *Publisher) report(ctx context.Context, what string, changed bool, err e
 		outcome = "stored"
 		logger.V(2).Info("Published", "what", what)
 	case err == nil:
-	case errors.Is(err, ErrBlocked):
+	case errors.Is(err, errBlocked):
 		outcome = "blocked"
 	case errors.Is(err, fencing.ErrFenced):
 		outcome = "fenced"
 		logger.Info("Stopped publishing: leadership lost", "what", what, "cause", err)
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, errRefused):
 		outcome = "refused"
 		logger.Error(err, "The API server refused a publication, will not retry", "what", what)
 	case ctx.Err() != nil:
@@ -226,20 +223,8 @@ func (p *Publisher) report(ctx context.Context, what string, changed bool, err e
 	p.metrics.Publishes.WithLabelValues(what, outcome).Inc()
 }
 
-// flush publishes receipts for a drain, as often as its time allows. The
-// ordinary output follows: recovery does not need it.
-func (p *Publisher) flush(ctx, limit context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(limit, cancel)()
-	var last error
-	err := wait.PollUntilContextCancel(ctx, flushRetry, true, func(ctx context.Context) (bool, error) {
-		last = p.flushOnce(ctx)
-		return last == nil || errors.Is(last, fencing.ErrFenced) || errors.Is(last, ErrRefused) || errors.Is(last, ErrBlocked), nil
-	})
-	return cmp.Or(last, err)
-}
-
+// flushOnce publishes receipts for a drain. The ordinary output follows: recovery does
+// not need it.
 func (p *Publisher) flushOnce(ctx context.Context) error {
 	p.mu.Lock()
 	accepted := p.accepted
@@ -257,7 +242,50 @@ func (p *Publisher) flushOnce(ctx context.Context) error {
 		}
 	}
 	if lost {
-		return fmt.Errorf("the newest receipt's checkpoint: %w", ErrRefused)
+		return fmt.Errorf("the newest receipt's checkpoint: %w", errRefused)
 	}
 	return nil
+}
+
+var (
+	// errBlocked says that rendering is blocked, so that nothing may be published.
+	errBlocked = errors.New("publication is blocked while rendering fails")
+	// errRefused says that the API server will never take an object as it is.
+	errRefused = errors.New("refused for good by the API server")
+	// errForeign says that an object of ours has another owner.
+	errForeign = errors.New("object belongs to another owner")
+	// errTerminating says that an object is being deleted and cannot be used.
+	errTerminating = errors.New("object is being deleted")
+	// errNotVerified says that a checkpoint did not verify when it was read back.
+	errNotVerified = errors.New("checkpoint did not verify when read back")
+
+	errNoOrdinary = errors.New("there is no ordinary output yet")
+)
+
+// refusedForGood tells answers that no repetition changes. etcd's refusals
+// reach clients as 500 without a reason of their own, so that only their text
+// tells them from a server that will recover.
+func refusedForGood(err error) bool {
+	var status apierrors.APIStatus
+	if !errors.As(err, &status) {
+		return false
+	}
+	switch status.Status().Code {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		return true
+	case http.StatusInternalServerError:
+		message := status.Status().Message
+		return strings.Contains(message, "request is too large") || strings.Contains(message, "ResourceExhausted")
+	}
+	return false
+}
+
+// explain wraps an error of a write with what was being written, and marks
+// those that must not be tried again.
+func explain(err error, format string, args ...any) error {
+	what := fmt.Sprintf(format, args...)
+	if refusedForGood(err) {
+		return fmt.Errorf("%s: %w: %w", what, errRefused, err)
+	}
+	return fmt.Errorf("%s: %w", what, err)
 }
