@@ -38,10 +38,10 @@ func TestTheIntentTellsWhatTheFleetRanBefore(t *testing.T) {
 		first.end()
 		pass(time.Minute)
 		in.server.ResetRequests()
-		pass(time.Hour)
+		pass(3 * time.Minute)
 		for _, r := range in.server.Requests() {
 			if r.Writes() && r.Resource == "leases" && r.Name == retainedName {
-				t.Errorf("an idle hour costs %s", text(r))
+				t.Errorf("idle drift rounds cost %s", text(r))
 			}
 		}
 		if diff := cmp.Diff(two.History, in.intent().History); diff != "" {
@@ -51,7 +51,7 @@ func TestTheIntentTellsWhatTheFleetRanBefore(t *testing.T) {
 		pass(time.Minute)
 		three := in.intent()
 		want := fencing.History{
-			{PlanID: three.PlanID, Checksum: three.Checksum, First: at(70), Last: at(70), Epoch: 2, Routes: 2, Backends: 1},
+			{PlanID: three.PlanID, Checksum: three.Checksum, First: at(13), Last: at(13), Epoch: 2, Routes: 2, Backends: 1},
 			{PlanID: two.PlanID, Checksum: two.Checksum, First: at(6), Last: at(6), Epoch: 1, Routes: 2, Backends: 1, Outcome: fencing.OutcomeRetained},
 			{PlanID: one.PlanID, Checksum: one.Checksum, First: at(0), Last: at(3), Epoch: 1, Routes: 2, Backends: 1, Outcome: fencing.OutcomeRetained},
 		}

@@ -264,8 +264,11 @@ func TestRandomFaultsHarmOnlyTheirOwners(t *testing.T) {
 	for seed := range *isolationSeeds {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		s, c := newIsolation(nil, nil), cluster{"ingresses": nil}
-		version := 0
-		for range 1 + rng.IntN(200) {
+		version, most := 0, 30
+		if seed%8 == 0 {
+			most = 200 // for the bound on attempts; faults meet more often among few
+		}
+		for range 1 + rng.IntN(most) {
 			version++
 			c["ingresses"] = append(c["ingresses"], object("Ingress", fmt.Sprint("ns", version%7), fmt.Sprint("i", version), "v", version))
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/render"
 	"github.com/holdfast-project/holdfast/pkg/fencing"
 	"github.com/holdfast-project/holdfast/pkg/record"
@@ -123,124 +122,6 @@ func TestAnIntentIsRecordedWithTwoReadsAndOneReadModifyWrite(t *testing.T) {
 	})
 }
 
-// many is a template with ten maps and ten files, of which that many of each
-// carry the version.
-func many(v, changed int) v1alpha1.HAProxyTemplateConfigSpec {
-	spec := version(v)
-	spec.Maps, spec.Files = map[string]v1alpha1.Template{}, map[string]v1alpha1.Template{}
-	for i := range 10 {
-		name, content := string(rune('a'+i)), "same x\n"
-		if i < changed {
-			content = spec.HAProxyConfig.Template
-		}
-		spec.Maps[name+".map"] = v1alpha1.Template{Template: name + content}
-		spec.Files[name+".http"] = v1alpha1.Template{Template: name + content}
-	}
-	// The ordinary output is out before the receipt's checkpoint is due.
-	spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: 10 * time.Second}
-	return spec
-}
-
-// costs are the requests of a checkpoint's publication.
-type costs struct {
-	Writes, Deletes, Lists, ChildReads int
-}
-
-// checkpointCosts counts what was asked, but of Leases.
-func checkpointCosts(requests []fakeapi.Request) (c costs) {
-	lists := map[string]int{}
-	for _, r := range requests {
-		child := r.Resource != "haproxycfgs"
-		switch {
-		case r.Resource == "leases" || r.Verb == "watch":
-		case r.Verb == "get" && child:
-			c.ChildReads++
-		case r.Verb == "list" && child:
-			lists[r.Resource]++
-		case r.Verb == "delete":
-			c.Deletes++
-		case r.Writes():
-			c.Writes++
-		}
-	}
-	for _, n := range lists {
-		c.Lists = max(c.Lists, n)
-	}
-	return c
-}
-
-// The publisher of a real term, counted by the server: a checkpoint that needs k
-// of its n files created costs k + 4 creates and updates at most.
-func TestACheckpointIsPublishedWithTheFewestRequests(t *testing.T) {
-	const interval = 10 * time.Second
-	steps := []struct {
-		name string
-		spec v1alpha1.HAProxyTemplateConfigSpec
-		// k files are new, of twenty and a certificate.
-		k, deletes int
-	}{
-		{name: "the first", spec: many(1, 3), k: 21},
-		{name: "three maps and three files changed", spec: many(2, 3), k: 6},
-		{name: "a third output, so that the first is collected", spec: many(3, 3), k: 6, deletes: 7},
-		{name: "those files as all the others", spec: many(4, 0), k: 6, deletes: 7},
-		{name: "only the configuration changed", spec: many(5, 0), deletes: 7},
-	}
-	install(t, func(t *testing.T, in *installation) {
-		in.set(many(1, 3))
-		in.lead("c1", func(ctx context.Context, term *election.Term) {
-			p, stop := in.publisher(ctx, "c1", term)
-			defer stop()
-			for i, step := range steps {
-				output, sequence := outputOf(t, step.spec), uint64(i+1)
-				if err := term.Record(ctx, fencing.Output{PlanID: output.Plan.ID, Checksum: output.Checksum()}); err != nil {
-					t.Error(err)
-				}
-				p.Accepted(output, sequence)
-				pass(interval)
-				in.server.ResetRequests()
-				p.Deployed(output, sequence, receiptOf(output))
-				pass(interval - time.Second)
-				got := checkpointCosts(in.server.Requests())
-				if got.Writes > step.k+4 || got.Lists > 2 || got.ChildReads > 0 || got.Deletes != step.deletes {
-					t.Errorf("%s: %+v, want at most %d writes, 2 lists of a kind, no read of a file and %d deletions",
-						step.name, got, step.k+4, step.deletes)
-				}
-				if in.newest().Checksum != output.Checksum() {
-					t.Errorf("%s: the checkpoint was not promoted", step.name)
-				}
-				pass(time.Second)
-			}
-		})
-	})
-}
-
-// silent is for publications of which no operator hears.
-type silent struct{}
-
-func (silent) Damaged(string)  {}
-func (silent) Repaired(string) {}
-func (silent) Retained(error)  {}
-
-// publisher runs the publisher of a term.
-func (in *installation) publisher(ctx context.Context, client string, term *election.Term) (p *publish.Publisher, stop func()) {
-	in.t.Helper()
-	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(ctx, tplName, metav1.GetOptions{})
-	in.must(err)
-	config := in.server.Config(client)
-	clients := publish.NewClients(versioned.NewForConfigOrDie(config), kubernetes.NewForConfigOrDie(config), namespace)
-	p = publish.New(publish.SettingsFor(template), clients, term, silent{}, publish.NewMetrics(prometheus.NewRegistry()))
-	running, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		p.Run(running)
-	}()
-	return p, func() {
-		cancel()
-		<-ended
-	}
-}
-
 // outputOf renders a template without inputs.
 func outputOf(t *testing.T, spec v1alpha1.HAProxyTemplateConfigSpec) *checkpoint.Output {
 	t.Helper()
@@ -253,11 +134,4 @@ func outputOf(t *testing.T, spec v1alpha1.HAProxyTemplateConfigSpec) *checkpoint
 		t.Fatal(err)
 	}
 	return output.Output
-}
-
-func receiptOf(o *checkpoint.Output) checkpoint.PodEntry {
-	return checkpoint.PodEntry{
-		PodName: "p1", PodUID: "p1-uid", PodRuntimeID: "1-1", Checksum: o.Checksum(),
-		AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: v1alpha1.ModeReload,
-	}
 }

@@ -144,7 +144,7 @@ func TestP59ADrainGoesBeforeTheEntriesOfALargeFleet(t *testing.T) {
 		defer r.stop()
 		names, living := manyPods(pods)
 		r.Pods(living)
-		r.reload(output(t, "# 1\nglobal\n", nil), 1, names, living)
+		r.reload(output(t, "# 1\nglobal\n", nil), 1, names[:1], living)
 		time.Sleep(5 * time.Second)
 		api.hooks(func(request) error {
 			time.Sleep(100 * time.Millisecond)
@@ -169,7 +169,11 @@ func TestP59ADrainGoesBeforeTheEntriesOfALargeFleet(t *testing.T) {
 		// What made way is written afterwards.
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		for _, entry := range read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.DeployedToPods {
+		entries := read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.DeployedToPods
+		if len(entries) != pods {
+			t.Errorf("%d entries, want %d", len(entries), pods)
+		}
+		for _, entry := range entries {
 			if entry.Checksum != newest.Checksum() {
 				t.Errorf("the entry of %s is of an earlier output", entry.PodName)
 			}
