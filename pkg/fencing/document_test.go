@@ -31,7 +31,7 @@ func TestTheDocumentedIntentIsWhatTheCodeWrites(t *testing.T) {
 	if diff := cmp.Diff(want.Encode(), got); diff != "" {
 		t.Errorf("intent (-code +document):\n%s", diff)
 	}
-	read, present, err := parseIntent(got)
+	read, present, err := ParseIntent(got)
 	if err != nil || !present {
 		t.Fatalf("the documented intent is not readable: present %t, %v", present, err)
 	}

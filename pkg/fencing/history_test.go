@@ -99,8 +99,8 @@ func TestARecoveryIsReadInTheHistory(t *testing.T) {
 		t.Errorf("it ended after the next output (-want +got):\n%s", diff)
 	}
 	stored := ours(func(i *Intent) { i.History = ended })
-	if read, _, err := parseIntent(stored.Encode()); err != nil || cmp.Diff(stored, read) != "" {
-		t.Errorf("parseIntent() = %v, %v", read, err)
+	if read, _, err := ParseIntent(stored.Encode()); err != nil || cmp.Diff(stored, read) != "" {
+		t.Errorf("ParseIntent() = %v, %v", read, err)
 	}
 }
 
@@ -120,10 +120,10 @@ func TestADamagedHistoryLeavesTheIntentReadable(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			got, _, err := parseIntent(strings.TrimSuffix(ours().Encode(), "}") + `,"history":` + tc.stored + `}`)
-			wantError(t, "parseIntent()", err, nil)
+			got, _, err := ParseIntent(strings.TrimSuffix(ours().Encode(), "}") + `,"history":` + tc.stored + `}`)
+			wantError(t, "ParseIntent()", err, nil)
 			if diff := cmp.Diff(ours(func(i *Intent) { i.History = tc.want }), got); diff != "" {
-				t.Errorf("parseIntent() (-want +got):\n%s", diff)
+				t.Errorf("ParseIntent() (-want +got):\n%s", diff)
 			}
 		})
 	}

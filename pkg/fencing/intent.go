@@ -60,10 +60,10 @@ func (i Intent) Encode() string {
 	return string(raw)
 }
 
-// parseIntent reads an annotation's text. An empty text is no intent. Unknown
+// ParseIntent reads an annotation's text. An empty text is no intent. Unknown
 // members are ignored, since later releases add some. A record that names half
 // an output is refused: nothing could be chosen by it.
-func parseIntent(text string) (intent Intent, present bool, err error) {
+func ParseIntent(text string) (intent Intent, present bool, err error) {
 	if text == "" {
 		return Intent{}, false, nil
 	}
@@ -105,9 +105,9 @@ type StoredIntent struct {
 	Err error
 }
 
-// ReadIntent keeps all three outcomes of parseIntent as one value.
+// ReadIntent keeps all three outcomes of ParseIntent as one value.
 func ReadIntent(text string) StoredIntent {
-	intent, present, err := parseIntent(text)
+	intent, present, err := ParseIntent(text)
 	return StoredIntent{Text: text, Present: present, Intent: intent, Err: err}
 }
 

@@ -40,12 +40,12 @@ func TestIntentEncodesItsMembersInTheDocumentedOrder(t *testing.T) {
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("Encode() (-want +got):\n%s", diff)
 			}
-			back, present, err := parseIntent(got)
+			back, present, err := ParseIntent(got)
 			if err != nil || !present {
-				t.Fatalf("parseIntent() = present %v, error %v", present, err)
+				t.Fatalf("ParseIntent() = present %v, error %v", present, err)
 			}
 			if diff := cmp.Diff(tc.intent, back); diff != "" {
-				t.Errorf("parseIntent(Encode()) (-want +got):\n%s", diff)
+				t.Errorf("ParseIntent(Encode()) (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -83,15 +83,15 @@ func TestParseIntent(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			got, present, err := parseIntent(tc.text)
+			got, present, err := ParseIntent(tc.text)
 			if !errors.Is(err, tc.err) || (tc.err == nil) != (err == nil) {
-				t.Errorf("parseIntent() error = %v, want %v", err, tc.err)
+				t.Errorf("ParseIntent() error = %v, want %v", err, tc.err)
 			}
 			if present != tc.present {
-				t.Errorf("parseIntent() present = %v, want %v", present, tc.present)
+				t.Errorf("ParseIntent() present = %v, want %v", present, tc.present)
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("parseIntent() (-want +got):\n%s", diff)
+				t.Errorf("ParseIntent() (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -102,14 +102,14 @@ func FuzzParseIntent(f *testing.F) {
 	f.Add(`{"uid":"u","epoch":3,"claim":"c","planID":"p","checksum":"s","holder":"h"}`)
 	f.Add(`{"epoch":1e3,"active":{"since":"2026-05-04T03:02:01Z"}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		intent, present, err := parseIntent(text)
+		intent, present, err := ParseIntent(text)
 		if err != nil && !errors.Is(err, ErrUnreadable) {
 			t.Fatalf("error %v is not ErrUnreadable", err)
 		}
 		if err != nil || !present {
 			return
 		}
-		again, _, err := parseIntent(intent.Encode())
+		again, _, err := ParseIntent(intent.Encode())
 		if err != nil {
 			t.Fatalf("own encoding does not parse: %v", err)
 		}
