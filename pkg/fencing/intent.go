@@ -85,12 +85,10 @@ func ParseIntent(text string) (intent Intent, present bool, err error) {
 
 // describe keeps the stored text itself out of the message.
 func describe(err error) string {
-	var wrongType *json.UnmarshalTypeError
-	if errors.As(err, &wrongType) {
+	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return fmt.Sprintf("member %q is a %s", wrongType.Field, wrongType.Value)
 	}
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return fmt.Sprintf("not JSON at byte %d", syntax.Offset)
 	}
 	return "not decodable"
@@ -168,13 +166,4 @@ func Check(r RetainedLease, l ElectionLease, t Term) error {
 		return err
 	}
 	return HoldsEpoch(l, t)
-}
-
-// Require refuses an output that the intent does not name.
-func (i Intent) Require(planID, checksum string) error {
-	if i.Names(planID, checksum) {
-		return nil
-	}
-	return fmt.Errorf("intent names plan %q with checksum %q, not plan %q with checksum %q: %w",
-		i.PlanID, i.Checksum, planID, checksum, ErrSuperseded)
 }
