@@ -30,15 +30,7 @@ func TestP48StatusDoesNotBelieveTheLeadersClock(t *testing.T) {
 			Manager: "holdfast-controller", Operation: metav1.ManagedFieldsOperationUpdate, Time: &wrote, FieldsType: "FieldsV1",
 			FieldsV1: metav1.NewFieldsV1(`{"f:spec":{"f:renewTime":{}}}`),
 		}}
-		server := &apiServer{t: t, objects: e.stored()}
-		report, err := clusterOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
-			server.ServeHTTP(w, r)
-		}), namespace).Status(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if s := NewStatus(report); s.Answer() != tc.want {
+		if s := e.statusAt(t, now); s.Answer() != tc.want {
 			t.Errorf("%s: %s %s, want %s", name, s.Answer(), s.Templates[0].Message, tc.want)
 		}
 	}
@@ -66,10 +58,7 @@ func TestP46AYesShowsWhatTheLeaderCouldNotFindOut(t *testing.T) {
 func TestP53WhoMayReadOnlySomeStoredObjectsGetsTheAnswerOfTheViews(t *testing.T) {
 	for _, refused := range []string{"leases", "secrets"} {
 		e := newExport(t)
-		s := &viewServer{apiServer: apiServer{t: t, objects: e.stored()}, views: withViews(t, e)}
-		for _, intent := range mustVerify(t, e.yaml(t)).Intents {
-			s.intents = append(s.intents, *intent)
-		}
+		s := e.withAPI(t)
 		s.refused = map[string]int{"list " + refused: http.StatusForbidden, "get " + refused: http.StatusForbidden}
 		report, err := clusterOf(t, s, namespace).Status(t.Context())
 		if err != nil {

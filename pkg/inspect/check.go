@@ -10,8 +10,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // apiServiceName is the object by which the cluster finds the aggregated API.
@@ -65,14 +67,10 @@ func (c *Cluster) Check(ctx context.Context) (missing []string, err error) {
 // unavailable is why the aggregator does not reach the API server, if the user may read
 // that, else what the request met.
 func (c *Cluster) unavailable(ctx context.Context, met error) string {
-	var service struct {
-		Status struct {
-			Conditions []metav1.Condition `json:"conditions"`
-		} `json:"status"`
-	}
+	var service unstructured.Unstructured
 	raw, err := c.client.Get().AbsPath("/apis/apiregistration.k8s.io/v1/apiservices/" + apiServiceName).Do(ctx).Raw()
-	if err == nil && json.Unmarshal(raw, &service) == nil {
-		if available := meta.FindStatusCondition(service.Status.Conditions, "Available"); available != nil && available.Status != metav1.ConditionTrue {
+	if err == nil && json.Unmarshal(raw, &service.Object) == nil {
+		if available := meta.FindStatusCondition(inventory.StoredConditions(&service), "Available"); available != nil && available.Status != metav1.ConditionTrue {
 			return available.Reason + ": " + available.Message
 		}
 	}

@@ -3,7 +3,9 @@ package inspect
 import (
 	"bytes"
 	"encoding/json"
+	"net/http"
 	"testing"
+	"time"
 
 	"sigs.k8s.io/yaml"
 )
@@ -61,4 +63,28 @@ func mustVerify(t testing.TB, input []byte) *Report {
 		t.Fatalf("verifying: %v", err)
 	}
 	return report
+}
+
+// statusAt is the status of a cluster that stores the export, and whose clock says now.
+func (e *export) statusAt(t *testing.T, now time.Time) *Status {
+	t.Helper()
+	server := &apiServer{t: t, objects: e.stored()}
+	report, err := clusterOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
+		server.ServeHTTP(w, r)
+	}), namespace).Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewStatus(report)
+}
+
+// withAPI is a cluster that stores the export and serves its views.
+func (e *export) withAPI(t *testing.T) *viewServer {
+	t.Helper()
+	s := &viewServer{apiServer: apiServer{t: t, objects: e.stored()}, views: withViews(t, e)}
+	for _, intent := range mustVerify(t, e.yaml(t)).Intents {
+		s.intents = append(s.intents, *intent)
+	}
+	return s
 }

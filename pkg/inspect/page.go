@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 	"github.com/holdfast-project/holdfast/pkg/selection"
 )
 
@@ -195,7 +196,7 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 	for _, c := range t.Blocked {
 		add(c.LastTransitionTime.Time, true, meanings[c.Type].what, "%s", c.Message)
 	}
-	conditions := conditionsOf(in.templateIn(t.Namespace, t.Template))
+	conditions := inventory.StoredConditions(in.templateIn(t.Namespace, t.Template))
 	if c := condition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
 		add(c.LastTransitionTime.Time, false, meanings["Accepted"].what, "%s", c.Message)
 	}

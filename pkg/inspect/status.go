@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -111,15 +110,9 @@ func NewStatus(report *Report) *Status {
 	return status
 }
 
-// answer says what the intent's view says; only a leader starts pods.
+// answer says what the intent's view says.
 func (t *TemplateStatus) answer(intent *views.DeploymentIntent) {
 	recoverable, rehearsed := condition(intent.Status.Conditions, views.ConditionRecoverable), condition(intent.Status.Conditions, views.ConditionRehearsed)
-	// One replica may report trouble with the election while another one leads.
-	leads := recoverable.Reason != string(checkpoint.ReasonNoLeader) && condition(intent.Status.Conditions, views.ConditionFenced).Status == metav1.ConditionTrue
-	if elected := condition(t.Blocked, v1alpha1.ConditionLeaderElected); elected.Status == metav1.ConditionFalse && !leads {
-		t.Starts, t.Reason, t.Message = AnswerNo, elected.Reason, elected.Message
-		return
-	}
 	if rehearsed.Reason != "" && rehearsed.Reason != string(checkpoint.ReasonNotRehearsed) {
 		t.Rehearsed = &rehearsed.LastTransitionTime
 	}
@@ -145,25 +138,9 @@ func (t *TemplateStatus) answer(intent *views.DeploymentIntent) {
 	t.Reason, t.Message = recoverable.Reason, recoverable.Message
 }
 
-// conditionsOf are those that its controller stored; none if the template was not read.
-func conditionsOf(template *unstructured.Unstructured) []metav1.Condition {
-	if template == nil {
-		return nil
-	}
-	var stored struct {
-		Status struct {
-			Conditions []metav1.Condition `json:"conditions"`
-		} `json:"status"`
-	}
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(template.Object, &stored); err != nil {
-		return nil // another controller's
-	}
-	return stored.Status.Conditions
-}
-
 // blocked are the conditions that are not met.
 func blocked(template *unstructured.Unstructured) []metav1.Condition {
-	conditions, found := conditionsOf(template), []metav1.Condition{}
+	conditions, found := inventory.StoredConditions(template), []metav1.Condition{}
 	for _, kind := range []string{
 		v1alpha1.ConditionLeaderElected, v1alpha1.ConditionValidated, v1alpha1.ConditionRetained, v1alpha1.ConditionInputsAccepted,
 		v1alpha1.ConditionWatchesCurrent, v1alpha1.ConditionHTTPResources,

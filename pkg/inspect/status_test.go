@@ -102,15 +102,7 @@ func TestP48StatusGoesByTheClockOfTheCluster(t *testing.T) {
 	for age, answer := range map[time.Duration]Answer{time.Second: AnswerYes, time.Minute: AnswerNo} {
 		e, seconds := newExport(t), int32(15)
 		e.leader.Spec.RenewTime, e.leader.Spec.LeaseDurationSeconds = &metav1.MicroTime{Time: now.Add(-age)}, &seconds
-		server := &apiServer{t: t, objects: e.stored()}
-		report, err := clusterOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
-			server.ServeHTTP(w, r)
-		}), namespace).Status(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := NewStatus(report).Answer(); got != answer {
+		if got := e.statusAt(t, now).Answer(); got != answer {
 			t.Errorf("a leader that renewed %s ago: %s, want %s", age, got, answer)
 		}
 	}
@@ -160,10 +152,7 @@ func TestP53StatusAnswersAViewerFromTheViews(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := newExport(t)
 			edit(e)
-			s := &viewServer{apiServer: apiServer{t: t, objects: e.stored()}, views: withViews(t, e)}
-			for _, intent := range mustVerify(t, e.yaml(t)).Intents {
-				s.intents = append(s.intents, *intent)
-			}
+			s := e.withAPI(t)
 			read := func() *Status {
 				report, err := clusterOf(t, s, namespace).Status(t.Context())
 				if err != nil {

@@ -22,16 +22,13 @@ type checkpointInput struct {
 	// Modified is when the checkpoint or one of its files was last written.
 	Modified time.Time
 	Verdict  checkpoint.Verdict
-	// Template is nil if it was not put in, for the reason beside it.
-	Template        *Template
+	leadership
+	// TemplateAbsence is why Template is nil, if it is.
 	TemplateAbsence checkpoint.Presence
 	// Output is the template's ordinary output, likewise.
 	Output        *Output
 	OutputAbsence checkpoint.Presence
-	Leases        Leases
-	// Intent is the effective intent of the template.
-	Intent fencing.EffectiveIntent
-	Load   loadInput
+	Load          loadInput
 }
 
 var checkpointSpace = uuid.NewSHA1(uuid.NameSpaceDNS, []byte("retainedcheckpoints."+views.GroupName))
@@ -84,7 +81,7 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 		{acknowledged, checkpoint.ReasonNotAcknowledged, "not acknowledged"},
 		{intended, checkpoint.ReasonNotIntended, "not intended"},
 		{loadable.orTrue(), checkpoint.ReasonNotLoadable, "not loadable"},
-		{in.Leases.led(in.Meta.Created), checkpoint.ReasonNoLeader, "no controller leads"},
+		{in.led(in.Meta.Created), checkpoint.ReasonNoLeader, "no controller leads"},
 		in.rehearsal(),
 	}, checkpoint.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.reservations(&loadable))
 	v.Status.Conditions = []metav1.Condition{
@@ -255,7 +252,7 @@ func (in *checkpointInput) intended() finding {
 	case !intent.Names(in.Verdict.PlanID, in.Verdict.Checksum):
 		return isFalse(checkpoint.ReasonIntentNamesOther, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
 	}
-	return isTrue(checkpoint.ReasonIntended, "the intent names it", latest(in.Meta.Created, recordedAt(&in.Leases, intent)))
+	return isTrue(checkpoint.ReasonIntended, "the intent names it", latest(in.Meta.Created, in.recordedAt()))
 }
 
 // living requires the template, whose UID everything stored must be owned by.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/intern"
@@ -93,4 +95,20 @@ func all(requirements []requirement, reason checkpoint.Reason, message string) f
 
 func (r requirement) explain() string {
 	return fmt.Sprintf("%s: %s", r.lacks, r.message)
+}
+
+// StoredConditions are those in the status of an object; none if that is nil.
+func StoredConditions(o *unstructured.Unstructured) []metav1.Condition {
+	if o == nil {
+		return nil
+	}
+	var stored struct {
+		Status struct {
+			Conditions []metav1.Condition `json:"conditions"`
+		} `json:"status"`
+	}
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &stored); err != nil {
+		return nil // another controller's
+	}
+	return stored.Status.Conditions
 }

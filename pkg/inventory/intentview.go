@@ -1,10 +1,10 @@
 package inventory
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,9 +20,7 @@ import (
 
 // intentInput is everything a DeploymentIntent is computed from.
 type intentInput struct {
-	Template *Template
-	Leases   Leases
-	Intent   fencing.EffectiveIntent
+	leadership
 	// Checkpoints are the views of the template's checkpoints, and Absence what it means
 	// that there are none.
 	Checkpoints []*views.RetainedCheckpoint
@@ -129,25 +127,6 @@ func rank(v *views.RetainedCheckpoint) int {
 	return 0
 }
 
-// recordedAt is when an intent was recorded. Leases are also written without a new one.
-func recordedAt(l *Leases, intent *fencing.Intent) time.Time {
-	for _, e := range intent.History {
-		if e.Outcome != fencing.OutcomeRecovery {
-			if e.PlanID == intent.PlanID && e.Checksum == intent.Checksum {
-				return e.Last
-			}
-			break
-		}
-	}
-	return l.since()
-}
-
-// since is when the facts of both Leases were last written, as far as stored.
-// Renewals are no facts.
-func (l *Leases) since() time.Time { return latest(l.Acquired, l.Recorded) }
-
-func (in *intentInput) since() time.Time { return latest(in.Template.Created, in.Leases.since()) }
-
 // ofLeases is a finding that rests on the Leases, unless nothing is known of these.
 func (in *intentInput) ofLeases(found finding) finding {
 	if in.Leases.Absence != checkpoint.Missing {
@@ -171,24 +150,6 @@ func (in *intentInput) readable() finding {
 	return isTrue(checkpoint.ReasonIntentRead, "the record parses and belongs to the template", in.Template.Created)
 }
 
-func (in *intentInput) fenced() finding {
-	l, intent := &in.Leases.Election, &in.Intent.Intent
-	switch {
-	case in.Intent.Source == fencing.SourceNone:
-		return isUnknown(checkpoint.ReasonNoIntent, "there is no readable record", in.since())
-	case in.Template.Standalone:
-		return isTrue(checkpoint.ReasonStandalone, "leader election is off, so only the record's own claim fences", in.Template.Created)
-	case !l.Exists || l.Holder == "":
-		return isFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the leader-election Lease %s", in.Leases.ElectionName), in.since())
-	case l.EpochErr != nil:
-		return isUnknown(checkpoint.ReasonEpochUnknown, l.EpochErr.Error(), in.since())
-	case l.Epoch != intent.Epoch, intent.Holder != "" && intent.Holder != l.Holder:
-		return isFalse(checkpoint.ReasonOtherLeader, fmt.Sprintf("%s leads in epoch %d, the record is of epoch %d by %s",
-			l.Holder, l.Epoch, intent.Epoch, cmp.Or(intent.Holder, "an unnamed holder")), in.since())
-	}
-	return isTrue(checkpoint.ReasonLeaderRecorded, fmt.Sprintf("%s leads in epoch %d and wrote the record", l.Holder, l.Epoch), latest(in.Template.Created, in.Leases.Acquired))
-}
-
 func (in *intentInput) checkpointed(named *views.RetainedCheckpoint) finding {
 	switch {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
@@ -197,7 +158,7 @@ func (in *intentInput) checkpointed(named *views.RetainedCheckpoint) finding {
 		return isFalse(checkpoint.ReasonNoIntent, "no output was ever recorded as intent", in.since())
 	case named != nil:
 		return isTrue(checkpoint.ReasonStored, fmt.Sprintf("checkpoint %s holds the intended output", named.Name),
-			latest(named.CreationTimestamp.Time, recordedAt(&in.Leases, &in.Intent.Intent)))
+			latest(named.CreationTimestamp.Time, in.recordedAt()))
 	}
 	for _, v := range in.Checkpoints {
 		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Intent.Checksum {
@@ -217,9 +178,12 @@ func (in *intentInput) checkpointed(named *views.RetainedCheckpoint) finding {
 		in.Intent.Intent.PlanID, in.Intent.Intent.Checksum), in.since())
 }
 
-// recoverable is the leader's no, in its words, or what is stored of the checkpoint.
+// recoverable is a controller's no, in its words, or what is stored of the checkpoint.
 func (in *intentInput) recoverable(named *views.RetainedCheckpoint, checkpointed finding) finding {
-	if r := in.Leases.rehearsed(in.since()); r.status == metav1.ConditionFalse && in.Leases.led(in.Template.Created).status == metav1.ConditionTrue {
+	if refusal, refused := in.refusal(); refused {
+		return refusal
+	}
+	if r := in.Leases.rehearsed(in.since()); r.status == metav1.ConditionFalse && in.Leases.Expired.IsZero() {
 		return isFalse(r.reason, "the leader would start no pod: "+r.message, r.since)
 	}
 	if named == nil {
@@ -272,4 +236,42 @@ func statusOf(conditions []metav1.Condition, conditionType string) string {
 		return string(condition.Status)
 	}
 	return ""
+}
+
+// entry is one of the intent's history, the newest first.
+func (in *intentInput) entry(i int) views.HistoryEntry {
+	e := &in.Intent.Intent.History[i]
+	v := views.HistoryEntry{
+		PlanID: e.PlanID, Checksum: e.Checksum, FirstTime: metav1.NewTime(e.First), LastTime: metav1.NewTime(e.Last),
+		Epoch: e.Epoch, Routes: e.Routes, Backends: e.Backends,
+	}
+	switch outcome := max(e.Outcome, in.became(e)); {
+	case outcome == fencing.OutcomeRecovery:
+		v.Outcome, v.Message = views.OutcomeRecovery, e.Cause
+	case outcome >= fencing.OutcomeRetained:
+		v.Outcome = views.OutcomeRetained
+	case outcome == fencing.OutcomeAcknowledged:
+		v.Outcome = views.OutcomeAcknowledged
+	case outcome == fencing.OutcomeRefused:
+		v.Outcome = views.OutcomeRefused
+	case i == 0 && in.Intent.Intent.Names(e.PlanID, e.Checksum):
+		v.Outcome = views.OutcomePending
+	default:
+		v.Outcome = views.OutcomeReplaced
+	}
+	return v
+}
+
+// became is what checkpoints and pods tell of an output. The record says it only once
+// the next one is written.
+func (in *intentInput) became(e *fencing.Entry) fencing.Outcome {
+	switch {
+	case slices.ContainsFunc(in.Checkpoints, func(v *views.RetainedCheckpoint) bool {
+		return v.Status.Checksum == e.Checksum && v.Status.Position != views.PositionUnpromoted
+	}):
+		return fencing.OutcomeRetained
+	case slices.ContainsFunc(in.Pods, func(p checkpoint.PodEntry) bool { return p.Confirms(e.Checksum, e.PlanID) }):
+		return fencing.OutcomeAcknowledged
+	}
+	return fencing.OutcomeUnknown
 }

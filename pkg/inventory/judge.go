@@ -72,11 +72,10 @@ func (n *Namespace) Update(to Observer) {
 // judge computes one checkpoint's verdict and view.
 func (n *Namespace) judge(r *retained) *Judged {
 	j := &Judged{Name: r.Name}
-	in := checkpointInput{retainedFact: r.retainedFact, Modified: r.modified, Leases: Leases{Absence: n.leasesAbsent()}}
+	in := checkpointInput{retainedFact: r.retainedFact, Modified: r.modified, leadership: n.leadershipOf(r.templateName)}
 	template := checkpoint.Template{Namespace: n.name, Name: r.templateName, UID: r.templateUID}
-	if in.Template = n.templates[r.templateName]; in.Template != nil {
+	if in.Template != nil {
 		template.UID = in.Template.UID
-		in.Leases, in.Intent = n.intentOf(in.Template)
 	} else {
 		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
 	}
@@ -179,14 +178,15 @@ func (n *Namespace) outputOf(t checkpoint.Template) (*Output, checkpoint.Presenc
 	return output, checkpoint.Present
 }
 
-// leasesAbsent is what it means that a Lease was not put in.
-func (n *Namespace) leasesAbsent() checkpoint.Presence { return n.absence(KindLease, "", nil) }
-
-// intentOf returns a template's Leases and the intent that follows from them.
-func (n *Namespace) intentOf(t *Template) (Leases, fencing.EffectiveIntent) {
-	leases := leasesOf(t, n.leases)
-	leases.Absence = n.leasesAbsent()
-	return leases, fencing.Effective(leases.Election, leases.Retained, t.UID)
+// leadershipOf returns a template with its Leases and the intent that follows from them.
+func (n *Namespace) leadershipOf(template string) leadership {
+	l := leadership{Template: n.templates[template]}
+	if l.Template != nil {
+		l.Leases = leasesOf(l.Template, n.leases)
+		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, l.Template.UID)
+	}
+	l.Leases.Absence = n.absence(KindLease, "", nil)
+	return l
 }
 
 // intent computes the view of one template's intent, nil without the template.
@@ -195,8 +195,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if t == nil {
 		return nil
 	}
-	in := intentInput{Template: t, Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
-	in.Leases, in.Intent = n.intentOf(t)
+	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
 	for each := range n.ofTemplate[name] {
 		if v := n.retained[each].view; v != nil {
 			in.Checkpoints = append(in.Checkpoints, v)

@@ -7,6 +7,7 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
@@ -115,6 +116,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
 		Created: o.GetCreationTimestamp().Time, Labels: o.GetLabels(),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
+		Elected: meta.FindStatusCondition(StoredConditions(o), v1alpha1.ConditionLeaderElected),
 	}
 }
 
@@ -156,6 +158,8 @@ type Template struct {
 	Standalone bool
 	// ElectionName is the leader-election Lease that it names, or empty.
 	ElectionName string
+	// Elected is its condition LeaderElected, if it has one.
+	Elected *metav1.Condition
 }
 
 // Output is what a view needs of a template's ordinary output.

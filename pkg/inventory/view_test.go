@@ -42,11 +42,17 @@ func soundInput() *checkpointInput {
 			Checksum: checksum, PlanID: planID, Acknowledged: true,
 			Receipt: &checkpoint.PodEntry{PodName: "p1", PodUID: "pu", PodRuntimeID: "r", Mode: "reload"},
 		},
+		leadership: soundLeadership(),
+		Output:     &Output{Pointers: []checkpoint.Pointer{{Name: "c0"}, {Name: "c1", UID: "u1", Checksum: checksum}}},
+		Load:       loadInput{ours: true},
+	}
+}
+
+func soundLeadership() leadership {
+	return leadership{
 		Template: &Template{Namespace: "edge", Name: "web", UID: templateUID, Created: created},
-		Output:   &Output{Pointers: []checkpoint.Pointer{{Name: "c0"}, {Name: "c1", UID: "u1", Checksum: checksum}}},
 		Leases:   soundLeases(),
 		Intent:   fencing.EffectiveIntent{Source: fencing.SourceRetained, Intent: soundIntent()},
-		Load:     loadInput{ours: true},
 	}
 }
 
@@ -225,12 +231,7 @@ func TestVerdictNamesTheFileAndCountsTheRest(t *testing.T) {
 }
 
 func soundIntentInput() *intentInput {
-	return &intentInput{
-		Template:    &Template{Namespace: "edge", Name: "web", UID: templateUID, Created: created},
-		Leases:      soundLeases(),
-		Intent:      fencing.EffectiveIntent{Source: fencing.SourceRetained, Intent: soundIntent()},
-		Checkpoints: []*views.RetainedCheckpoint{soundInput().view()},
-	}
+	return &intentInput{leadership: soundLeadership(), Checkpoints: []*views.RetainedCheckpoint{soundInput().view()}}
 }
 
 func TestIntentConditions(t *testing.T) {
