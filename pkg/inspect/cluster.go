@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,44 +30,21 @@ const (
 	readsPerSecond, readsAtOnce = 50, 100
 )
 
-// resource is a kind that is read.
-type resource struct {
-	kind    string
-	version schema.GroupVersion
-	name    string
-	example func() metav1.Object
-}
-
-// resources are the kinds that are read, checkpoints first: whatever a
-// checkpoint references is then older than what is read after it.
-var resources = []resource{
-	{v1alpha1.KindCfg, v1alpha1.SchemeGroupVersion, "haproxycfgs", func() metav1.Object { return new(v1alpha1.HAProxyCfg) }},
-	// Templates of another controller may have fields of other types.
-	{v1alpha1.KindTemplateConfig, v1alpha1.SchemeGroupVersion, "haproxytemplateconfigs", func() metav1.Object { return new(unstructured.Unstructured) }},
-	{v1alpha1.KindMapFile, v1alpha1.SchemeGroupVersion, "haproxymapfiles", func() metav1.Object { return new(v1alpha1.HAProxyMapFile) }},
-	{v1alpha1.KindGeneralFile, v1alpha1.SchemeGroupVersion, "haproxygeneralfiles", func() metav1.Object { return new(v1alpha1.HAProxyGeneralFile) }},
-	{v1alpha1.KindCRTListFile, v1alpha1.SchemeGroupVersion, "haproxycrtlistfiles", func() metav1.Object { return new(v1alpha1.HAProxyCRTListFile) }},
-	{v1alpha1.KindSecret, corev1.SchemeGroupVersion, "secrets", func() metav1.Object { return new(corev1.Secret) }},
-	{inventory.KindLease, coordinationv1.SchemeGroupVersion, "leases", func() metav1.Object { return new(coordinationv1.Lease) }},
-	{KindPod, corev1.SchemeGroupVersion, "pods", func() metav1.Object { return new(corev1.Pod) }},
-	{KindEvent, corev1.SchemeGroupVersion, "events", func() metav1.Object { return new(corev1.Event) }},
-}
+// resources are read in this order: what is judged, then the fleet's surroundings.
+var resources = slices.Concat(inventory.Resources, []inventory.Resource{
+	{Kind: KindPod, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("pods"), Example: &corev1.Pod{}},
+	{Kind: KindEvent, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("events"), Example: &corev1.Event{}},
+})
 
 func isFleet(kind string) bool { return kind == KindPod || kind == KindEvent }
 
 // resourceOf is the resource of a kind, nil if that is not read.
-func resourceOf(kind string) *resource {
-	i := slices.IndexFunc(resources, func(r resource) bool { return r.kind == kind })
+func resourceOf(kind string) *inventory.Resource {
+	i := slices.IndexFunc(resources, func(r inventory.Resource) bool { return r.Kind == kind })
 	if i < 0 {
 		return nil
 	}
 	return &resources[i]
-}
-
-// storesFiles tells resources whose objects store files of outputs.
-func (r *resource) storesFiles() bool {
-	_, stored := inventory.Child(r.example())
-	return stored != nil
 }
 
 // Cluster is a live cluster to read from.
@@ -154,19 +130,19 @@ func (c *Cluster) read(ctx context.Context, fleet bool) (*Input, error) {
 	in.fleet = fleet
 	for i := range resources {
 		resource := &resources[i]
-		if isFleet(resource.kind) && !fleet {
+		if isFleet(resource.Kind) && !fleet {
 			continue
 		}
 		err := c.readAll(ctx, in, resource)
 		switch {
 		case err == nil, apierrors.IsNotFound(err):
 			// A kind that is not installed has no objects.
-		case apierrors.IsForbidden(err) && resource.kind != v1alpha1.KindCfg:
-			in.unreadable[resource.kind] = true
+		case apierrors.IsForbidden(err) && resource.Kind != v1alpha1.KindCfg:
+			in.unreadable[resource.Kind] = true
 		case apierrors.IsForbidden(err):
-			return nil, fmt.Errorf("listing %s, which the role retained-auditor permits: %w", resource.name, err)
+			return nil, fmt.Errorf("listing %s, which the role retained-auditor permits: %w", resource.Resource, err)
 		default:
-			return nil, fmt.Errorf("listing %s: %w", resource.name, err)
+			return nil, fmt.Errorf("listing %s: %w", resource.Resource, err)
 		}
 	}
 	if now := c.now.Load(); now != nil {
@@ -176,11 +152,15 @@ func (c *Cluster) read(ctx context.Context, fleet bool) (*Input, error) {
 }
 
 // readAll reads all objects of one resource.
-func (c *Cluster) readAll(ctx context.Context, in *Input, resource *resource) error {
-	items, err := c.list(ctx, resource.version, resource.name, c.options(resource.kind))
+func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Resource) error {
+	options := resource.Narrow(c.namespace, metav1.ListOptions{Limit: pageSize})
+	if resource.Kind == KindEvent {
+		options.FieldSelector = fields.OneTermEqualSelector("involvedObject.kind", v1alpha1.KindTemplateConfig).String()
+	}
+	items, err := c.list(ctx, resource.GroupVersion(), resource.Resource, options)
 	for _, item := range items {
 		if err == nil {
-			err = in.value(item, metav1.TypeMeta{APIVersion: resource.version.String(), Kind: resource.kind}, "the cluster", 0)
+			err = in.value(item, metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}, "the cluster", 0)
 		}
 	}
 	return err
@@ -215,21 +195,6 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 	}
 }
 
-// options narrow a list to what can matter: other Secrets of a namespace are
-// confidential, and nodes renew Leases all the time.
-func (c *Cluster) options(kind string) metav1.ListOptions {
-	options := metav1.ListOptions{Limit: pageSize}
-	switch {
-	case kind == v1alpha1.KindSecret:
-		options.LabelSelector = v1alpha1.LabelType
-	case kind == KindEvent:
-		options.FieldSelector = fields.OneTermEqualSelector("involvedObject.kind", v1alpha1.KindTemplateConfig).String()
-	case kind == inventory.KindLease && c.namespace == "":
-		options.FieldSelector = fields.OneTermNotEqualSelector("metadata.namespace", corev1.NamespaceNodeLease).String()
-	}
-	return options
-}
-
 // readReferenced reads referenced files that no list had: Secrets without their
 // label, or all where there is a right to get and none to list.
 func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
@@ -248,10 +213,10 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 
 func (c *Cluster) readFile(ctx context.Context, in *Input, id identity) error {
 	resource := resourceOf(id.kind)
-	if resource == nil || !resource.storesFiles() || in.objects[id] != nil || in.denied[id] || !isName(id.name) {
+	if resource == nil || !resource.StoresFiles() || in.objects[id] != nil || in.denied[id] || !isName(id.name) {
 		return nil // the verdict will say so of another kind
 	}
-	raw, err := answer(ctx, c.request(resource.version, id.namespace, resource.name).Name(id.name))
+	raw, err := answer(ctx, c.request(resource.GroupVersion(), id.namespace, resource.Resource).Name(id.name))
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil
@@ -259,7 +224,7 @@ func (c *Cluster) readFile(ctx context.Context, in *Input, id identity) error {
 		in.denied[id] = true
 		return nil
 	case err != nil:
-		return fmt.Errorf("reading %s %s: %w", resource.name, id.name, err)
+		return fmt.Errorf("reading %s %s: %w", resource.Resource, id.name, err)
 	}
 	return in.readJSON(raw, "the cluster")
 }

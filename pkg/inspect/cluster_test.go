@@ -94,8 +94,8 @@ func (s *apiServer) answer(w http.ResponseWriter, r *http.Request, inNamespace, 
 	var items []any
 	kind := ""
 	for _, candidate := range resources {
-		if candidate.name == resource {
-			kind = candidate.kind
+		if candidate.Resource == resource {
+			kind = candidate.Kind
 		}
 	}
 	for _, o := range s.objects {

@@ -93,7 +93,7 @@ func (x *Export) redact(id identity, value map[string]any) error {
 	}
 	// Items of typed lists leave these out.
 	meta["namespace"] = id.namespace
-	value["apiVersion"], value["kind"] = resourceOf(id.kind).version.String(), id.kind
+	value["apiVersion"], value["kind"] = resourceOf(id.kind).GroupVersion().String(), id.kind
 	annotations, _ := meta["annotations"].(map[string]any)
 	delete(annotations, lastApplied)
 	spec, _ := value["spec"].(map[string]any)

@@ -13,6 +13,7 @@ import (
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // History is what the fleet of one template was given to run, newest first.
@@ -39,7 +40,7 @@ func Histories(ctx context.Context, report *Report, template string, patch bool)
 			continue
 		}
 		h := History{Namespace: intent.Namespace, Template: intent.Name, Entries: []Step{}}
-		if c := condition(intent.Status.Conditions, views.ConditionReadable); c.Status != metav1.ConditionTrue {
+		if c := inventory.Condition(intent.Status.Conditions, views.ConditionReadable); c.Status != metav1.ConditionTrue {
 			h.Unknown = c.Reason + ": " + c.Message
 		}
 		for _, e := range intent.Status.History {
@@ -66,7 +67,7 @@ func (h *History) compare(ctx context.Context, report *Report) error {
 			return c.View.Namespace == h.Namespace && c.View.Status.Template.Name == h.Template && c.View.Status.Checksum == h.Entries[i].Checksum
 		})
 		// One that is damaged shows nothing; verify says why.
-		if c >= 0 && stateOf(report.Checkpoints[c].View) == checkpoint.Verified {
+		if c >= 0 && inventory.StateOf(report.Checkpoints[c].View) == checkpoint.Verified {
 			var err error
 			if restored[i], err = report.Restore(ctx, h.Namespace+"/"+report.Checkpoints[c].View.Name); err != nil {
 				return err

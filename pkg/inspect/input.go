@@ -197,7 +197,7 @@ func (in *Input) absence(namespace string) inventory.Absence {
 	if in.live {
 		return func(kind, name string, _ *checkpoint.Meta) checkpoint.Presence {
 			// Files that cannot be listed were read one by one.
-			if in.unreadable[kind] && !resourceOf(kind).storesFiles() || in.denied[identity{kind, namespace, name}] {
+			if in.unreadable[kind] && !resourceOf(kind).StoresFiles() || in.denied[identity{kind, namespace, name}] {
 				return checkpoint.Unreadable
 			}
 			return checkpoint.Missing

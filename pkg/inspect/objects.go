@@ -16,6 +16,7 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // Kinds of a fleet's surroundings.
@@ -127,7 +128,7 @@ func (in *Input) object(raw json.RawMessage, kind metav1.TypeMeta, where string)
 		return fmt.Errorf("%s holds an object with an apiVersion that is none", where)
 	}
 	known := resourceOf(kind.Kind)
-	if known == nil || known.version != gv || isFleet(kind.Kind) && !in.fleet {
+	if known == nil || known.GroupVersion() != gv || isFleet(kind.Kind) && !in.fleet {
 		in.Ignored++
 		if gv.Group == v1alpha1.GroupName {
 			in.foreign[gv.String()+" "+kind.Kind]++
@@ -142,8 +143,8 @@ func (in *Input) object(raw json.RawMessage, kind metav1.TypeMeta, where string)
 
 // decode reads an object of a kind that matters. A member that occurs twice is
 // refused: two readers could read two things.
-func (in *Input) decode(raw json.RawMessage, known *resource, where string) error {
-	kind, object := known.kind, known.example()
+func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where string) error {
+	kind, object := known.Kind, known.Example.DeepCopyObject().(metav1.Object)
 	var into any = object
 	if template, ok := object.(*unstructured.Unstructured); ok {
 		into = &template.Object
@@ -177,7 +178,7 @@ func (in *Input) decode(raw json.RawMessage, known *resource, where string) erro
 		return fmt.Errorf("%s: %s has no usable metadata.namespace", where, id)
 	case in.namespace != "" && id.namespace != in.namespace:
 		return nil
-	case object.GetUID() == "" && known.version == v1alpha1.SchemeGroupVersion:
+	case object.GetUID() == "" && known.GroupVersion() == v1alpha1.SchemeGroupVersion:
 		in.unstored++
 		return nil
 	}

@@ -106,7 +106,7 @@ var errViewsAlone = errors.New("views do not tell it, and you may read these alo
 
 // pageCheckpoint compares a checkpoint with the next older one.
 func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
-	shown := pageCheckpoint{View: v, State: stateOf(v), Unverified: unverified(v)}
+	shown := pageCheckpoint{View: v, State: inventory.StateOf(v), Unverified: inventory.Unverified(v)}
 	if len(older) == 0 {
 		return shown
 	}
@@ -197,16 +197,16 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 		add(c.LastTransitionTime.Time, true, meanings[c.Type].what, "%s", c.Message)
 	}
 	conditions := inventory.StoredConditions(in.templateIn(t.Namespace, t.Template))
-	if c := condition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
+	if c := inventory.Condition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
 		add(c.LastTransitionTime.Time, false, meanings["Accepted"].what, "%s", c.Message)
 	}
-	switch c := condition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
+	switch c := inventory.Condition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
 	case metav1.ConditionTrue:
 		add(c.LastTransitionTime.Time, false, "Rehearsal", "Replacement pods would start from then on") // from whichever checkpoint was newest
 	case metav1.ConditionFalse:
 		add(c.LastTransitionTime.Time, true, "Rehearsal", "Replacement pods would not start: %s", c.Message)
 	}
-	if c := condition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
+	if c := inventory.Condition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
 		add(c.LastTransitionTime.Time, false, "Leader", "%s leads in epoch %d", podOf(intent.Status.Intent.Holder), intent.Status.Intent.Epoch)
 	}
 	if l := t.Leader; l != nil && l.Expired {

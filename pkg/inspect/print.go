@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // Formats are what a report can be printed as, and ListFormats what a list can.
@@ -184,35 +186,6 @@ func printVerdicts(out io.Writer, report *Report) error {
 	return err
 }
 
-// listColumns are those of the aggregated API, but that the name, which has 90 digits, is
-// wide, and eight digits of the checksum stand for it: every command takes them.
-var listColumns = []struct {
-	name string
-	wide int32
-	cell func(v *views.RetainedCheckpoint) string
-}{
-	{"Name", 1, func(v *views.RetainedCheckpoint) string { return v.Name }},
-	{"Template", 0, func(v *views.RetainedCheckpoint) string { return v.Status.Template.Name }},
-	{"Checksum", 0, func(v *views.RetainedCheckpoint) string { return fmt.Sprintf("%.8s", v.Status.Checksum) }},
-	{"Position", 0, func(v *views.RetainedCheckpoint) string { return string(v.Status.Position) }},
-	{"Verified", 0, func(v *views.RetainedCheckpoint) string {
-		return string(conditionOf(v, views.ConditionVerified).Status)
-	}},
-	{"Recoverable", 0, func(v *views.RetainedCheckpoint) string {
-		return string(conditionOf(v, views.ConditionRecoverable).Status)
-	}},
-	{"Age", 0, func(v *views.RetainedCheckpoint) string {
-		return metatable.ConvertToHumanReadableDateType(v.CreationTimestamp)
-	}},
-	{"Plan", 1, func(v *views.RetainedCheckpoint) string { return v.Status.PlanID }},
-	{"Evidence", 1, func(v *views.RetainedCheckpoint) string { return v.Status.Evidence }},
-	{"Artifacts", 1, func(v *views.RetainedCheckpoint) string {
-		return fmt.Sprintf("%d/%d", len(v.Status.Artifacts)-unverified(v), len(v.Status.Artifacts))
-	}},
-	{"Reason", 1, func(v *views.RetainedCheckpoint) string { return conditionOf(v, views.ConditionVerified).Reason }},
-	{"Blocked", 1, func(v *views.RetainedCheckpoint) string { return conditionOf(v, views.ConditionRecoverable).Reason }},
-}
-
 // PrintList prints checkpoints alone, and notices apart.
 func (p *Printer) PrintList(report *Report, withNamespace bool) error {
 	only := &Report{Checkpoints: report.Checkpoints, Notices: report.Notices}
@@ -235,16 +208,17 @@ func (p *Printer) PrintList(report *Report, withNamespace bool) error {
 	return p.printNotices(report)
 }
 
+// tableOf is the table of the aggregated API, but that the name, which has 90 digits, is
+// wide, and eight digits of the checksum stand for it: every command takes them.
 func tableOf(report *Report) *metav1.Table {
-	t := &metav1.Table{}
-	for _, column := range listColumns {
-		t.ColumnDefinitions = append(t.ColumnDefinitions, metav1.TableColumnDefinition{Name: column.name, Type: "string", Priority: column.wide})
-	}
+	t := &metav1.Table{ColumnDefinitions: slices.Clone(inventory.CheckpointColumns)}
+	t.ColumnDefinitions[0].Priority = 1
 	for i := range report.Checkpoints {
-		v := report.Checkpoints[i].View
-		row := metav1.TableRow{Object: runtime.RawExtension{Object: v}}
-		for _, column := range listColumns {
-			row.Cells = append(row.Cells, printable(column.cell(v)))
+		v := *report.Checkpoints[i].View
+		v.Status.Checksum = fmt.Sprintf("%.8s", v.Status.Checksum)
+		row := metav1.TableRow{Object: runtime.RawExtension{Object: &v}}
+		for _, cell := range inventory.CheckpointCells(&v, metatable.ConvertToHumanReadableDateType(v.CreationTimestamp)) {
+			row.Cells = append(row.Cells, printable(fmt.Sprint(cell)))
 		}
 		t.Rows = append(t.Rows, row)
 	}

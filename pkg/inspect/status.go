@@ -112,7 +112,7 @@ func NewStatus(report *Report) *Status {
 
 // answer says what the intent's view says.
 func (t *TemplateStatus) answer(intent *views.DeploymentIntent) {
-	recoverable, rehearsed := condition(intent.Status.Conditions, views.ConditionRecoverable), condition(intent.Status.Conditions, views.ConditionRehearsed)
+	recoverable, rehearsed := inventory.Condition(intent.Status.Conditions, views.ConditionRecoverable), inventory.Condition(intent.Status.Conditions, views.ConditionRehearsed)
 	if rehearsed.Reason != "" && rehearsed.Reason != string(checkpoint.ReasonNotRehearsed) {
 		t.Rehearsed = &rehearsed.LastTransitionTime
 	}
@@ -145,7 +145,7 @@ func blocked(template *unstructured.Unstructured) []metav1.Condition {
 		v1alpha1.ConditionLeaderElected, v1alpha1.ConditionValidated, v1alpha1.ConditionRetained, v1alpha1.ConditionInputsAccepted,
 		v1alpha1.ConditionWatchesCurrent, v1alpha1.ConditionHTTPResources,
 	} {
-		if c := condition(conditions, kind); c.Status == metav1.ConditionFalse {
+		if c := inventory.Condition(conditions, kind); c.Status == metav1.ConditionFalse {
 			found = append(found, c)
 			if kind == v1alpha1.ConditionValidated {
 				break // its message names what the others are about

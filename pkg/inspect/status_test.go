@@ -163,7 +163,7 @@ func TestP53StatusAnswersAViewerFromTheViews(t *testing.T) {
 			full := read()
 			s.refused = map[string]int{}
 			for _, r := range resources {
-				s.refused["list "+r.name], s.refused["get "+r.name] = http.StatusForbidden, http.StatusForbidden
+				s.refused["list "+r.Resource], s.refused["get "+r.Resource] = http.StatusForbidden, http.StatusForbidden
 			}
 			viewer := read()
 			if diff := cmp.Diff(pageHeads(t, full), pageHeads(t, viewer)); diff != "" {

@@ -132,6 +132,7 @@ func Verify(in *Input) (*Report, error) {
 		if err := r.verifyNamespace(namespace); err != nil {
 			return nil, err
 		}
+		r.noticeGaps(namespace)
 	}
 	r.noticeForeign()
 	r.noticeCopies()
@@ -144,28 +145,8 @@ func Verify(in *Input) (*Report, error) {
 	return r, nil
 }
 
-// observed are the last verdicts and views of one namespace, by name.
-type observed struct {
-	checkpoints map[string]*inventory.Judged
-	intents     map[string]*views.DeploymentIntent
-}
-
-// Checkpoint implements inventory.Observer.
-func (o *observed) Checkpoint(j *inventory.Judged) *views.RetainedCheckpoint {
-	o.checkpoints[j.Name] = j
-	return j.View
-}
-
-// Intent implements inventory.Observer.
-func (o *observed) Intent(template string, view *views.DeploymentIntent) {
-	if view != nil {
-		o.intents[template] = view
-	}
-}
-
 func (r *Report) verifyNamespace(namespace string) error {
-	absence := r.in.absence(namespace)
-	known, found := inventory.New(namespace, absence), &observed{map[string]*inventory.Judged{}, map[string]*views.DeploymentIntent{}}
+	known := inventory.New(namespace, r.in.absence(namespace))
 	for _, id := range r.in.within(namespace) {
 		if g := r.in.objects[id]; !isFleet(id.kind) && (r.in.live || !bare(g.object)) {
 			object, err := inventory.Read(g.object)
@@ -181,8 +162,14 @@ func (r *Report) verifyNamespace(namespace string) error {
 			known.Put(object)
 		}
 	}
-	known.Update(found)
-	for name, judged := range found.checkpoints {
+	checkpoints, intents := map[string]*inventory.Judged{}, map[string]*views.DeploymentIntent{}
+	setCheckpoint := func(j *inventory.Judged) *views.RetainedCheckpoint {
+		checkpoints[j.Name] = j
+		return j.View
+	}
+	setIntent := func(template string, view *views.DeploymentIntent) { intents[template] = view }
+	known.Update(setCheckpoint, setIntent)
+	for name, judged := range checkpoints {
 		if judged.Reading == nil {
 			continue
 		}
@@ -192,20 +179,26 @@ func (r *Report) verifyNamespace(namespace string) error {
 		}
 		known.Remember(name, judged.Reading, checksum)
 	}
-	known.Update(found)
-	for _, name := range slices.Sorted(maps.Keys(found.checkpoints)) {
-		judged := found.checkpoints[name]
+	known.Update(setCheckpoint, setIntent)
+	for _, name := range slices.Sorted(maps.Keys(checkpoints)) {
+		judged := checkpoints[name]
 		r.Checkpoints = append(r.Checkpoints, Checkpoint{judged.View, judged.Verdict, r.in.checkpointIn(namespace, name).DeletionTimestamp != nil})
 	}
-	for _, name := range slices.Sorted(maps.Keys(found.intents)) {
-		r.Intents = append(r.Intents, found.intents[name])
+	for _, template := range of[*unstructured.Unstructured](r.in, namespace) {
+		r.Intents = append(r.Intents, intents[template.GetName()])
 	}
+	return nil
+}
+
+// noticeGaps reports what a namespace's objects belong to or point at, and is not there.
+func (r *Report) noticeGaps(namespace string) {
+	absence := r.in.absence(namespace)
 	templates, outputs := map[string]bool{}, of[*v1alpha1.HAProxyCfg](r.in, namespace)
-	if !r.in.live && len(outputs) == 0 && slices.ContainsFunc(r.in.within(namespace), func(id identity) bool { return resourceOf(id.kind).storesFiles() }) {
+	if !r.in.live && len(outputs) == 0 && slices.ContainsFunc(r.in.within(namespace), func(id identity) bool { return resourceOf(id.kind).StoresFiles() }) {
 		r.notice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "there are files of outputs, and no HAProxyCfg that they belong to")
 	}
 	for _, cfg := range outputs {
-		r.noticePointers(cfg)
+		r.noticePointers(cfg, absence)
 		if name, _ := record.TemplateOf(cfg); record.IsCheckpoint(cfg) && r.in.templateIn(namespace, name) == nil {
 			templates[name] = true
 		}
@@ -216,7 +209,6 @@ func (r *Report) verifyNamespace(namespace string) error {
 			r.notice(namespace, checkpoint.Unknown, reason, "%s/%s: %s; its checkpoints are judged by the UID they carry themselves", v1alpha1.KindTemplateConfig, name, message)
 		}
 	}
-	return nil
 }
 
 // stream computes the content checksum that a verdict lacks.
@@ -247,7 +239,7 @@ func (r *Report) noticeForeign() {
 
 // noticePointers reports what no checkpoint can tell itself: that an ordinary
 // output names one that is not there, or belongs to another template.
-func (r *Report) noticePointers(cfg *v1alpha1.HAProxyCfg) {
+func (r *Report) noticePointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absence) {
 	pointers, _ := record.Ordinary(cfg)
 	if record.IsCheckpoint(cfg) || len(pointers) == 0 {
 		return
@@ -260,7 +252,6 @@ func (r *Report) noticePointers(cfg *v1alpha1.HAProxyCfg) {
 		}
 	}
 	others := slices.ContainsFunc(of[*v1alpha1.HAProxyCfg](r.in, cfg.Namespace), record.IsCheckpoint)
-	absence := r.in.absence(cfg.Namespace)
 	for _, p := range pointers {
 		presence := absence(v1alpha1.KindCfg, p.Name, &checkpoint.Meta{})
 		switch {

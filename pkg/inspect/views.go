@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,11 +9,11 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 const (
@@ -206,32 +205,6 @@ func (c *Cluster) output(ctx context.Context, v *views.RetainedCheckpoint) (*che
 	return output, nil
 }
 
-// condition is the one of a type, empty if there is none.
-func condition(conditions []metav1.Condition, conditionType string) metav1.Condition {
-	return *cmp.Or(meta.FindStatusCondition(conditions, conditionType), &metav1.Condition{})
-}
-
 func conditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condition {
-	return condition(v.Status.Conditions, conditionType)
-}
-
-// stateOf is the state of a checkpoint's verdict.
-func stateOf(v *views.RetainedCheckpoint) checkpoint.State {
-	switch conditionOf(v, views.ConditionVerified).Status {
-	case metav1.ConditionTrue:
-		return checkpoint.Verified
-	case metav1.ConditionFalse:
-		return checkpoint.Damaged
-	}
-	return checkpoint.Unknown
-}
-
-// unverified is how many files of a checkpoint do not verify.
-func unverified(v *views.RetainedCheckpoint) (count int) {
-	for i := range v.Status.Artifacts {
-		if v.Status.Artifacts[i].Verdict != string(checkpoint.Verified) {
-			count++
-		}
-	}
-	return count
+	return inventory.Condition(v.Status.Conditions, conditionType)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -275,14 +274,4 @@ func (in *checkpointInput) staying() finding {
 		return isFalse(checkpoint.ReasonTerminating, "the ordinary output, which points at it, is being deleted", in.Modified)
 	}
 	return isTrue("", "", in.Meta.Created)
-}
-
-// CheckpointFields returns what RetainedCheckpoints can be selected by.
-func CheckpointFields(v *views.RetainedCheckpoint) fields.Set {
-	return fields.Set{
-		views.FieldTemplateName: v.Status.Template.Name,
-		views.FieldChecksum:     v.Status.Checksum,
-		views.FieldVerified:     statusOf(v.Status.Conditions, views.ConditionVerified),
-		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
-	}
 }

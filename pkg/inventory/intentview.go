@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -119,7 +118,7 @@ func (in *intentInput) named() *views.RetainedCheckpoint {
 
 func rank(v *views.RetainedCheckpoint) int {
 	switch {
-	case statusOf(v.Status.Conditions, views.ConditionRecoverable) == string(metav1.ConditionTrue):
+	case meta.IsStatusConditionTrue(v.Status.Conditions, views.ConditionRecoverable):
 		return 2
 	case v.Status.Position != views.PositionUnpromoted:
 		return 1
@@ -165,8 +164,8 @@ func (in *intentInput) checkpointed(named *views.RetainedCheckpoint) finding {
 			continue
 		}
 		found := isUnknown(checkpoint.ReasonPlanUnreadable, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name), in.since())
-		if statusOf(v.Status.Conditions, views.ConditionVerified) == string(metav1.ConditionFalse) {
-			found.status = metav1.ConditionFalse // it is damaged
+		if StateOf(v) == checkpoint.Damaged {
+			found.status = metav1.ConditionFalse
 		}
 		return found
 	}
@@ -216,26 +215,6 @@ func (in *intentInput) active() finding {
 	}
 	// A controller of another make stores nothing about recovery.
 	return isUnknown(checkpoint.ReasonNotRecorded, "the controller does not record whether recovery is in force", in.since())
-}
-
-// IntentFields returns what DeploymentIntents can be selected by.
-func IntentFields(v *views.DeploymentIntent) fields.Set {
-	set := fields.Set{
-		views.FieldTemplateName: v.Status.Template.Name,
-		views.FieldChecksum:     "",
-		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
-	}
-	if v.Status.Intent != nil {
-		set[views.FieldChecksum] = v.Status.Intent.Checksum
-	}
-	return set
-}
-
-func statusOf(conditions []metav1.Condition, conditionType string) string {
-	if condition := meta.FindStatusCondition(conditions, conditionType); condition != nil {
-		return string(condition.Status)
-	}
-	return ""
 }
 
 // entry is one of the intent's history, the newest first.

@@ -18,14 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// Observer takes what Update found out.
-type Observer interface {
-	// Checkpoint takes a judged checkpoint, and returns the view that is kept.
-	Checkpoint(*Judged) *views.RetainedCheckpoint
-	// Intent takes the view of a template's intent; nil without the template.
-	Intent(template string, view *views.DeploymentIntent)
-}
-
 // Judged is one checkpoint with its verdict, and what the verdict lacks.
 type Judged struct {
 	Name string
@@ -41,19 +33,21 @@ type Judged struct {
 // Update judges what changed since the last one: checkpoints first, since intents
 // speak of them. Checkpoints whose pointers stand beside each other are judged once
 // more when the verdict on one changed, because HAPTIC loads all of them or none.
-func (n *Namespace) Update(to Observer) {
+//
+// setCheckpoint returns the view that is kept; setIntent gets nil without the template.
+func (n *Namespace) Update(setCheckpoint func(*Judged) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent)) {
 	for len(n.staleCheckpoints) > 0 {
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
 		for name := range stale {
 			r := n.retained[name]
 			if r == nil {
-				to.Checkpoint(&Judged{Name: name})
+				setCheckpoint(&Judged{Name: name})
 				continue
 			}
 			n.staleTemplates.Insert(r.templateName)
 			judged := n.judge(r)
-			r.view = to.Checkpoint(judged)
+			r.view = setCheckpoint(judged)
 			v := &judged.Verdict
 			if found := (proof{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(found, r.proof) {
 				r.proof = found
@@ -64,7 +58,7 @@ func (n *Namespace) Update(to Observer) {
 		}
 	}
 	for name := range n.staleTemplates {
-		to.Intent(name, n.intent(name))
+		setIntent(name, n.intent(name))
 	}
 	clear(n.staleTemplates)
 }

@@ -10,6 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -20,6 +23,44 @@ import (
 
 // KindLease is the kind of Leases, beside those that package v1alpha1 names.
 const KindLease = "Lease"
+
+// Resource is where the objects of a kind are stored.
+type Resource struct {
+	Kind string
+	schema.GroupVersionResource
+	// Example is empty, and of the type that Read takes.
+	Example runtime.Object
+}
+
+// Resources are those that views are computed from, checkpoints first: whatever a
+// checkpoint references is then older than what is read after it.
+var Resources = []Resource{
+	{v1alpha1.KindCfg, v1alpha1.SchemeGroupVersion.WithResource("haproxycfgs"), &v1alpha1.HAProxyCfg{}},
+	{v1alpha1.KindTemplateConfig, v1alpha1.SchemeGroupVersion.WithResource("haproxytemplateconfigs"), &unstructured.Unstructured{}},
+	{v1alpha1.KindMapFile, v1alpha1.SchemeGroupVersion.WithResource("haproxymapfiles"), &v1alpha1.HAProxyMapFile{}},
+	{v1alpha1.KindGeneralFile, v1alpha1.SchemeGroupVersion.WithResource("haproxygeneralfiles"), &v1alpha1.HAProxyGeneralFile{}},
+	{v1alpha1.KindCRTListFile, v1alpha1.SchemeGroupVersion.WithResource("haproxycrtlistfiles"), &v1alpha1.HAProxyCRTListFile{}},
+	{v1alpha1.KindSecret, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{}},
+	{KindLease, coordinationv1.SchemeGroupVersion.WithResource("leases"), &coordinationv1.Lease{}},
+}
+
+// StoresFiles tells resources whose objects store files of outputs.
+func (r *Resource) StoresFiles() bool {
+	_, stored := Child(r.Example)
+	return stored != nil
+}
+
+// Narrow confines a request for a namespace, or for all, to what can matter: other
+// Secrets are confidential, and nodes renew Leases all the time.
+func (r *Resource) Narrow(namespace string, opts metav1.ListOptions) metav1.ListOptions {
+	switch {
+	case r.Kind == v1alpha1.KindSecret:
+		opts.LabelSelector = v1alpha1.LabelType
+	case r.Kind == KindLease && namespace == "":
+		opts.FieldSelector = fields.OneTermNotEqualSelector("metadata.namespace", corev1.NamespaceNodeLease).String()
+	}
+	return opts
+}
 
 // Object is what remains of a stored object once it was read.
 type Object struct {

@@ -2,8 +2,11 @@ package registry
 
 import (
 	"context"
+	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metatable "k8s.io/apimachinery/pkg/api/meta/table"
 	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -12,6 +15,8 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 	"github.com/holdfast-project/holdfast/pkg/viewcache"
 )
 
@@ -24,12 +29,49 @@ type Storage[V any, P viewcache.View[V]] struct {
 	// newList makes a list of items that was true at a version.
 	newList func(items []V, version string) runtime.Object
 	// columns are what "kubectl get" shows.
-	columns []column[P]
-	cache   *viewcache.Cache[V, P]
+	columns []metav1.TableColumnDefinition
+	// cells must cope with an empty view, because bookmarks become rows too.
+	cells func(view P, age string) []any
+	cache *viewcache.Cache[V, P]
 	// current tells why there is nothing to show of a namespace, or of all, if so. As long
 	// as it does, data is refused: an empty, half-filled or old answer would look like the
 	// truth.
 	current func(namespace string) error
+}
+
+// RetainedCheckpoints serve that resource.
+type RetainedCheckpoints = Storage[views.RetainedCheckpoint, *views.RetainedCheckpoint]
+
+// NewRetainedCheckpoints returns the storage of retainedcheckpoints.
+func NewRetainedCheckpoints(cache *viewcache.Cache[views.RetainedCheckpoint, *views.RetainedCheckpoint], current func(namespace string) error) *RetainedCheckpoints {
+	return &Storage[views.RetainedCheckpoint, *views.RetainedCheckpoint]{
+		resource: views.Resource("retainedcheckpoints"),
+		singular: "retainedcheckpoint",
+		short:    []string{"rckpt"},
+		newList: func(items []views.RetainedCheckpoint, version string) runtime.Object {
+			return &views.RetainedCheckpointList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
+		},
+		columns: inventory.CheckpointColumns,
+		cells:   inventory.CheckpointCells,
+		cache:   cache,
+		current: current,
+	}
+}
+
+// NewDeploymentIntents returns the storage of deploymentintents.
+func NewDeploymentIntents(cache *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent], current func(namespace string) error) *Storage[views.DeploymentIntent, *views.DeploymentIntent] {
+	return &Storage[views.DeploymentIntent, *views.DeploymentIntent]{
+		resource: views.Resource("deploymentintents"),
+		singular: "deploymentintent",
+		short:    []string{"dintent"},
+		newList: func(items []views.DeploymentIntent, version string) runtime.Object {
+			return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
+		},
+		columns: inventory.IntentColumns,
+		cells:   inventory.IntentCells,
+		cache:   cache,
+		current: current,
+	}
 }
 
 // anyView stands for every view in the assertions below.
@@ -100,6 +142,29 @@ func (s *Storage[V, P]) Watch(ctx context.Context, opts *metainternalversion.Lis
 		return nil, err
 	}
 	return s.cache.Watch(ctx, genericapirequest.NamespaceValue(ctx), opts)
+}
+
+// ConvertToTable accepts a view, a list of them, or a bookmark.
+func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions runtime.Object) (*metav1.Table, error) {
+	rows, err := metatable.MetaToTableRow(object, func(obj runtime.Object, _ metav1.Object, _, age string) ([]any, error) {
+		view, ok := obj.(P)
+		if !ok {
+			return nil, fmt.Errorf("a %T cannot be shown as a %s", obj, s.singular)
+		}
+		return s.cells(view, age), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	table := &metav1.Table{Rows: rows}
+	if common, err := meta.CommonAccessor(object); err == nil {
+		table.ResourceVersion = common.GetResourceVersion()
+	}
+
+	if opts, ok := tableOptions.(*metav1.TableOptions); !ok || !opts.NoHeaders {
+		table.ColumnDefinitions = s.columns
+	}
+	return table, nil
 }
 
 // available turns "not yet" into an answer that clients wait for and repeat.

@@ -78,13 +78,13 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to state) (news
 		if !src.covers(namespace) {
 			continue
 		}
-		for _, name := range stored.Names(src.kind) {
+		for _, name := range stored.Names(src.Kind) {
 			switch {
 			case present.Has(types.NamespacedName{Namespace: namespace, Name: name}):
 			case to != streaming:
-				stored.Lose(src.kind, name)
+				stored.Lose(src.Kind, name)
 			default:
-				f.remove(stored, task{namespace, inventory.File{Kind: src.kind, Name: name}})
+				f.remove(stored, task{namespace, inventory.File{Kind: src.Kind, Name: name}})
 			}
 		}
 	}
@@ -110,10 +110,10 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to state) (news
 func (f *Feed) settle(src *source, to state) bool {
 	before := src.state
 	if before != "" {
-		f.config.Metrics.Streams.WithLabelValues(src.kind, string(before)).Dec()
+		f.config.Metrics.Streams.WithLabelValues(src.Kind, string(before)).Dec()
 	}
 	src.state = to
-	f.config.Metrics.Streams.WithLabelValues(src.kind, string(to)).Inc()
+	f.config.Metrics.Streams.WithLabelValues(src.Kind, string(to)).Inc()
 	src.settled = src.settled || to != waiting && (to != forbidden || !src.needed)
 
 	if !f.started && !slices.ContainsFunc(f.sources, f.isOpen) {
@@ -132,14 +132,14 @@ func (f *Feed) settle(src *source, to state) bool {
 // not keep the others' views from being served.
 func (f *Feed) isOpen(src *source) bool {
 	return !src.settled && !(src.state == forbidden && slices.ContainsFunc(f.sources, func(other *source) bool {
-		return other.kind == src.kind && other.settled
+		return other.Kind == src.Kind && other.settled
 	}))
 }
 
 // stateOf returns the state of the stream of a kind in a namespace.
 func (f *Feed) stateOf(kind, namespace string) state {
 	for _, src := range f.sources {
-		if src.kind == kind && src.covers(namespace) {
+		if src.Kind == kind && src.covers(namespace) {
 			return src.state
 		}
 	}
@@ -150,46 +150,44 @@ func (f *Feed) stateOf(kind, namespace string) state {
 // flush judges what a change made out of date. Before all is settled nothing is.
 func (f *Feed) flush(namespace string) {
 	if f.started {
-		f.spaces[namespace].Update(&observer{f, namespace})
+		f.spaces[namespace].Update(
+			func(j *inventory.Judged) *views.RetainedCheckpoint { return f.setCheckpoint(namespace, j) },
+			func(template string, v *views.DeploymentIntent) { f.setIntent(namespace, template, v) })
 	}
 }
 
-// observer takes what one namespace's objects come to.
-type observer struct {
-	*Feed
-	namespace string
-}
-
-// Checkpoint serves a view, and queues the live reads that its verdict lacks.
-func (o *observer) Checkpoint(j *inventory.Judged) *views.RetainedCheckpoint {
-	itself := task{o.namespace, inventory.File{Kind: v1alpha1.KindCfg, Name: j.Name}}
-	o.count(itself, j.Verdict.State)
-	served := o.config.Views.Checkpoints
+// setCheckpoint serves a view, and queues the live reads that its verdict lacks.
+func (f *Feed) setCheckpoint(namespace string, j *inventory.Judged) *views.RetainedCheckpoint {
+	served, counts := f.config.Views.Checkpoints, f.config.Metrics.Checkpoints
+	if before := served.Present(namespace, j.Name); before != nil {
+		counts.WithLabelValues(string(inventory.StateOf(before))).Dec()
+	}
 	if j.View == nil {
-		served.Delete(o.namespace, j.Name)
+		served.Delete(namespace, j.Name)
 		return nil
 	}
-	o.config.Metrics.Judgements.Inc()
+	counts.WithLabelValues(string(inventory.StateOf(j.View))).Inc()
+	f.config.Metrics.Judgements.Inc()
 	for _, file := range j.Unread {
-		o.queue(task{o.namespace, file})
+		f.queue(task{namespace, file})
 	}
 	if j.Reading != nil {
-		o.queue(itself)
+		f.queue(task{namespace, inventory.File{Kind: v1alpha1.KindCfg, Name: j.Name}})
 	}
 	served.Set(j.View)
 	// The one in the cache, so that it is not kept twice.
-	return served.Present(o.namespace, j.Name)
+	return served.Present(namespace, j.Name)
 }
 
-// Intent serves the view of a template's intent.
-func (o *observer) Intent(template string, v *views.DeploymentIntent) {
+// setIntent serves the view of a template's intent.
+func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) {
 	if v == nil {
-		o.config.Views.Intents.Delete(o.namespace, template)
-		o.config.Metrics.conditions(o.namespace, template, nil)
+		f.config.Views.Intents.Delete(namespace, template)
+		f.config.Metrics.conditions(namespace, template, nil)
 		return
 	}
-	o.config.Metrics.conditions(o.namespace, template, v.Status.Conditions)
-	o.config.Views.Intents.Set(v)
+	f.config.Metrics.conditions(namespace, template, v.Status.Conditions)
+	f.config.Views.Intents.Set(v)
 }
 
 func (f *Feed) queue(t task) {
@@ -197,17 +195,4 @@ func (f *Feed) queue(t task) {
 		f.firstRound.Insert(t)
 	}
 	f.tasks.Add(t)
-}
-
-// count keeps the numbers of verdicts by state.
-func (f *Feed) count(of task, to checkpoint.State) {
-	if before, ok := f.judged[of]; ok {
-		f.config.Metrics.Checkpoints.WithLabelValues(string(before)).Dec()
-	}
-	if to == "" {
-		delete(f.judged, of)
-		return
-	}
-	f.judged[of] = to
-	f.config.Metrics.Checkpoints.WithLabelValues(string(to)).Inc()
 }

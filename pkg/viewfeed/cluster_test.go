@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // stored is what a test stores.
@@ -203,9 +204,9 @@ func (c *cluster) Watch(_ context.Context, kind, namespace string, opts metav1.L
 }
 
 func emptyOf(kind string) stored {
-	for _, k := range kinds {
-		if k.kind == kind {
-			return k.example.DeepCopyObject().(stored)
+	for _, k := range inventory.Resources {
+		if k.Kind == kind {
+			return k.Example.DeepCopyObject().(stored)
 		}
 	}
 	panic("no kind " + kind)

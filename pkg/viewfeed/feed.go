@@ -3,14 +3,16 @@ package viewfeed
 import (
 	"context"
 	"sync"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/inventory"
+	"github.com/holdfast-project/holdfast/pkg/viewcache"
 )
 
 // Config is what a feed needs.
@@ -42,28 +44,27 @@ type Feed struct {
 	// firstRound are the live reads that readiness still waits for.
 	firstRound sets.Set[task]
 	ready      bool
-	// judged holds the state of each verdict, to count them.
-	judged map[task]checkpoint.State
 }
 
 // New returns a feed that does nothing before Run.
 func New(config Config) *Feed {
 	f := &Feed{
 		config: config, spaces: map[string]*inventory.Namespace{}, renewals: map[task]*renewal{},
-		firstRound: sets.Set[task]{}, judged: map[task]checkpoint.State{},
+		firstRound: sets.Set[task]{},
 	}
 	namespaces := config.Namespaces
 	if len(namespaces) == 0 {
 		namespaces = []string{""}
 	}
 	for _, namespace := range namespaces {
-		for _, src := range kinds {
-			if src.kind == v1alpha1.KindSecret && config.WithoutSecrets {
+		for _, resource := range inventory.Resources {
+			if resource.Kind == v1alpha1.KindSecret && config.WithoutSecrets {
 				continue
 			}
-			src.namespace, src.feed = namespace, f
-			f.sources = append(f.sources, &src)
-			f.settle(&src, waiting)
+			needed := resource.Kind == v1alpha1.KindTemplateConfig || resource.Kind == v1alpha1.KindCfg
+			src := &source{Resource: resource, needed: needed, namespace: namespace, feed: f}
+			f.sources = append(f.sources, src)
+			f.settle(src, waiting)
 		}
 	}
 	return f
@@ -96,4 +97,36 @@ func (f *Feed) Run(ctx context.Context) {
 	<-ctx.Done()
 	f.tasks.ShutDown()
 	running.Wait()
+}
+
+// Views are the caches that a feed fills. They share one counter of versions.
+type Views struct {
+	Checkpoints *viewcache.Cache[views.RetainedCheckpoint, *views.RetainedCheckpoint]
+	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
+}
+
+// NewViews returns empty caches whose versions are above those of every
+// process that started before start.
+func NewViews(start time.Time, metrics *Metrics) *Views {
+	versions := viewcache.NewVersions(start)
+	return &Views{
+		Checkpoints: viewcache.New[views.RetainedCheckpoint](viewcache.Options[views.RetainedCheckpoint]{
+			Versions: versions, Fields: inventory.CheckpointFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
+		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
+			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
+	}
+}
+
+// Restart goes on with another counter of versions. Watches end as expired.
+func (v *Views) Restart(versions *viewcache.Versions) {
+	v.Checkpoints.Restart(versions)
+	v.Intents.Restart(versions)
+}
+
+// Close ends every watch and waits for it.
+func (v *Views) Close() {
+	v.Checkpoints.Close()
+	v.Intents.Close()
 }

@@ -199,6 +199,24 @@ func TestIntentConditionsAreMetrics(t *testing.T) {
 	})
 }
 
+func TestVerdictsAreCounted(t *testing.T) {
+	running(t, nil, func(p *pipeline) {
+		expect := func(want map[string]float64) {
+			p.Helper()
+			for _, state := range []string{"Verified", "Damaged", "Unknown"} {
+				if got := testutil.ToFloat64(p.feed.config.Metrics.Checkpoints.WithLabelValues(state)); got != want[state] {
+					p.Errorf("%v are %s, want %v", got, state, want[state])
+				}
+			}
+		}
+		expect(map[string]float64{"Verified": 1})
+		p.put(p.fixture.tampered())
+		expect(map[string]float64{"Damaged": 1})
+		p.remove(p.fixture.checkpoint)
+		expect(nil)
+	})
+}
+
 func TestTamperedSecretAndConfigurationAreFound(t *testing.T) {
 	running(t, nil, func(p *pipeline) {
 		secret := p.fixture.certificate.DeepCopy()

@@ -175,3 +175,10 @@ func (f *fixture) tampered() *v1alpha1.HAProxyMapFile {
 	hosts.Spec.Entries = strings.Replace(hosts.Spec.Entries, "web", "bad", 1)
 	return hosts
 }
+
+// anyTemplate is an object of the one kind that is read without a schema.
+func anyTemplate() *unstructured.Unstructured {
+	template := &unstructured.Unstructured{}
+	template.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
+	return template
+}

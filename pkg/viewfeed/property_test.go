@@ -202,7 +202,7 @@ func (w *world) feedStep(r *replica, n int) {
 		w.counts.changes++
 	case n < 46 && r.pending() != nil:
 		s = r.pending()
-		w.say("the stream of %s delivers", s.source.kind)
+		w.say("the stream of %s delivers", s.source.Kind)
 		r.deliver(s)
 	case n < 54 && len(r.tasks) > 0:
 		i := w.rand.IntN(len(r.tasks))
@@ -210,10 +210,10 @@ func (w *world) feedStep(r *replica, n int) {
 		w.counts.reads++
 		r.read(i)
 	case n < 56:
-		w.say("the stream of %s starts over", s.source.kind)
+		w.say("the stream of %s starts over", s.source.Kind)
 		s.synced = false
 	case n < 57:
-		w.say("%s is forbidden until its stream starts over", s.source.kind)
+		w.say("%s is forbidden until its stream starts over", s.source.Kind)
 		r.refuse(s)
 	}
 }
@@ -223,7 +223,7 @@ func (r *replica) pending() *stream {
 	first := r.world.rand.IntN(len(r.streams))
 	for i := range r.streams {
 		s := r.streams[(first+i)%len(r.streams)]
-		if !s.synced || s.at < len(r.world.truth.streams[s.source.kind]) {
+		if !s.synced || s.at < len(r.world.truth.streams[s.source.Kind]) {
 			return s
 		}
 	}
@@ -238,7 +238,7 @@ func (w *world) meanwhile(r *replica) {
 	w.busy = true
 	defer func() { w.busy = false }()
 	if s := r.pending(); s != nil && w.rand.IntN(2) == 0 {
-		w.say("  meanwhile the stream of %s delivers", s.source.kind)
+		w.say("  meanwhile the stream of %s delivers", s.source.Kind)
 		r.deliver(s)
 		return
 	}

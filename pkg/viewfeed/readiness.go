@@ -17,14 +17,14 @@ func (f *Feed) fails(src *source) {
 	defer f.mu.Unlock()
 	if src.failing.IsZero() {
 		src.failing = time.Now()
-		f.config.Metrics.Failing.WithLabelValues(src.kind, src.namespace).Set(float64(src.failing.Unix()))
+		f.config.Metrics.Failing.WithLabelValues(src.Kind, src.namespace).Set(float64(src.failing.Unix()))
 	}
 }
 
 // follows notes that every change of a source will be seen. The caller holds the lock.
 func (f *Feed) follows(src *source) {
 	src.failing = time.Time{}
-	f.config.Metrics.Failing.DeleteLabelValues(src.kind, src.namespace)
+	f.config.Metrics.Failing.DeleteLabelValues(src.Kind, src.namespace)
 }
 
 // Current returns why the views of a namespace, or of all if that is empty, cannot be

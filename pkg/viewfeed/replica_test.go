@@ -105,7 +105,7 @@ func (r *replica) ask(t task) {
 // deliver brings the next event of a stream, or all there is to a new one, and
 // reports whether there was any.
 func (r *replica) deliver(s *stream) bool {
-	kind := s.source.kind
+	kind := s.source.Kind
 	events := r.world.truth.streams[kind]
 	var err error
 	switch {
@@ -154,7 +154,7 @@ var errRefused = errors.New("not permitted")
 // engine makes of it.
 func (r *replica) Get(_ context.Context, kind, _, name string) (runtime.Object, error) {
 	for _, s := range r.streams {
-		if s.source.kind == kind && s.source.state == forbidden {
+		if s.source.Kind == kind && s.source.state == forbidden {
 			return nil, apierrors.NewForbidden(schema.GroupResource{Resource: kind}, name, errRefused)
 		}
 	}

@@ -6,19 +6,14 @@ import (
 	"sync"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
@@ -33,25 +28,6 @@ const (
 	absentAnswers = 3
 )
 
-// kinds lists what is streamed, with an example object of each. Children come
-// first only for the reader; all start at once.
-var kinds = []source{
-	{kind: v1alpha1.KindMapFile, example: &v1alpha1.HAProxyMapFile{}},
-	{kind: v1alpha1.KindGeneralFile, example: &v1alpha1.HAProxyGeneralFile{}},
-	{kind: v1alpha1.KindCRTListFile, example: &v1alpha1.HAProxyCRTListFile{}},
-	{kind: v1alpha1.KindSecret, example: &corev1.Secret{}},
-	{kind: inventory.KindLease, example: &coordinationv1.Lease{}},
-	{kind: v1alpha1.KindTemplateConfig, example: anyTemplate(), needed: true},
-	{kind: v1alpha1.KindCfg, example: &v1alpha1.HAProxyCfg{}, needed: true},
-}
-
-// anyTemplate is an object of the one kind that is read without a schema.
-func anyTemplate() *unstructured.Unstructured {
-	template := &unstructured.Unstructured{}
-	template.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
-	return template
-}
-
 // state is what is known of a stream.
 type state string
 
@@ -65,8 +41,7 @@ const (
 // source streams the objects of one kind, in one namespace or in all, into the feed.
 // A reflector stores in it what it reads, one event after another.
 type source struct {
-	kind    string
-	example runtime.Object
+	inventory.Resource
 	// needed kinds must be readable before anything can be said at all.
 	needed    bool
 	namespace string
@@ -86,20 +61,20 @@ func (s *source) covers(namespace string) bool { return s.namespace == "" || s.n
 
 func (s *source) String() string {
 	if s.namespace == "" {
-		return s.kind
+		return s.Kind
 	}
-	return s.kind + " in namespace " + s.namespace
+	return s.Kind + " in namespace " + s.namespace
 }
 
 // run streams until ctx ends. A kind that is not installed, or not permitted,
 // is said once and looked for again; a reflector would fail and log for ever.
 func (s *source) run(ctx context.Context) {
-	logger := klog.FromContext(ctx).WithValues("kind", s.kind, "namespace", s.namespace)
+	logger := klog.FromContext(ctx).WithValues("kind", s.Kind, "namespace", s.namespace)
 	ctx = klog.NewContext(ctx, logger)
 	// A kind that never was there is believed at once.
 	missing := absentAnswers - 1
 	for ctx.Err() == nil {
-		_, err := s.feed.config.Client.List(ctx, s.kind, s.namespace, s.selected(metav1.ListOptions{Limit: 1}))
+		_, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.Narrow(s.namespace, metav1.ListOptions{Limit: 1}))
 		pause := failedRetry
 		switch {
 		case err == nil:
@@ -151,12 +126,12 @@ func (s *source) stream(ctx context.Context) {
 	}
 	lw := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
-			list, err := s.feed.config.Client.List(ctx, s.kind, s.namespace, s.selected(opts))
+			list, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.Narrow(s.namespace, opts))
 			lost(err)
 			return list, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, opts metav1.ListOptions) (watch.Interface, error) {
-			w, err := s.feed.config.Client.Watch(ctx, s.kind, s.namespace, s.selected(opts))
+			w, err := s.feed.config.Client.Watch(ctx, s.Kind, s.namespace, s.Narrow(s.namespace, opts))
 			lost(err)
 			if err == nil {
 				s.feed.mu.Lock()
@@ -167,23 +142,9 @@ func (s *source) stream(ctx context.Context) {
 		},
 	}
 	logger := klog.FromContext(ctx)
-	cache.NewReflectorWithOptions(lw, s.example, s, cache.ReflectorOptions{
-		Name: "viewfeed", TypeDescription: s.kind, Logger: &logger,
+	cache.NewReflectorWithOptions(lw, s.Example, s, cache.ReflectorOptions{
+		Name: "viewfeed", TypeDescription: s.Kind, Logger: &logger,
 	}).RunWithContext(ctx)
-}
-
-// selected narrows a request to what can matter: other Secrets of a namespace are
-// confidential, and nodes renew Leases all the time.
-func (s *source) selected(opts metav1.ListOptions) metav1.ListOptions {
-	switch s.kind {
-	case v1alpha1.KindSecret:
-		opts.LabelSelector = v1alpha1.LabelType
-	case inventory.KindLease:
-		if s.namespace == "" {
-			opts.FieldSelector = fields.OneTermNotEqualSelector("metadata.namespace", corev1.NamespaceNodeLease).String()
-		}
-	}
-	return opts
 }
 
 // Transformer drops bytes before even the reflector keeps them.
@@ -208,10 +169,10 @@ func (s *source) Update(obj any) error {
 func (s *source) Delete(obj any) error {
 	gone, err := meta.Accessor(obj)
 	if err != nil {
-		return fmt.Errorf("deleted object of kind %s: %w", s.kind, err)
+		return fmt.Errorf("deleted object of kind %s: %w", s.Kind, err)
 	}
 	s.feed.in(gone.GetNamespace(), func(stored *inventory.Namespace) {
-		s.feed.remove(stored, task{gone.GetNamespace(), inventory.File{Kind: s.kind, Name: gone.GetName()}})
+		s.feed.remove(stored, task{gone.GetNamespace(), inventory.File{Kind: s.Kind, Name: gone.GetName()}})
 	})
 	return nil
 }
