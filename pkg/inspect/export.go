@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+
+	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/inventory"
+	"github.com/holdfast-project/holdfast/pkg/record"
 )
 
 const (
@@ -46,7 +50,7 @@ type ExportManifest struct {
 	Namespace  string `json:"namespace"`
 	Checkpoint string `json:"checkpoint"`
 	// Verdict and Findings are what was found when it was exported. They prove
-	// nothing: who reads the export verifies it.
+	// nothing: an export is verified when it is read.
 	Verdict  checkpoint.State `json:"verdict"`
 	Findings []ExportFinding  `json:"findings"`
 	LeftOut  []LeftOut        `json:"leftOut"`
@@ -112,63 +116,67 @@ func (x *Export) leave(what, why string, args ...any) {
 	x.Manifest.LeftOut = append(x.Manifest.LeftOut, LeftOut{What: what, Why: fmt.Sprintf(why, args...)})
 }
 
-// files lays out what verifies, as it was on the proxies.
-func (x *Export) files() {
-	verdict, budget := &x.judged.Verdict, checkpoint.NewBudget()
+// provenFile is a file as it is stored, with the checksum that its verdict proves.
+type provenFile struct {
+	path, checksum, text string
+	compressed           bool
+}
+
+// provenFiles are those that an export of a checkpoint lays out, and is verified by.
+func (in *Input) provenFiles(c *Checkpoint, secrets bool) (files []provenFile, left []LeftOut) {
+	verdict, cfg := &c.Verdict, in.checkpointIn(c.View.Namespace, c.View.Name)
 	if verdict.State == checkpoint.Damaged {
-		x.leave("configuration", "the checkpoint does not verify; its bytes are in %s", exportObjects)
+		left = append(left, LeftOut{"configuration", "the checkpoint does not verify; its bytes are in " + exportObjects})
 	} else if verdict.Configuration != nil {
-		x.file(verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), x.cfg.Spec.Content, x.cfg.Spec.Compressed, budget)
+		files = append(files, provenFile{verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed})
 	}
-	var left []LeftOut
 	for _, a := range verdict.Artifacts {
 		what := a.Family.String() + " " + a.Path
 		switch {
 		case a.State != checkpoint.Verified:
 			left = append(left, LeftOut{what, "it does not verify: " + string(a.Reason)})
-		case !x.Manifest.Secrets && (a.Family.IsSecret() || a.Family.IsCA()):
+		case !secrets && (a.Family.IsSecret() || a.Family.IsCA()):
 			left = append(left, LeftOut{what, withoutSecrets})
 		default:
-			stored := x.report.in.storing(x.cfg.Namespace, &a)
-			x.file(a.Path, contentChecksum(&a, stored), stored.Text, stored.Compressed, budget)
+			_, stored := inventory.Child(in.objects[identity{a.Kind, cfg.Namespace, a.Object}].object)
+			if a.Family.IsKeyed() {
+				a.Checksum = stored.Checksum // the verdict has only the seal of its bytes
+			}
+			files = append(files, provenFile{a.Path, a.Checksum, stored.Text, stored.Compressed})
 		}
+	}
+	return files, left
+}
+
+// files lays out what verifies, as it was on the proxies.
+func (x *Export) files() {
+	files, left := x.report.in.provenFiles(x.judged, x.Manifest.Secrets)
+	budget := checkpoint.NewBudget()
+	for _, f := range files {
+		x.file(f, budget)
 	}
 	x.Manifest.LeftOut = append(x.Manifest.LeftOut, left...)
 }
 
-// storing is what stores a file that verifies.
-func (in *Input) storing(namespace string, a *checkpoint.ArtifactVerdict) *checkpoint.StoredChild {
-	_, stored := inventory.Child(in.objects[identity{a.Kind, namespace, a.Object}].object)
-	return stored
-}
-
-// contentChecksum is that of an artifact's bytes, also where the verdict has their seal.
-func contentChecksum(a *checkpoint.ArtifactVerdict, stored *checkpoint.StoredChild) string {
-	if a.Family.IsKeyed() {
-		return stored.Checksum
-	}
-	return a.Checksum
-}
-
-func (x *Export) file(stored, checksum, text string, compressed bool, budget *checkpoint.Budget) {
-	to := exportPath(stored)
+func (x *Export) file(f provenFile, budget *checkpoint.Budget) {
+	to := exportPath(f.path)
 	if to == "" {
 		// The stored bytes are evidence all the same, so that this is no reason to
 		// export nothing.
-		x.leave(quoted(stored), "its path was refused: it leads out of the directory, or is no plain path")
+		x.leave(quoted(f.path), "its path was refused: it leads out of the directory, or is no plain path")
 		if x.state != checkpoint.Damaged {
 			x.state = checkpoint.Unknown
 		}
 		return
 	}
-	raw, err := checkpoint.Load(text, compressed, budget)
+	raw, err := checkpoint.Load(f.text, f.compressed, budget)
 	switch {
 	case err != nil:
-		x.leave(quoted(stored), "its content cannot be read")
+		x.leave(quoted(f.path), "its content cannot be read")
 	case x.contents[to] != nil:
-		x.leave(quoted(stored), "another file has the same path")
-	case checkpoint.FileChecksum(raw) != checksum:
-		x.leave(quoted(stored), "its content does not have the checksum %s", checksum)
+		x.leave(quoted(f.path), "another file has the same path")
+	case checkpoint.FileChecksum(raw) != f.checksum:
+		x.leave(quoted(f.path), "its content does not have the checksum %s", f.checksum)
 	default:
 		x.contents[to] = raw
 	}
@@ -183,4 +191,125 @@ func exportPath(stored string) string {
 		return ""
 	}
 	return exportDirectory + "/" + relative
+}
+
+// lastApplied is where kubectl apply repeats a whole object, keys of Secrets included.
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+
+const withoutSecrets = "--with-secrets was not given"
+
+// objects takes in the stored objects as they were given, but for what is left out.
+func (x *Export) objects() error {
+	items := []any{}
+	wanted := x.wanted()
+	for i, id := range wanted {
+		if slices.Contains(wanted[:i], id) {
+			continue
+		}
+		given := x.report.in.objects[id]
+		if given == nil {
+			if err := x.absent(id); err != nil {
+				return err
+			}
+			continue
+		}
+		value := map[string]any{}
+		if err := kjson.UnmarshalCaseSensitivePreserveInts(given.raw, &value); err != nil {
+			return fmt.Errorf("%s: %w", id, decodeError(err))
+		}
+		if err := x.redact(id, value); err != nil {
+			return err
+		}
+		items = append(items, value)
+	}
+	x.leave("other checkpoints of the template", "an export holds one")
+	var err error
+	x.contents[exportObjects], err = encoded(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "  ")
+	return err
+}
+
+// wanted are the stored objects that a verdict on the checkpoint depends on.
+func (x *Export) wanted() []identity {
+	namespace := x.cfg.Namespace
+	template, _ := record.TemplateOf(x.cfg)
+	wanted := append([]identity{
+		{v1alpha1.KindTemplateConfig, namespace, template},
+		{v1alpha1.KindCfg, namespace, checkpoint.OrdinaryName(template)},
+		{v1alpha1.KindCfg, namespace, x.cfg.Name},
+	}, referencesOf(x.cfg)...)
+	if t := x.report.in.templateIn(namespace, template); t != nil {
+		election, retained := inventory.LeaseNames(t)
+		for _, name := range append(election, retained) {
+			wanted = append(wanted, identity{inventory.KindLease, namespace, name})
+		}
+	}
+	return wanted
+}
+
+// absent says why an object is not there. A Secret that was asked for is not
+// silently left out: its keys would be missed when it is too late.
+func (x *Export) absent(id identity) error {
+	in, object := x.report.in, id.String()
+	denied := in.denied[id] || in.unreadable[id.kind]
+	switch {
+	case denied && id.kind == v1alpha1.KindSecret && x.Manifest.Secrets:
+		return fmt.Errorf("%w: there is no right to read %s in namespace %s", ErrSecretsWithheld, object, id.namespace)
+	case denied:
+		x.leave(object, "there is no right to read it")
+	case in.live:
+		x.leave(object, "it does not exist")
+	default:
+		x.leave(object, "it is not in the input")
+	}
+	return nil
+}
+
+// redact takes out of an object what must not, or need not, leave the cluster.
+func (x *Export) redact(id identity, value map[string]any) error {
+	object := id.String()
+	meta, ok := value["metadata"].(map[string]any)
+	if !ok {
+		return fmt.Errorf("%s has no metadata", object)
+	}
+	// Items of typed lists leave these out.
+	meta["namespace"] = id.namespace
+	value["apiVersion"], value["kind"] = resourceOf(id.kind).GroupVersion().String(), id.kind
+	annotations, _ := meta["annotations"].(map[string]any)
+	delete(annotations, lastApplied)
+	spec, _ := value["spec"].(map[string]any)
+	switch {
+	case id.kind == v1alpha1.KindTemplateConfig:
+		value["spec"] = map[string]any{"podSelector": spec["podSelector"], "controller": electionOf(spec)}
+		x.leave(object, "all of spec but the pod selector and the leader election, since no verdict depends on it")
+	case id.kind == v1alpha1.KindCfg && id.name != x.cfg.Name:
+		delete(spec, "content")
+		delete(spec, "compressed")
+		x.leave(object+", spec.content", "it is the newest output, and not the checkpoint")
+	case id.kind == v1alpha1.KindGeneralFile && spec["caFile"] == true && !x.Manifest.Secrets:
+		delete(spec, "content")
+		x.leave(object+", spec.content", "it is a bundle of authorities, and "+withoutSecrets)
+	case id.kind == v1alpha1.KindSecret && !x.Manifest.Secrets:
+		for member := range value {
+			if !slices.Contains([]string{"apiVersion", "kind", "metadata", "type"}, member) {
+				delete(value, member)
+			}
+		}
+		for name := range annotations {
+			// Any client may have put anything into others.
+			if !strings.HasPrefix(name, v1alpha1.GroupName+"/") {
+				delete(annotations, name)
+			}
+		}
+		x.leave(object+", data", withoutSecrets)
+	case id.kind == v1alpha1.KindSecret:
+		if data, _ := value["data"].(map[string]any); len(data) == 0 {
+			return fmt.Errorf("%w: %s in namespace %s was given without its data", ErrSecretsWithheld, object, id.namespace)
+		}
+	}
+	return nil
+}
+
+func electionOf(spec map[string]any) map[string]any {
+	controller, _ := spec["controller"].(map[string]any)
+	return map[string]any{"leaderElection": controller["leaderElection"]}
 }

@@ -274,7 +274,8 @@ func TestACheckpointWithATraversingPathIsExportedWithoutThatFile(t *testing.T) {
 	e := newExport(t)
 	x := &Export{
 		contents: map[string][]byte{},
-		judged: &Checkpoint{Verdict: checkpoint.Verdict{
+		report:   mustVerify(t, e.yaml(t)),
+		judged: &Checkpoint{View: &views.RetainedCheckpoint{ObjectMeta: e.newest.ObjectMeta}, Verdict: checkpoint.Verdict{
 			State: checkpoint.Verified, ConfigurationPath: "../../outside.cfg", Configuration: new(checkpoint.Sum),
 		}},
 		cfg: e.newest,

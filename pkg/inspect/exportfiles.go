@@ -105,10 +105,8 @@ func writeFiles(directory string, contents map[string][]byte) error {
 }
 
 func writeFile(root *os.Root, name string, content []byte) error {
-	if directory := path.Dir(name); directory != "." {
-		if err := root.MkdirAll(directory, exportDirectoryMode); err != nil {
-			return err
-		}
+	if err := root.MkdirAll(path.Dir(name), exportDirectoryMode); err != nil {
+		return err
 	}
 	file, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, exportFileMode)
 	if err != nil {
@@ -207,13 +205,9 @@ func (r *Report) noticeCopies() {
 	for _, e := range r.in.exports {
 		proven := map[string]string{}
 		if c := r.checkpoint(e.of); c != nil {
-			if c.Verdict.State != checkpoint.Damaged && c.Verdict.Configuration != nil {
-				proven[exportPath(c.Verdict.ConfigurationPath)] = c.Verdict.Configuration.FileChecksum()
-			}
-			for _, a := range c.Verdict.Artifacts {
-				if a.State == checkpoint.Verified && (e.secrets || !a.Family.IsSecret() && !a.Family.IsCA()) {
-					proven[exportPath(a.Path)] = contentChecksum(&a, r.in.storing(e.of.namespace, &a))
-				}
+			files, _ := r.in.provenFiles(c, e.secrets)
+			for _, f := range files {
+				proven[exportPath(f.path)] = f.checksum
 			}
 		}
 		delete(proven, "") // what had no plain path was not laid out

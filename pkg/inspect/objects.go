@@ -78,21 +78,16 @@ func (in *Input) value(raw json.RawMessage, implied metav1.TypeMeta, where strin
 		} `json:"metadata"`
 	}
 	repeated, err := kjson.UnmarshalStrict(raw, &head, kjson.DisallowDuplicateFields)
-	if err != nil {
-		if in.lenient {
-			in.Ignored++
-			return nil
-		}
-		return fmt.Errorf("%s holds something that is no object: %w", where, decodeError(err))
-	}
 	if head.Kind == "" {
 		head.TypeMeta = implied
 	}
-	if (head.Kind == "" || head.APIVersion == "") && in.lenient {
+	switch untyped := head.Kind == "" || head.APIVersion == ""; {
+	case in.lenient && (err != nil || untyped):
 		in.Ignored++
 		return nil
-	}
-	if head.Kind == "" || head.APIVersion == "" {
+	case err != nil:
+		return fmt.Errorf("%s holds something that is no object: %w", where, decodeError(err))
+	case untyped:
 		return fmt.Errorf("%s holds an object without apiVersion or kind", where)
 	}
 	kind, isList := strings.CutSuffix(head.Kind, "List")
@@ -189,15 +184,8 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 // leaves names that Kubernetes would refuse to the verdict.
 func isName(name string) bool {
 	const longest = 253
-	if name == "" || len(name) > longest {
-		return false
-	}
-	for _, c := range name {
-		if c <= ' ' || c > '~' || c == '/' {
-			return false
-		}
-	}
-	return true
+	isOdd := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
+	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isOdd)
 }
 
 // decodeError says what is wrong without what was read.
