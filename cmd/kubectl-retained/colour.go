@@ -1,11 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -14,21 +13,12 @@ import (
 // colourChoices are those of git and ls.
 var colourChoices = []string{"auto", "always", "never"}
 
-// colour is whether output is coloured.
-type colour struct {
-	choice string
-}
+// colour is whether output is coloured: one of colourChoices.
+type colour string
 
 func (c *colour) addFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.choice, "color", "auto", "Colours: auto (on a terminal, unless NO_COLOR is set), always or never.")
+	cmd.Flags().StringVar((*string)(c), "color", "auto", "Colours: auto (on a terminal, unless NO_COLOR is set), always or never.")
 	complete(cmd, "color", cobra.FixedCompletions(colourChoices, cobra.ShellCompDirectiveNoFileComp))
-}
-
-func (c *colour) check() error {
-	if !slices.Contains(colourChoices, c.choice) {
-		return fmt.Errorf("--color=%s is none of %s", c.choice, strings.Join(colourChoices, ", "))
-	}
-	return nil
 }
 
 func isTerminal(out io.Writer) bool {
@@ -37,15 +27,15 @@ func isTerminal(out io.Writer) bool {
 }
 
 // wanted tells whether what goes there is coloured.
-func (c *colour) wanted(out io.Writer) bool {
+func (c colour) wanted(out io.Writer) bool {
 	plain := os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb"
-	return c.choice == "always" || c.choice == "auto" && isTerminal(out) && !plain
+	return c == "always" || c == "auto" && isTerminal(out) && !plain
 }
 
 // apply follows no-color.org: any value of NO_COLOR that is not empty turns colours
 // off, but a flag is more explicit. What goes elsewhere than to a terminal stays a
 // patch, byte by byte.
-func (c *colour) apply(diff string, out io.Writer) string {
+func (c colour) apply(diff string, out io.Writer) string {
 	switch {
 	case c.wanted(out):
 		return marked(diff, map[string]string{"@@": "\x1b[36m", "-": "\x1b[31m", "+": "\x1b[32m"})
@@ -73,7 +63,7 @@ func marked(diff string, colours map[string]string) string {
 }
 
 func harmless(r rune) rune {
-	if r != '\t' && (r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0) {
+	if r != '\t' && unicode.IsControl(r) {
 		return '?'
 	}
 	return r

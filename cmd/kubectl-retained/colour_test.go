@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 )
 
 // terminal is one end of a pseudo terminal, which is what a shell gives a program.
@@ -37,7 +39,7 @@ func TestColoursAreForTerminalsAlone(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Setenv("NO_COLOR", tc.noColour)
 			t.Setenv("TERM", "xterm")
-			c := &colour{choice: tc.choice}
+			c := colour(tc.choice)
 			var got string
 			if tc.terminal {
 				got = c.apply(diff, terminal(t))
@@ -54,5 +56,15 @@ func TestColoursAreForTerminalsAlone(t *testing.T) {
 				t.Errorf("stored orders to a terminal are passed on: %q", got)
 			}
 		})
+	}
+}
+
+func TestAnUnknownChoiceOfColoursIsRefused(t *testing.T) {
+	for _, command := range []string{"status", "history", "diff a b"} {
+		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
+		code := run(t.Context(), strings.Fields("kubectl-retained "+command+" -f - --color=yes"), streams)
+		if code != exitUnusable || !strings.Contains(errOut.String(), "--color=yes is none of") {
+			t.Errorf("%s: exit code %d, %s", command, code, errOut)
+		}
 	}
 }

@@ -42,7 +42,6 @@ const configExamples = `  # The configuration
   %[1]s config -n edge 4e61de13 --path maps/hosts.map`
 
 func newDiffCommand(s *source) *cobra.Command {
-	colour := new(colour)
 	cmd := &cobra.Command{
 		Use:     "diff FROM TO [-f FILE|DIR|-]...",
 		Short:   "Show how two checkpoints differ",
@@ -52,9 +51,6 @@ func newDiffCommand(s *source) *cobra.Command {
 
 		ValidArgsFunction: s.checkpoints(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := colour.check(); err != nil {
-				return err
-			}
 			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Contents)
 			if err != nil {
 				return err
@@ -71,11 +67,11 @@ func newDiffCommand(s *source) *cobra.Command {
 			if text != "" {
 				*s.code = 1
 			}
-			_, err = io.WriteString(s.Out, colour.apply(text, s.Out))
+			_, err = io.WriteString(s.Out, s.colour.apply(text, s.Out))
 			return err
 		},
 	}
-	colour.addFlag(cmd)
+	s.colour.addFlag(cmd)
 	s.addFlags(cmd, "Look in")
 	return cmd
 }

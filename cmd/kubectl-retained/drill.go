@@ -53,13 +53,13 @@ func newDrillCommand(s *source) *cobra.Command {
 
 		ValidArgsFunction: s.checkpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// A signal must leave nothing behind: the directory holds keys.
-			ctx, stop := untilInterrupted(cmd.Context())
-			defer stop()
-			report, err := s.read(ctx, false, (*inspect.Cluster).Verify)
+			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Verify)
 			if err != nil {
 				return err
 			}
+			// A signal must leave nothing behind: the directory holds keys.
+			ctx, stop := untilInterrupted(cmd.Context())
+			defer stop()
 			if len(args) == 0 {
 				if args, err = report.Intended(); err != nil {
 					return err

@@ -52,13 +52,13 @@ func newExportCommand(s *source) *cobra.Command {
 			if to == "" {
 				return errors.New("give a directory or an archive with -o")
 			}
-			// Writing is interrupted too, so that no half of it stays.
-			ctx, stop := untilInterrupted(cmd.Context())
-			defer stop()
-			report, err := s.read(ctx, false, (*inspect.Cluster).Verify)
+			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Verify)
 			if err != nil {
 				return err
 			}
+			// Writing is interrupted too, so that no half of it stays.
+			ctx, stop := untilInterrupted(cmd.Context())
+			defer stop()
 			settings.Checkpoint, settings.Now = args[0], time.Now()
 			export, err := inspect.NewExport(report, settings)
 			if err != nil {

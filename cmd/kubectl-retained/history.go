@@ -38,7 +38,6 @@ const historyExamples = `  # What ran at 14:05?
   %[1]s history -f edge.yaml`
 
 func newHistoryCommand(s *source) *cobra.Command {
-	colour := new(colour)
 	var patch bool
 	cmd := &cobra.Command{
 		Use:     "history [TEMPLATE] [-f FILE|DIR|-]...",
@@ -49,9 +48,6 @@ func newHistoryCommand(s *source) *cobra.Command {
 
 		ValidArgsFunction: s.templates(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := colour.check(); err != nil {
-				return err
-			}
 			which := (*inspect.Cluster).Intents
 			if patch {
 				which = (*inspect.Cluster).Contents
@@ -68,12 +64,12 @@ func newHistoryCommand(s *source) *cobra.Command {
 			if err := inspect.PrintHistories(&text, histories, s.output); err != nil {
 				return err
 			}
-			_, err = io.WriteString(s.Out, colour.apply(text.String(), s.Out))
+			_, err = io.WriteString(s.Out, s.colour.apply(text.String(), s.Out))
 			return err
 		},
 	}
 	cmd.Flags().BoolVarP(&patch, "patch", "p", false, "Show what each output changed.")
-	colour.addFlag(cmd)
+	s.colour.addFlag(cmd)
 	s.addFlags(cmd, "Show", inspect.ScreenFormats...)
 	return cmd
 }

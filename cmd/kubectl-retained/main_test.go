@@ -2,11 +2,17 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"flag"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -134,6 +140,32 @@ func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		if code, out, _ := called(t, "", "kubectl-retained", "completion", shell); code != 0 || out == "" {
 			t.Errorf("completion for %s: exit code %d, %d bytes", shell, code, len(out))
+		}
+	}
+}
+
+// TestASignalEndsTheReadingOfStandardInput, which may be a terminal or a pipe that hangs.
+func TestASignalEndsTheReadingOfStandardInput(t *testing.T) {
+	if args := os.Getenv("PLUGIN_ARGS"); args != "" {
+		os.Args = strings.Fields(args)
+		main()
+	}
+	for _, command := range []string{"status", "drill", "export a -o b"} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		plugin := exec.CommandContext(ctx, os.Args[0], "-test.run="+t.Name())
+		plugin.Env = append(os.Environ(), "PLUGIN_ARGS=kubectl-retained "+command+" -f -")
+		in, err := plugin.StdinPipe()
+		if err := errors.Join(err, plugin.Start()); err != nil {
+			t.Fatal(err)
+		}
+		// More than a pipe holds, so that the plugin is reading when this returns.
+		_, err = io.WriteString(in, strings.Repeat("# comment\n", 200_000))
+		if err := errors.Join(err, plugin.Process.Signal(syscall.SIGTERM)); err != nil {
+			t.Fatal(err)
+		}
+		if err := plugin.Wait(); plugin.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
+			t.Errorf("%s ended with %v, want by the signal", command, err)
 		}
 	}
 }

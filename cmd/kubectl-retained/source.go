@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
@@ -32,11 +34,12 @@ type source struct {
 	files         []string
 	formats       []string
 	output        string
+	colour        colour
 	allNamespaces bool
 }
 
 func newSource(streams genericiooptions.IOStreams, code *int) *source {
-	s := &source{IOStreams: streams, code: code, config: genericclioptions.NewConfigFlags(true)}
+	s := &source{IOStreams: streams, code: code, colour: "auto", config: genericclioptions.NewConfigFlags(true)}
 	// Only discovery uses a cache, and nothing is discovered here.
 	s.config.CacheDir = nil
 	return s
@@ -69,6 +72,9 @@ func complete(cmd *cobra.Command, flag string, with cobra.CompletionFunc) {
 func (s *source) check(ctx context.Context) error {
 	if len(s.formats) > 0 && !slices.Contains(s.formats, s.output) {
 		return fmt.Errorf("output format %q is none of %s", s.output, strings.Join(s.formats, ", "))
+	}
+	if !slices.Contains(colourChoices, string(s.colour)) {
+		return fmt.Errorf("--color=%s is none of %s", s.colour, strings.Join(colourChoices, ", "))
 	}
 	if tooDetailed := klog.FromContext(ctx).V(maxLevel + 1); tooDetailed.Enabled() {
 		return fmt.Errorf("-v goes up to %d: above, whole answers are logged, and with them keys", maxLevel)
@@ -141,4 +147,58 @@ func (s *source) cluster() (*inspect.Cluster, error) {
 
 func untilInterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+}
+
+// completionTimeout is how long a user waits for the names of what is in the cluster.
+const completionTimeout = 3 * time.Second
+
+// checkpoints completes as many checkpoints as a command takes.
+func (s *source) checkpoints(most int) cobra.CompletionFunc {
+	return s.names(most, (*inspect.Cluster).List, func(r *inspect.Report) (names []string) {
+		for _, c := range r.Checkpoints {
+			names = append(names, cobra.CompletionWithDesc(c.View.Name, string(c.View.Status.Position)))
+		}
+		return names
+	})
+}
+
+// templates completes the name of one template.
+func (s *source) templates() cobra.CompletionFunc {
+	return s.names(1, (*inspect.Cluster).Intents, func(r *inspect.Report) (names []string) {
+		for _, intent := range r.Intents {
+			names = append(names, intent.Name)
+		}
+		return names
+	})
+}
+
+// namespaces completes those that have templates.
+func (s *source) namespaces(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	everywhere := *s
+	everywhere.allNamespaces = !s.fromFiles()
+	return everywhere.names(1, (*inspect.Cluster).Intents, func(r *inspect.Report) (names []string) {
+		for _, intent := range r.Intents {
+			names = append(names, intent.Namespace)
+		}
+		return slices.Compact(names)
+	})(cmd, nil, typed)
+}
+
+// names completes as many arguments as a command takes with what can be found in time.
+// Why there is nothing is not for the line that is being typed.
+func (s *source) names(most int, which reading, of func(*inspect.Report) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= most {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+		defer cancel()
+		quiet := *s
+		quiet.ErrOut = io.Discard
+		report, err := quiet.list(ctx, which)
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		return of(report), cobra.ShellCompDirectiveNoFileComp
+	}
 }

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -45,7 +47,7 @@ var exitCodes = map[inspect.Answer]int{inspect.AnswerYes: 0, inspect.AnswerNo: 1
 var answers = strings.NewReplacer("start: YES", "start: \x1b[1;32mYES\x1b[0m", "start: NO", "start: \x1b[1;31mNO\x1b[0m",
 	"start: UNKNOWN", "start: \x1b[1;33mUNKNOWN\x1b[0m", "NOT RENDERING", "\x1b[1;31mNOT RENDERING\x1b[0m", " GONE,", " \x1b[1;31mGONE\x1b[0m,")
 
-// pause is the time between two looks, and false if there is to be no other.
+// pause is the time between two reads, and false if there is to be no other.
 func pause(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
@@ -56,7 +58,6 @@ func pause(ctx context.Context) bool {
 }
 
 func newStatusCommand(s *source) *cobra.Command {
-	colour := new(colour)
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status [-f FILE|DIR|-]...",
@@ -65,8 +66,12 @@ func newStatusCommand(s *source) *cobra.Command {
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := untilInterrupted(cmd.Context())
-			defer stop()
+			ctx := cmd.Context()
+			if watch { // else a signal would not end the reading of standard input
+				var stop context.CancelFunc
+				ctx, stop = untilInterrupted(ctx)
+				defer stop()
+			}
 			if watch && s.fromFiles() {
 				return errors.New("--watch and -f contradict each other: files do not change")
 			}
@@ -84,7 +89,7 @@ func newStatusCommand(s *source) *cobra.Command {
 					return err
 				}
 				text := screen.String()
-				if s.output == "table" && colour.wanted(s.Out) {
+				if s.output == "table" && s.colour.wanted(s.Out) {
 					text = answers.Replace(text)
 				}
 				if watch && isTerminal(s.Out) {
@@ -97,7 +102,7 @@ func newStatusCommand(s *source) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Look again every two seconds, until interrupted.")
-	colour.addFlag(cmd)
+	s.colour.addFlag(cmd)
 	s.addFlags(cmd, "Show", inspect.ScreenFormats...)
 	return cmd
 }
@@ -111,4 +116,58 @@ func status(ctx context.Context, s *source) (*inspect.Status, error) {
 		_, err = fmt.Fprintf(s.ErrOut, "the aggregated API does not answer, so kubectl get retainedcheckpoints fails; this screen needs the stored objects alone: %v\n", report.Unserved)
 	}
 	return inspect.NewStatus(report), err
+}
+
+const reportHelp = `One page for a browser, for who was not there: the answer of status, when
+outputs, outages and recoveries began, each checkpoint with its verdict, and
+what changed between them.
+
+The page is one file that loads nothing and runs no script. It names files,
+backends and pods, and holds no content, no key and no digest of a single file.
+Needs the rights that status needs.
+
+Exit codes:
+  0  written, whatever the answer
+  3  wrong usage, or something that cannot be read or written`
+
+const reportExamples = `  # A page on one namespace
+  %[1]s report -n edge -o edge.html
+
+  # From an export
+  %[1]s report -f edge.yaml -o edge.html`
+
+func newReportCommand(s *source) *cobra.Command {
+	var to string
+	cmd := &cobra.Command{
+		Use:     "report -o FILE.html|- [-f FILE|DIR|-]...",
+		Short:   "Write a page about what is retained, for a browser",
+		Long:    reportHelp,
+		Example: reportExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if to == "" {
+				return errors.New("give a file with -o, or - for standard output")
+			}
+			found, err := status(cmd.Context(), s)
+			if err != nil {
+				return err
+			}
+			var page bytes.Buffer
+			if err := found.WriteHTML(&page, time.Now()); err != nil {
+				return err
+			}
+			if to == "-" {
+				_, err = page.WriteTo(s.Out)
+				return err
+			}
+			if err := os.WriteFile(to, page.Bytes(), 0o600); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(s.Out, "Wrote %s\n", to)
+			return err
+		},
+	}
+	cmd.Flags().StringVarP(&to, "output", "o", "", "File to write or replace, or - for standard output.")
+	s.addFlags(cmd, "Show")
+	return cmd
 }
