@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 
-	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -59,12 +58,8 @@ func (r *registrar) isEnding(ctx context.Context) bool {
 // keep sets the bundle, and creates the APIService when the API server begins to answer.
 // One that was deleted since stays so: that is how uninstalling begins.
 func (r *registrar) keep(ctx context.Context, bundle []byte) error {
-	owner, err := r.readOwner(ctx)
-	if err != nil {
+	if err := r.readOwner(ctx); err != nil {
 		return err
-	}
-	if owner.UID != r.owner { // with the earlier one the cluster deletes what belonged to it
-		r.owner, r.answered = owner.UID, false
 	}
 	answers, err := r.answers(ctx)
 	if err != nil {
@@ -74,7 +69,7 @@ func (r *registrar) keep(ctx context.Context, bundle []byte) error {
 	switch {
 	case err == nil:
 		// Restores drop owner references.
-		isOurs := slices.ContainsFunc(present.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == owner.UID })
+		isOurs := slices.ContainsFunc(present.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == r.owner })
 		if encoded, _, _ := unstructured.NestedString(present.Object, "spec", "caBundle"); !isOurs || encoded != base64.StdEncoding.EncodeToString(bundle) {
 			err = r.apply(ctx, present.GetUID(), bundle, "")
 		}
@@ -106,20 +101,16 @@ func (r *registrar) answers(ctx context.Context) (bool, error) {
 // apply writes the APIService. With the UID of the one that was read it creates none. It
 // is server-side apply because a right to create can be confined to a name there alone.
 func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, injectFrom string) error {
-	owner, err := r.readOwner(ctx)
-	if err != nil {
-		return err
-	}
 	var service unstructured.Unstructured
 	if err := yaml.Unmarshal(apiServiceYAML, &service.Object); err != nil {
 		return fmt.Errorf("reading our own APIService: %w", err)
 	}
 	service.SetUID(uid)
-	service.SetOwnerReferences([]metav1.OwnerReference{{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRoleBinding", Name: owner.Name, UID: owner.UID}})
+	service.SetOwnerReferences([]metav1.OwnerReference{{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRoleBinding", Name: ownerName, UID: r.owner}})
 	if injectFrom != "" {
 		service.SetAnnotations(map[string]string{injectAnnotation: injectFrom})
 	}
-	err = errors.Join(
+	err := errors.Join(
 		unstructured.SetNestedField(service.Object, r.namespace, "spec", "service", "namespace"),
 		unstructured.SetNestedField(service.Object, base64.StdEncoding.EncodeToString(bundle), "spec", "caBundle"))
 	if err != nil {
@@ -132,12 +123,16 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, inj
 	return nil
 }
 
-func (r *registrar) readOwner(ctx context.Context) (*rbacv1.ClusterRoleBinding, error) {
+// readOwner finds out whose the APIService is to be. It comes before apply.
+func (r *registrar) readOwner(ctx context.Context) error {
 	owner, err := r.kube.RbacV1().ClusterRoleBindings().Get(ctx, ownerName, metav1.GetOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("reading the owner of the APIService: %w", err)
+		return fmt.Errorf("reading the owner of the APIService: %w", err)
 	}
-	return owner, nil
+	if owner.UID != r.owner { // with the earlier one the cluster deletes what belonged to it
+		r.owner, r.answered = owner.UID, false
+	}
+	return nil
 }
 
 func (r *registrar) delete(ctx context.Context) error {
@@ -161,6 +156,9 @@ func Register(ctx context.Context, place Place, bundleFile, injectFrom string) e
 	}
 	if err := wait.PollUntilContextCancel(ctx, interval, true, r.answers); err != nil {
 		return fmt.Errorf("waiting for the API server: %w", err)
+	}
+	if err := r.readOwner(ctx); err != nil {
+		return err
 	}
 	return r.apply(ctx, "", bundle, injectFrom)
 }

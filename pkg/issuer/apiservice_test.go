@@ -33,8 +33,12 @@ func TestP68cTheAPIServiceFollowsItsInstallation(t *testing.T) {
 	pass := func(when string, want ...string) {
 		t.Helper()
 		services.ClearActions()
+		kube.ClearActions()
 		if err := r.keep(t.Context(), []byte("b")); err != nil {
 			t.Fatalf("%s: %v", when, err)
+		}
+		if read := kube.Actions(); len(read) != 2 {
+			t.Errorf("%s: %v, want one read each of the owner and the Deployment", when, read)
 		}
 		var did []string
 		for _, a := range services.Actions() {

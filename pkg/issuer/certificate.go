@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"slices"
 	"time"
 
@@ -29,8 +28,6 @@ const (
 	renewBefore = certificateLifetime / 3
 	// backdated is how far behind the issuer's a clock may be. The issuer's own may be ahead.
 	backdated = certificateLifetime
-
-	serialBits = 127
 )
 
 // certificate is one to keep, in one Secret.
@@ -122,14 +119,12 @@ func newAuthority(now time.Time) (*pair, error) {
 	return sign(template, nil, now)
 }
 
-// sign completes a certificate with a new key; without an authority it signs itself.
+// sign completes a certificate with a new key and a random serial number; without an
+// authority it signs itself.
 func sign(template *x509.Certificate, authority *pair, now time.Time) (*pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("making a key: %w", err)
-	}
-	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits)); err != nil {
-		return nil, fmt.Errorf("making a serial number: %w", err)
 	}
 	template.NotBefore = now.Add(-backdated)
 	parent, by := template, crypto.Signer(key)
