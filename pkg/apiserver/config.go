@@ -94,7 +94,6 @@ func (o *Options) config() (*genericapiserver.Config, error) {
 	if err := o.Authentication.ApplyTo(&config.Authentication, config.SecureServing, config.OpenAPIConfig); err != nil {
 		return nil, fmt.Errorf("authentication: %w", err)
 	}
-	config.Authentication.Authenticator = refuseAnonymous(config.Authentication.Authenticator)
 	if err := o.Authorization.ApplyTo(&config.Authorization); err != nil {
 		return nil, fmt.Errorf("authorization: %w", err)
 	}

@@ -72,46 +72,22 @@ func TestRow02SelectorsOverHTTP(t *testing.T) {
 	}
 }
 
-// streamed reads the first events of a watch as lines.
-func (s *testServer) streamed(query, accept string, count int) []string {
+// refusedWatch reads a watch that the server ends by itself.
+func (s *testServer) refusedWatch(query string) string {
 	s.Helper()
-	_, _, body := s.get("tester", rckpts+"?watch=true&timeoutSeconds=3&"+query, accept)
-	lines := strings.Split(strings.TrimSpace(body), "\n")
-	if len(lines) < count {
-		s.Fatalf("%d lines, want %d:\n%s", len(lines), count, body)
-	}
-	return lines[:count]
+	_, _, body := s.get("tester", rckpts+"?watch=true&timeoutSeconds=30&"+query, "")
+	first, _, _ := strings.Cut(body, "\n")
+	return first
 }
 
 const streaming = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
-
-func TestRow06And08InitialEventsOverHTTP(t *testing.T) {
-	s := startServer(t, "127.0.0.1:0")
-	empty := s.streamed(streaming, "", 1)
-	mustContain(t, empty[0], `"type":"BOOKMARK"`, `"k8s.io/initial-events-end":"true"`, `"kind":"RetainedCheckpoint"`)
-
-	s.views.Checkpoints.Set(newCheckpoint("x", metav1.ConditionTrue))
-	lines := s.streamed(streaming, "", 2)
-	mustContain(t, lines[0], `"type":"ADDED"`, `"name":"x"`)
-	mustContain(t, lines[1], `"type":"BOOKMARK"`, `"k8s.io/initial-events-end":"true"`)
-
-	_, _, legacy := s.get("tester", rckpts+"?watch=true&timeoutSeconds=3", "")
-	if strings.Count(legacy, "\n") != 1 || strings.Contains(legacy, "BOOKMARK") {
-		t.Errorf("a legacy watch got:\n%s", legacy)
-	}
-	table := s.streamed(streaming, "application/json;as=Table;v=v1;g=meta.k8s.io", 2)
-	mustContain(t, table[0], `"kind":"Table"`, `"columnDefinitions":[{`)
-	mustContain(t, table[1], `"type":"BOOKMARK"`, `"k8s.io/initial-events-end":"true"`)
-	partial := s.streamed(streaming, "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io", 2)
-	mustContain(t, partial[1], `"kind":"PartialObjectMetadata"`, `"k8s.io/initial-events-end":"true"`)
-}
 
 // TestRow05And07P4dVersionsOverHTTP: what a server cannot go on from it says at once,
 // in the form that a built-in server has for it.
 func TestRow05And07P4dVersionsOverHTTP(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0")
-	mustContain(t, s.streamed("resourceVersion=17", "", 1)[0], `"type":"ERROR"`, `"code":410`, `"reason":"Expired"`)
-	mustContain(t, s.streamed("resourceVersion=9999999999999999999&"+streaming, "", 1)[0], `"type":"ERROR"`, `"code":504`, "ResourceVersionTooLarge")
+	mustContain(t, s.refusedWatch("resourceVersion=17"), `"type":"ERROR"`, `"code":410`, `"reason":"Expired"`)
+	mustContain(t, s.refusedWatch("resourceVersion=9999999999999999999&"+streaming), `"type":"ERROR"`, `"code":504`, "ResourceVersionTooLarge")
 	code, _, body := s.get("tester", rckpts+"?watch=true&sendInitialEvents=true", "")
 	if code != http.StatusUnprocessableEntity {
 		t.Errorf("initial events without a match: %d %s", code, body)

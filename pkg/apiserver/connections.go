@@ -3,6 +3,8 @@ package apiserver
 import (
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
@@ -28,8 +30,10 @@ type connection struct {
 	among *connections
 }
 
-// boundConnections has the server that config describes bound them.
-func boundConnections(config *genericapiserver.Config) {
+// restrictAnonymous bounds the connections of unauthenticated callers, and refuses them
+// everything but health. The options of the library have a field for the latter, but
+// what they build ignores it.
+func restrictAnonymous(config *genericapiserver.Config) {
 	c := &connections{config.SecureServing.Listener, probes.NewStrangers[string](maxStrangers)}
 	config.SecureServing.Listener = c
 	authenticate := config.Authentication.Authenticator
@@ -37,6 +41,8 @@ func boundConnections(config *genericapiserver.Config) {
 		response, ok, err := authenticate.AuthenticateRequest(req)
 		if ok && response.User.GetName() != user.Anonymous {
 			c.strangers.Forget(req.RemoteAddr)
+		} else if !isHealth(req.URL.Path) {
+			return nil, false, err
 		}
 		return response, ok, err
 	})
@@ -68,5 +74,15 @@ func inTime(next http.Handler) http.Handler {
 			}
 		}
 		next.ServeHTTP(w, req)
+	})
+}
+
+// healthPaths are open to every caller, because the kubelet probes without an
+// identity. They answer "ok" or the name of what is not.
+var healthPaths = []string{"/healthz", "/livez", "/readyz"}
+
+func isHealth(path string) bool {
+	return slices.ContainsFunc(healthPaths, func(health string) bool {
+		return path == health || strings.HasPrefix(path, health+"/")
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/certificates"
 )
 
-// forged are headers that would make anybody the master of the cluster.
+// forged are headers that would make any client the master of the cluster.
 func forged(more ...map[string][]string) map[string][]string {
 	headers := map[string][]string{"X-Remote-User": {"kubernetes-admin"}, "X-Remote-Group": {"system:masters"}}
 	for _, m := range more {

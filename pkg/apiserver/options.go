@@ -29,7 +29,7 @@ const (
 	// watchTerminationGracePeriod ends open watches at shutdown. With zero the
 	// server would wait a minute for each of them.
 	watchTerminationGracePeriod = 5 * time.Second
-	// maxStreams suits a client that is one proxy with everybody's requests.
+	// maxStreams suits a client that is one proxy with the requests of all users.
 	maxStreams = 1000
 	// clientQPS and clientBurst bound the live reads of the first round.
 	clientQPS, clientBurst = 200, 400

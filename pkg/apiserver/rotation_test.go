@@ -97,7 +97,8 @@ func TestP5TrustThatIsAwayForAWhileIsKept(t *testing.T) {
 	byOne, byTwo := as(one.Pair(front, nil), "ann"), as(two.Pair(front, nil), "ann")
 	d.soon("the trusted authority", byOne, 200)
 	d.untell()
-	for began := time.Now(); time.Since(began) < withoutTrust; {
+	pace := time.Tick(500 * time.Millisecond)
+	for began := time.Now(); time.Since(began) < withoutTrust; <-pace {
 		for _, tc := range []struct {
 			who  string
 			by   visit

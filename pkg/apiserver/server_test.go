@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,10 +15,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
-	genericapiserver "k8s.io/apiserver/pkg/server"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 	restclient "k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
@@ -25,6 +27,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/viewfeed"
+	"github.com/holdfast-project/holdfast/test/certificates"
 )
 
 // testFeed is a feed that a test writes for.
@@ -80,17 +83,19 @@ func startServer(t *testing.T, at string) *testServer {
 	}
 	serving := NewOptions().SecureServing
 	serving.Listener, serving.BindPort = listener, listener.Addr().(*net.TCPAddr).Port
-	if err := serving.MaybeDefaultWithSelfSignedCerts("localhost", nil, []net.IP{net.IPv4(127, 0, 0, 1)}); err != nil {
+	serving.ServerCert.CertKey = servingFiles(t)
+	// Without the loopback client's certificate, which takes two RSA keys and is not used.
+	if err := serving.SecureServingOptions.ApplyTo(&config.SecureServing); err != nil {
 		t.Fatal(err)
 	}
-	applyServing(t, serving, config)
-	config.Authentication.Authenticator = refuseAnonymous(authenticator.RequestFunc(func(req *http.Request) (*authenticator.Response, bool, error) {
+	config.LoopbackClientConfig = &restclient.Config{}
+	config.Authentication.Authenticator = authenticator.RequestFunc(func(req *http.Request) (*authenticator.Response, bool, error) {
 		name := req.Header.Get(userHeader)
 		if name == "" {
 			name = user.Anonymous
 		}
 		return &authenticator.Response{User: &user.DefaultInfo{Name: name}}, true, nil
-	}))
+	})
 	config.Authorization.Authorizer = authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
 		if a.GetUser().GetName() == withoutRights {
 			return authorizer.DecisionDeny, withoutRights + " may do nothing", nil
@@ -110,7 +115,10 @@ func startServer(t *testing.T, at string) *testServer {
 		done <- err
 		return err
 	}
-	t.Cleanup(func() { _ = s.stop() })
+	t.Cleanup(func() {
+		closeIdleConnections(t, s.config)
+		_ = s.stop()
+	})
 	s.config = &restclient.Config{
 		Host:            "https://" + listener.Addr().String(),
 		TLSClientConfig: restclient.TLSClientConfig{Insecure: true},
@@ -122,11 +130,26 @@ func startServer(t *testing.T, at string) *testServer {
 	return s
 }
 
-func applyServing(t *testing.T, serving *genericoptions.SecureServingOptionsWithLoopback, config *genericapiserver.Config) {
+// servingFiles spare a server the RSA keys of a certificate of its own, which cost more
+// than most tests.
+func servingFiles(t *testing.T) genericoptions.CertKey {
 	t.Helper()
-	if err := serving.ApplyToConfig(config); err != nil {
+	certificate, key := certificates.NewAuthority(t, "serving").Issue("localhost", nil)
+	file := filepath.Join(t.TempDir(), "tls.pem")
+	if err := os.WriteFile(file, append(certificate, key...), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return genericoptions.CertKey{CertFile: file, KeyFile: file}
+}
+
+// closeIdleConnections spares a server that stops the second that it would wait for them.
+func closeIdleConnections(t *testing.T, config *restclient.Config) {
+	t.Helper()
+	transport, err := restclient.TransportFor(&restclient.Config{TLSClientConfig: config.TLSClientConfig})
+	if err != nil {
+		t.Fatal(err)
+	}
+	utilnet.CloseIdleConnectionsFor(transport)
 }
 
 type userTransport struct {

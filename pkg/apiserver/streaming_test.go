@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +25,7 @@ type event struct {
 	Object struct {
 		Kind     string            `json:"kind"`
 		Metadata metav1.ObjectMeta `json:"metadata"`
+		Columns  []any             `json:"columnDefinitions"`
 		Rows     []struct {
 			Object struct {
 				Metadata metav1.ObjectMeta `json:"metadata"`
@@ -80,13 +80,14 @@ func (s *testServer) stream(path, accept string) (next func() event, stop func()
 }
 
 // TestP3AStreamingListSaysWhenItIsFinished: for any number of objects, in a
-// namespace and in all, in every form that clients ask for.
+// namespace and in all, in every form that clients ask for. Rows 6 and 8 of the
+// conformance table, with TestP4bc.
 func TestP3AStreamingListSaysWhenItIsFinished(t *testing.T) {
 	const all = groupPath + "/retainedcheckpoints"
 	forms := map[string]string{
-		"objects":  "application/json",
-		"tables":   "application/json;as=Table;v=v1;g=meta.k8s.io",
-		"metadata": "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io",
+		"RetainedCheckpoint":    "application/json",
+		"Table":                 "application/json;as=Table;v=v1;g=meta.k8s.io",
+		"PartialObjectMetadata": "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io",
 	}
 	for _, count := range []int{0, 1, 200} {
 		s := startServer(t, "127.0.0.1:0")
@@ -97,7 +98,7 @@ func TestP3AStreamingListSaysWhenItIsFinished(t *testing.T) {
 			for _, path := range []string{rckpts, all} {
 				t.Run(fmt.Sprintf("%d %s at %s", count, form, path), func(t *testing.T) {
 					s.T = t
-					s.streamsState(path, accept, count)
+					s.streamsState(path, form, accept, count)
 				})
 			}
 		}
@@ -105,18 +106,22 @@ func TestP3AStreamingListSaysWhenItIsFinished(t *testing.T) {
 }
 
 // streamsState expects the objects, one marked bookmark, and then what happens.
-func (s *testServer) streamsState(path, accept string, count int) {
+func (s *testServer) streamsState(path, form, accept string, count int) {
 	s.Helper()
 	began := time.Now()
 	next, stop := s.stream(path+"?watch=true&"+streaming, accept)
 	defer stop()
 	for i := range count {
-		if e := next(); e.Type != "ADDED" || e.of().Name != fmt.Sprintf("c%03d", i) {
+		e := next()
+		if i == 0 && form == "Table" && len(e.Object.Columns) == 0 {
+			s.Error("the first table has no columns")
+		}
+		if e.Type != "ADDED" || e.of().Name != fmt.Sprintf("c%03d", i) {
 			s.Fatalf("event %d is %s of %q", i, e.Type, e.of().Name)
 		}
 	}
 	end := next()
-	if took := time.Since(began); !end.marked() || took > stateLimit {
+	if took := time.Since(began); !end.marked() || end.Object.Kind != form || took > stateLimit {
 		s.Errorf("after %d objects and %s there is %+v, want a marked bookmark within %s", count, took, end, stateLimit)
 	}
 	if version := end.of().ResourceVersion; version == "" || version == "0" {
@@ -160,7 +165,7 @@ func TestP3WhatCannotBeStreamedIsRefusedAtOnce(t *testing.T) {
 }
 
 // TestP3InformersSyncWhateverThereIs: the client that waits for ever if the mark is
-// missing is the one that everybody uses.
+// missing is the one that every controller uses.
 func TestP3InformersSyncWhateverThereIs(t *testing.T) {
 	for _, count := range []int{0, 1, 200} {
 		s := startServer(t, "127.0.0.1:0")
@@ -206,10 +211,13 @@ func TestP4bcAWatchBeginsWithWhatThereIsAndMissesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.views.Checkpoints.Set(newCheckpoint("b", metav1.ConditionFalse))
-	_, _, body := s.get("tester", rckpts+"?watch=true&timeoutSeconds=3&resourceVersion="+list.ResourceVersion, "")
-	lines := strings.Split(strings.TrimSpace(body), "\n")
-	if len(lines) != 1 {
-		t.Fatalf("a watch at the list's version sends %d events, want the one change:\n%s", len(lines), body)
+	resumed, stopResumed := s.stream(rckpts+"?watch=true&resourceVersion="+list.ResourceVersion, "application/json")
+	defer stopResumed()
+	version := s.views.Checkpoints.Get("edge", "b").ResourceVersion
+	s.views.Checkpoints.Delete("edge", "c") // what comes before it is all that was sent
+	for watch, next := range map[string]func() event{"without version": next, "at the list's version": resumed} {
+		if change, last := next(), next(); change.Type != "MODIFIED" || change.of().Name != "b" || change.of().ResourceVersion != version || last.Type != "DELETED" {
+			t.Errorf("a watch %s sends %+v and %+v, want the two changes alone", watch, change, last)
+		}
 	}
-	mustContain(t, lines[0], `"type":"MODIFIED"`, `"name":"b"`, `"status":"False"`)
 }

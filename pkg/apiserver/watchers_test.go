@@ -21,13 +21,16 @@ const (
 	// promptly is how soon a client that reads gets a change while another does not read.
 	promptly = 20 * time.Second
 	// bulk makes unread events fill the buffers between server and client.
-	bulk = 64 << 10
+	bulk = 4 << 10
 )
 
 // dull is a client that opens a watch and reads nothing of it.
 func (s *testServer) dull() io.Reader {
 	s.Helper()
-	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}}
+	transport := &http.Transport{
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13},
+		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: bulk},
+	}
 	req, err := http.NewRequestWithContext(s.Context(), http.MethodGet, s.config.Host+rckpts+"?watch=true", nil)
 	if err != nil {
 		s.Fatal(err)

@@ -174,7 +174,8 @@ func (r *recorder) options(t *testing.T) (o *Options, at string) {
 		t.Fatal(err)
 	}
 	o = NewOptions()
-	o.Kubeconfig, o.Namespaces, o.ShutdownDelay = kubeconfig, []string{"edge"}, time.Second
+	o.Kubeconfig, o.Namespaces, o.ShutdownDelay = kubeconfig, []string{"edge"}, 0
+	o.SecureServing.ServerCert.CertKey = servingFiles(t)
 	o.SecureServing.Listener, o.SecureServing.BindPort = listener, listener.Addr().(*net.TCPAddr).Port
 	return o, "https://" + listener.Addr().String()
 }
@@ -185,9 +186,10 @@ func (r *recorder) serve(t *testing.T, address string) (at string, stop func()) 
 	o, at := r.options(t)
 	o.Authentication.SkipInClusterLookup = true
 	if address != "" {
+		o.ShutdownDelay = time.Second
 		o.Active.Lease, o.Active.Service, o.Active.Namespace, o.Active.Address = "active", "views", "system", address
 		if o.Active.HandOverLimit = time.Minute; address == "10.0.0.2" {
-			o.Active.HandOverLimit = 5 * time.Second // the last one waits in vain
+			o.Active.HandOverLimit = time.Second // the last one waits in vain
 		}
 	}
 	return at, runUntilStopped(t, o)
@@ -228,6 +230,7 @@ func awaitReady(t *testing.T, at string) {
 		code, _, _ := s.get("", "/readyz", "")
 		return code == http.StatusOK
 	})
+	closeIdleConnections(t, s.config)
 }
 
 func TestOneReplicaWritesNothing(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/klog/v2"
@@ -15,7 +17,7 @@ import (
 )
 
 const (
-	// checkPeriod is how often the active replica looks whether the EndpointSlice
+	// checkPeriod is how often the active replica checks whether the EndpointSlice
 	// still leads to it, and a former one whether it does no longer.
 	checkPeriod = time.Second
 	// hurry is the period while something is being waited for.
@@ -41,7 +43,7 @@ type Config struct {
 	// Lag is how long requests may still arrive after the EndpointSlice leads
 	// elsewhere.
 	Lag     time.Duration
-	Metrics *Metrics
+	Metrics prometheus.Registerer
 }
 
 // role is what a replica is at a moment.
@@ -59,12 +61,14 @@ const (
 // Replica is one of several API servers.
 type Replica struct {
 	Config
-	lock    *lock
-	elector *leaderelection.LeaderElector
+	lock      *lock
+	elector   *leaderelection.LeaderElector
+	active    prometheus.Gauge
+	takeovers prometheus.Counter
 
 	// stopping is closed by HandOver, stopped when Run has returned.
 	stopping, stopped chan struct{}
-	// wake makes the keeper look at once.
+	// wake makes the keeper reconcile at once.
 	wake chan struct{}
 
 	mu   sync.Mutex
@@ -80,6 +84,14 @@ type Replica struct {
 func New(config Config) (*Replica, error) {
 	r := &Replica{
 		Config: config, stopping: make(chan struct{}), stopped: make(chan struct{}), wake: make(chan struct{}, 1),
+		active: promauto.With(config.Metrics).NewGauge(prometheus.GaugeOpts{
+			Namespace: "holdfast", Subsystem: "apiserver", Name: "active",
+			Help: "1 while this replica is the one that clients reach, else 0.",
+		}),
+		takeovers: promauto.With(config.Metrics).NewCounter(prometheus.CounterOpts{
+			Namespace: "holdfast", Subsystem: "apiserver", Name: "takeovers_total",
+			Help: "How often this process became the active replica.",
+		}),
 	}
 	// A restarted container of the same pod is another holder.
 	r.lock = &lock{Config: &r.Config, identity: config.HostName + "_" + uuid.NewString(), began: r.begin}
@@ -134,8 +146,8 @@ func (r *Replica) begin(versions *viewcache.Versions) {
 		r.numbered = versions
 		r.Views.Restart(versions)
 	}
-	r.Metrics.Active.Set(1)
-	r.Metrics.Takeovers.Inc()
+	r.active.Set(1)
+	r.takeovers.Inc()
 	r.nudge()
 }
 
@@ -147,7 +159,7 @@ func (r *Replica) end(ctx context.Context) {
 		return
 	}
 	r.role, r.lost, r.left = former, time.Now(), time.Time{}
-	r.Metrics.Active.Set(0)
+	r.active.Set(0)
 	klog.FromContext(ctx).Info("Stopped being the active replica")
 	r.nudge()
 }
@@ -183,6 +195,6 @@ func (r *Replica) Leaving() bool {
 func (r *Replica) nudge() {
 	select {
 	case r.wake <- struct{}{}:
-	default: // it will look anyway
+	default: // it will reconcile anyway
 	}
 }
