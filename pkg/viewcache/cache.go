@@ -156,8 +156,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 		c.objects[k] = renumbered
 	}
 	c.floor = c.current
-	close(c.changed)
-	c.changed = make(chan struct{})
+	c.wakeWatchers()
 }
 
 func (c *Cache[V, P]) append(step change[V, P]) {
@@ -170,6 +169,10 @@ func (c *Cache[V, P]) append(step change[V, P]) {
 		c.floor = c.history[cut-1].version
 		c.history = slices.Clone(c.history[cut:])
 	}
+	c.wakeWatchers()
+}
+
+func (c *Cache[V, P]) wakeWatchers() {
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
@@ -233,8 +236,7 @@ func (c *Cache[V, P]) fieldsOf(obj P) fields.Set {
 func (c *Cache[V, P]) Close() {
 	c.mu.Lock()
 	c.closed = true
-	close(c.changed)
-	c.changed = make(chan struct{})
+	c.wakeWatchers()
 	c.mu.Unlock()
 	c.watchers.Wait()
 }

@@ -68,9 +68,6 @@ func parseVersion(text string) (uint64, error) {
 	if _, err := resourceversion.CompareResourceVersion(text, text); err != nil {
 		return 0, fmt.Errorf("not a resource version: %q", text)
 	}
-	version, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		return ^uint64(0), nil
-	}
+	version, _ := strconv.ParseUint(text, 10, 64) // the largest one, if it is beyond
 	return version, nil
 }

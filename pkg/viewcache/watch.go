@@ -66,8 +66,7 @@ func (c *Cache[V, P]) Watch(ctx context.Context, namespace string, opts *metaint
 	}
 	// The handler ends the watch when the client's own timeout is over, if that is shorter.
 	ctx, w.cancel = context.WithTimeout(ctx, maxWatch)
-	c.watchers.Add(1)
-	go w.run(ctx)
+	c.watchers.Go(func() { w.run(ctx) })
 	return w, nil
 }
 
@@ -103,11 +102,10 @@ func errorEvent(err error) watch.Event {
 // ResultChan returns the stream. It is closed when the watch is over.
 func (w *watcher[V, P]) ResultChan() <-chan watch.Event { return w.result }
 
-// Stop ends the watch. It may be called any number of times, by anybody.
+// Stop ends the watch. It may be called any number of times, by any goroutine.
 func (w *watcher[V, P]) Stop() { w.cancel() }
 
 func (w *watcher[V, P]) run(ctx context.Context) {
-	defer w.cache.watchers.Done()
 	defer close(w.result)
 	defer w.cancel()
 
@@ -191,14 +189,12 @@ func (w *watcher[V, P]) send(ctx context.Context, event watch.Event) bool {
 		return true
 	default:
 	}
-	patience := time.NewTimer(sendTimeout)
-	defer patience.Stop()
 	select {
 	case w.result <- event:
 		return true
 	case <-ctx.Done():
 		return false
-	case <-patience.C:
+	case <-time.After(sendTimeout):
 		w.cache.opts.OnSlowWatcher()
 		return false
 	}
