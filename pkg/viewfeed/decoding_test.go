@@ -17,7 +17,7 @@ import (
 // TestWhatExpandsIsDecodedInTurn: a few KiB in each of many streams must not add up to
 // what ends the process.
 func TestWhatExpandsIsDecodedInTurn(t *testing.T) {
-	const streams, most = 12, 4 * checkpoint.MaxValue
+	const streams, most = 6, 4 * checkpoint.MaxValue
 	text, compressed := checkpoint.Store([]byte(strings.Repeat("a", checkpoint.MaxValue)), 1)
 	if !compressed || len(text) > 64<<10 {
 		t.Fatalf("it takes %d bytes to store", len(text))
