@@ -16,6 +16,7 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 )
 
 // Kinds of a fleet's surroundings.
@@ -77,21 +78,16 @@ func (in *Input) value(raw json.RawMessage, implied metav1.TypeMeta, where strin
 		} `json:"metadata"`
 	}
 	repeated, err := kjson.UnmarshalStrict(raw, &head, kjson.DisallowDuplicateFields)
-	if err != nil {
-		if in.lenient {
-			in.Ignored++
-			return nil
-		}
-		return fmt.Errorf("%s holds something that is no object: %w", where, decodeError(err))
-	}
 	if head.Kind == "" {
 		head.TypeMeta = implied
 	}
-	if (head.Kind == "" || head.APIVersion == "") && in.lenient {
+	switch untyped := head.Kind == "" || head.APIVersion == ""; {
+	case in.lenient && (err != nil || untyped):
 		in.Ignored++
 		return nil
-	}
-	if head.Kind == "" || head.APIVersion == "" {
+	case err != nil:
+		return fmt.Errorf("%s holds something that is no object: %w", where, decodeError(err))
+	case untyped:
 		return fmt.Errorf("%s holds an object without apiVersion or kind", where)
 	}
 	kind, isList := strings.CutSuffix(head.Kind, "List")
@@ -127,7 +123,7 @@ func (in *Input) object(raw json.RawMessage, kind metav1.TypeMeta, where string)
 		return fmt.Errorf("%s holds an object with an apiVersion that is none", where)
 	}
 	known := resourceOf(kind.Kind)
-	if known == nil || known.version != gv || isFleet(kind.Kind) && !in.fleet {
+	if known == nil || known.GroupVersion() != gv || isFleet(kind.Kind) && !in.fleet {
 		in.Ignored++
 		if gv.Group == v1alpha1.GroupName {
 			in.foreign[gv.String()+" "+kind.Kind]++
@@ -142,8 +138,8 @@ func (in *Input) object(raw json.RawMessage, kind metav1.TypeMeta, where string)
 
 // decode reads an object of a kind that matters. A member that occurs twice is
 // refused: two readers could read two things.
-func (in *Input) decode(raw json.RawMessage, known *resource, where string) error {
-	kind, object := known.kind, known.example()
+func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where string) error {
+	kind, object := known.Kind, known.Example.DeepCopyObject().(metav1.Object)
 	var into any = object
 	if template, ok := object.(*unstructured.Unstructured); ok {
 		into = &template.Object
@@ -177,7 +173,7 @@ func (in *Input) decode(raw json.RawMessage, known *resource, where string) erro
 		return fmt.Errorf("%s: %s has no usable metadata.namespace", where, id)
 	case in.namespace != "" && id.namespace != in.namespace:
 		return nil
-	case object.GetUID() == "" && known.version == v1alpha1.SchemeGroupVersion:
+	case object.GetUID() == "" && known.GroupVersion() == v1alpha1.SchemeGroupVersion:
 		in.unstored++
 		return nil
 	}
@@ -188,15 +184,8 @@ func (in *Input) decode(raw json.RawMessage, known *resource, where string) erro
 // leaves names that Kubernetes would refuse to the verdict.
 func isName(name string) bool {
 	const longest = 253
-	if name == "" || len(name) > longest {
-		return false
-	}
-	for _, c := range name {
-		if c <= ' ' || c > '~' || c == '/' {
-			return false
-		}
-	}
-	return true
+	isOdd := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
+	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isOdd)
 }
 
 // decodeError says what is wrong without what was read.

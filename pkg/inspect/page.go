@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/inventory"
 	"github.com/holdfast-project/holdfast/pkg/selection"
 )
 
@@ -105,7 +106,7 @@ var errViewsAlone = errors.New("views do not tell it, and you may read these alo
 
 // pageCheckpoint compares a checkpoint with the next older one.
 func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
-	shown := pageCheckpoint{View: v, State: stateOf(v), Unverified: unverified(v)}
+	shown := pageCheckpoint{View: v, State: inventory.StateOf(v), Unverified: inventory.Unverified(v)}
 	if len(older) == 0 {
 		return shown
 	}
@@ -195,17 +196,17 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 	for _, c := range t.Blocked {
 		add(c.LastTransitionTime.Time, true, meanings[c.Type].what, "%s", c.Message)
 	}
-	conditions := conditionsOf(in.templateIn(t.Namespace, t.Template))
-	if c := condition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
+	conditions := inventory.StoredConditions(in.templateIn(t.Namespace, t.Template))
+	if c := inventory.Condition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
 		add(c.LastTransitionTime.Time, false, meanings["Accepted"].what, "%s", c.Message)
 	}
-	switch c := condition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
+	switch c := inventory.Condition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
 	case metav1.ConditionTrue:
 		add(c.LastTransitionTime.Time, false, "Rehearsal", "Replacement pods would start from then on") // from whichever checkpoint was newest
 	case metav1.ConditionFalse:
 		add(c.LastTransitionTime.Time, true, "Rehearsal", "Replacement pods would not start: %s", c.Message)
 	}
-	if c := condition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
+	if c := inventory.Condition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
 		add(c.LastTransitionTime.Time, false, "Leader", "%s leads in epoch %d", podOf(intent.Status.Intent.Holder), intent.Status.Intent.Epoch)
 	}
 	if l := t.Leader; l != nil && l.Expired {

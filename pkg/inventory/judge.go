@@ -18,14 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// Observer takes what Update found out.
-type Observer interface {
-	// Checkpoint takes a judged checkpoint, and returns the view that is kept.
-	Checkpoint(*Judged) *views.RetainedCheckpoint
-	// Intent takes the view of a template's intent; nil without the template.
-	Intent(template string, view *views.DeploymentIntent)
-}
-
 // Judged is one checkpoint with its verdict, and what the verdict lacks.
 type Judged struct {
 	Name string
@@ -41,19 +33,21 @@ type Judged struct {
 // Update judges what changed since the last one: checkpoints first, since intents
 // speak of them. Checkpoints whose pointers stand beside each other are judged once
 // more when the verdict on one changed, because HAPTIC loads all of them or none.
-func (n *Namespace) Update(to Observer) {
+//
+// setCheckpoint returns the view that is kept; setIntent gets nil without the template.
+func (n *Namespace) Update(setCheckpoint func(*Judged) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent)) {
 	for len(n.staleCheckpoints) > 0 {
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
 		for name := range stale {
 			r := n.retained[name]
 			if r == nil {
-				to.Checkpoint(&Judged{Name: name})
+				setCheckpoint(&Judged{Name: name})
 				continue
 			}
 			n.staleTemplates.Insert(r.templateName)
 			judged := n.judge(r)
-			r.view = to.Checkpoint(judged)
+			r.view = setCheckpoint(judged)
 			v := &judged.Verdict
 			if found := (proof{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(found, r.proof) {
 				r.proof = found
@@ -64,7 +58,7 @@ func (n *Namespace) Update(to Observer) {
 		}
 	}
 	for name := range n.staleTemplates {
-		to.Intent(name, n.intent(name))
+		setIntent(name, n.intent(name))
 	}
 	clear(n.staleTemplates)
 }
@@ -72,11 +66,10 @@ func (n *Namespace) Update(to Observer) {
 // judge computes one checkpoint's verdict and view.
 func (n *Namespace) judge(r *retained) *Judged {
 	j := &Judged{Name: r.Name}
-	in := checkpointInput{retainedFact: r.retainedFact, Modified: r.modified, Leases: Leases{Absence: n.leasesAbsent()}}
+	in := checkpointInput{retainedFact: r.retainedFact, Modified: r.modified, leadership: n.leadershipOf(r.templateName)}
 	template := checkpoint.Template{Namespace: n.name, Name: r.templateName, UID: r.templateUID}
-	if in.Template = n.templates[r.templateName]; in.Template != nil {
+	if in.Template != nil {
 		template.UID = in.Template.UID
-		in.Leases, in.Intent = n.intentOf(in.Template)
 	} else {
 		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
 	}
@@ -179,14 +172,15 @@ func (n *Namespace) outputOf(t checkpoint.Template) (*Output, checkpoint.Presenc
 	return output, checkpoint.Present
 }
 
-// leasesAbsent is what it means that a Lease was not put in.
-func (n *Namespace) leasesAbsent() checkpoint.Presence { return n.absence(KindLease, "", nil) }
-
-// intentOf returns a template's Leases and the intent that follows from them.
-func (n *Namespace) intentOf(t *Template) (Leases, fencing.EffectiveIntent) {
-	leases := leasesOf(t, n.leases)
-	leases.Absence = n.leasesAbsent()
-	return leases, fencing.Effective(leases.Election, leases.Retained, t.UID)
+// leadershipOf returns a template with its Leases and the intent that follows from them.
+func (n *Namespace) leadershipOf(template string) leadership {
+	l := leadership{Template: n.templates[template]}
+	if l.Template != nil {
+		l.Leases = leasesOf(l.Template, n.leases)
+		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, l.Template.UID)
+	}
+	l.Leases.Absence = n.absence(KindLease, "", nil)
+	return l
 }
 
 // intent computes the view of one template's intent, nil without the template.
@@ -195,8 +189,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if t == nil {
 		return nil
 	}
-	in := intentInput{Template: t, Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
-	in.Leases, in.Intent = n.intentOf(t)
+	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
 	for each := range n.ofTemplate[name] {
 		if v := n.retained[each].view; v != nil {
 			in.Checkpoints = append(in.Checkpoints, v)
