@@ -165,7 +165,7 @@ func (o *Options) newReplica(cluster *restclient.Config, views *viewfeed.Views, 
 	// A client of its own: renewals must not queue behind the reads of the first
 	// round, and one that hangs must end in time for another try.
 	config := restclient.CopyConfig(cluster)
-	config.Timeout = o.Active.RenewDeadline
+	config.Timeout = active.RenewDeadline
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("making a client for the Lease: %w", err)

@@ -48,7 +48,7 @@ func (r *Replica) step(ctx context.Context) error {
 		led, err := r.ledHere(ctx)
 		// A replica that cannot even read that is replaced once the Lease has expired,
 		// and clients that stayed would see stale views.
-		if err != nil && time.Since(lost) < r.LeaseDuration || led {
+		if err != nil && time.Since(lost) < leaseDuration || led {
 			return err
 		}
 		if r.leave() {
@@ -139,7 +139,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 
 // withdraw empties the EndpointSlice if it still leads here.
 func (r *Replica) withdraw(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.RenewDeadline)
+	ctx, cancel := context.WithTimeout(ctx, RenewDeadline)
 	defer cancel()
 	slice, err := r.Slices.Get(ctx, r.sliceName(), metav1.GetOptions{})
 	if err != nil {

@@ -80,7 +80,7 @@ func (l *lock) read(ctx context.Context) (*coordinationv1.Lease, error) {
 // Create makes a Lease again that was deleted. Until it would have run out that is for
 // the active replica alone, whose versions go on; then for any that does not lead.
 func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
-	if valid := time.Since(l.confirmed) < l.LeaseDuration; valid != l.leading {
+	if valid := time.Since(l.confirmed) < leaseDuration; valid != l.leading {
 		return errors.New("the Lease was deleted, and another replica may create it again first")
 	}
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Lease}}

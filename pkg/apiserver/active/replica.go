@@ -97,7 +97,7 @@ func New(config Config) (*Replica, error) {
 	r.lock = &lock{Config: &r.Config, identity: config.HostName + "_" + uuid.NewString(), began: r.begin}
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: r.lock, Name: config.Lease,
-		LeaseDuration: config.LeaseDuration, RenewDeadline: config.RenewDeadline, RetryPeriod: config.RetryPeriod,
+		LeaseDuration: leaseDuration, RenewDeadline: RenewDeadline, RetryPeriod: retryPeriod,
 		// The elector's release may clear the Lease of a successor.
 		ReleaseOnCancel: false,
 		Callbacks: leaderelection.LeaderCallbacks{

@@ -110,10 +110,6 @@ func TestSettings(t *testing.T) {
 		{"every address of the machine", func(s *Settings) { s.Address = "0.0.0.0" }, "--active-address"},
 		{"the loopback address", func(s *Settings) { s.Address = "127.0.0.1" }, "--active-address"},
 		{"a name for an address", func(s *Settings) { s.Address = "pod" }, "--active-address"},
-		{"part of a second", func(s *Settings) { s.LeaseDuration = 2500 * time.Millisecond }, "--active-lease-duration"},
-		{"a deadline beyond the Lease", func(s *Settings) { s.RenewDeadline = 3 * time.Second }, "--active-renew-deadline"},
-		{"one try only", func(s *Settings) { s.RetryPeriod = 1700 * time.Millisecond }, "--active-retry-period"},
-		{"no time to hand over", func(s *Settings) { s.HandOverLimit = 0 }, "--active-hand-over-limit"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
