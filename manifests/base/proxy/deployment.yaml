@@ -176,7 +176,7 @@ spec:
             # It answers for HAProxy until that has ended. No sidecar in Kubernetes'
             # sense: HAProxy must be able to start without it.
             exec:
-              command: [holdfast-agent, drain, --until=end, --bound=5m]
+              command: [holdfast-agent, drain, --bound=5m]
         resources: *agent
         securityContext: *restricted
         volumeMounts:

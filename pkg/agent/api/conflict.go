@@ -1,5 +1,7 @@
 package api
 
+import "fmt"
+
 // Reason says why a request was a conflict (409).
 type Reason string
 
@@ -43,6 +45,8 @@ func (c *Conflict) Error() string { return string(c.Reason) + ": " + c.Message }
 type Missing struct {
 	Missing []string `json:"missing"`
 }
+
+func (m *Missing) Error() string { return fmt.Sprintf("%d files are missing", len(m.Missing)) }
 
 // Stages of the ErrorDetail that answers a request with 400, 500 or 503.
 const (

@@ -1,6 +1,15 @@
 package api
 
-import "github.com/holdfast-project/holdfast/pkg/plan"
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"io"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/holdfast-project/holdfast/pkg/plan"
+)
 
 // Token orders applies: the term's epoch, then the render within the term.
 type Token struct {
@@ -78,4 +87,29 @@ type Announcement struct {
 // Floor answers an announcement: no apply of an earlier epoch is accepted now.
 type Floor struct {
 	Floor uint64 `json:"floor"`
+}
+
+// proofPrefix starts every proof.
+const proofPrefix = "sha256:"
+
+// Identify computes digest and proof of one content in one pass.
+func Identify(content io.Reader) (FileState, error) {
+	fast, full := xxhash.New(), sha256.New()
+	size, err := io.Copy(io.MultiWriter(fast, full), content)
+	return FileState{
+		Digest: fmt.Sprintf("%016x", fast.Sum64()),
+		Proof:  fmt.Sprintf("%s%x", proofPrefix, full.Sum(nil)),
+		Size:   size,
+	}, err
+}
+
+// PlanProof is the proof of a plan blob.
+func PlanProof(blob []byte) string {
+	return fmt.Sprintf("%s%x", proofPrefix, sha256.Sum256(blob))
+}
+
+// Declare completes a file's entry in a manifest with the identity of its content.
+func Declare(file File, content []byte) File {
+	file.FileState, _ = Identify(bytes.NewReader(content)) // from memory, which never fails
+	return file
 }

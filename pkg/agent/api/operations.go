@@ -28,8 +28,8 @@ const (
 	// MaxLineBytes bounds one line, and one payload, of HAProxy's command line,
 	// whose buffer has 16 KiB by default and loses what does not fit.
 	MaxLineBytes = 12 << 10
-	// maxWeight is HAProxy's own limit.
-	maxWeight = 256
+	// MaxWeight is HAProxy's own limit for a server.
+	MaxWeight = 256
 )
 
 // OpResult is what became of one operation. An apply that fell back to a reload
@@ -127,13 +127,14 @@ func checkKind(got, want string) string {
 }
 
 func checkNames(names ...string) string {
-	if slices.ContainsFunc(names, func(name string) bool { return !serverName.MatchString(name) }) {
+	if slices.ContainsFunc(names, func(name string) bool { return !ProperName.MatchString(name) }) {
 		return "backend, profile and server must have HAProxy's own names"
 	}
 	return ""
 }
 
-var serverName = regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,128}$`)
+// ProperName is what HAProxy takes as the name of a section or a server.
+var ProperName = regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,128}$`)
 
 func checkAddress(op plan.Operation) string {
 	address, err := netip.ParseAddr(op.Address)
@@ -147,8 +148,8 @@ func checkAddress(op plan.Operation) string {
 }
 
 func checkWeight(op plan.Operation) string {
-	if op.Weight == nil || *op.Weight < 0 || *op.Weight > maxWeight {
-		return fmt.Sprintf("weight must be between 0 and %d", maxWeight)
+	if op.Weight == nil || *op.Weight < 0 || *op.Weight > MaxWeight {
+		return fmt.Sprintf("weight must be between 0 and %d", MaxWeight)
 	}
 	return ""
 }

@@ -195,13 +195,6 @@ type Reload struct {
 	Log string `json:"log,omitempty"`
 }
 
-// Timing is where the time of an apply went.
-type Timing struct {
-	TotalMicros  int64 `json:"total_micros"`
-	StageMicros  int64 `json:"stage_micros"`
-	ReloadMicros int64 `json:"reload_micros"`
-}
-
 // Result is the answer to an apply that was carried out, refused by HAProxy or
 // not. The plans are the pod's, afterwards.
 type Result struct {
@@ -223,36 +216,12 @@ type Result struct {
 	Error              *ErrorDetail `json:"error,omitempty"`
 	HAProxy            HAProxy      `json:"haproxy"`
 	At                 time.Time    `json:"at"`
-	Timing             Timing       `json:"timing"`
 }
 
 // DrainReport is the answer of RouteDrain.
 type DrainReport struct {
-	Reason      DrainReason `json:"reason"`
-	Waited      string      `json:"waited"`
-	Connections int64       `json:"connections"`
+	// Ended is false if HAProxy still ran when the time was up.
+	Ended       bool   `json:"ended"`
+	Waited      string `json:"waited"`
+	Connections int64  `json:"connections"`
 }
-
-// What a drain may wait for, as RouteDrain's parameter until names it.
-const (
-	// DrainUntilQuiet: no connection was open for a while.
-	DrainUntilQuiet = "quiet"
-	// DrainUntilEnd: HAProxy has ended.
-	DrainUntilEnd = "end"
-)
-
-// DrainReason says why a drain ended.
-type DrainReason string
-
-const (
-	// DrainQuiet: no connection was open for the whole quiet period.
-	DrainQuiet DrainReason = "quiet"
-	// DrainBound: connections were still open when the time was up.
-	DrainBound DrainReason = "bound"
-	// DrainEnded: HAProxy has ended.
-	DrainEnded DrainReason = "ended"
-	// DrainUnavailable: the worker could not be asked.
-	DrainUnavailable DrainReason = "unavailable"
-	// DrainCancelled: the client closed its request.
-	DrainCancelled DrainReason = "cancelled"
-)

@@ -135,7 +135,7 @@ func IsDigest(s string) bool { return isHex(s, 16) }
 
 // IsProof reports the form of a proof.
 func IsProof(s string) bool {
-	rest, ok := strings.CutPrefix(s, ProofPrefix)
+	rest, ok := strings.CutPrefix(s, proofPrefix)
 	return ok && isHex(rest, 64)
 }
 

@@ -31,7 +31,7 @@ func TestValidateManifest(t *testing.T) {
 		{"a UTF-8 path", func(m *Manifest) { m.Files = append(m.Files, mapFile("maps/größe.map")) }, ""},
 		{"a legacy identity", func(m *Manifest) { m.IdentityVersion = 0 }, "identity_version"},
 		{"an upper-case plan ID", func(m *Manifest) { m.PlanID = "0123456789ABCDEF" }, "plan_id"},
-		{"a bare proof", func(m *Manifest) { m.PlanProof = strings.TrimPrefix(m.PlanProof, ProofPrefix) }, "plan_proof"},
+		{"a bare proof", func(m *Manifest) { m.PlanProof = strings.TrimPrefix(m.PlanProof, proofPrefix) }, "plan_proof"},
 		{"another schema", func(m *Manifest) { m.PlanSchemaVersion = 2 }, "plan_schema_version"},
 		{"no epoch", func(m *Manifest) { m.Token.LeaderEpoch = 0 }, "token.leader_epoch"},
 		{"an expected plan without proof", func(m *Manifest) { m.ExpectedPrevPlanID = m.PlanID }, "expected_prev_plan_proof"},

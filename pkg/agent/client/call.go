@@ -19,30 +19,15 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
 )
 
-// body is a request body in pieces that are sent one after another, so that
-// file contents shared by a whole fleet are never copied per pod.
-type body [][]byte
-
-func (b body) size() int64 {
-	var total int64
-	for _, piece := range b {
-		total += int64(len(piece))
-	}
-	return total
-}
-
-func (b body) reader() io.ReadCloser {
-	unread := net.Buffers(slices.Clone(b))
-	return io.NopCloser(&unread)
-}
-
 // call is one request to one agent.
 type call struct {
-	target      Target
-	method      string
-	route       string
-	query       url.Values
-	body        body
+	target Target
+	method string
+	route  string
+	query  url.Values
+	// body is in pieces that are sent one after another, so that file contents shared
+	// by a whole fleet are never copied per pod.
+	body        net.Buffers
 	contentType string
 }
 
@@ -57,13 +42,15 @@ func (c call) request(ctx context.Context) (*http.Request, error) {
 	request.Header.Set(api.HeaderTerm, c.target.Term)
 	if c.body != nil {
 		request.Header.Set("Content-Type", c.contentType)
-		request.ContentLength = c.body.size()
-		request.Body = c.body.reader()
+		for _, piece := range c.body {
+			request.ContentLength += int64(len(piece))
+		}
 		// With it, net/http sends a POST again only if no byte of it went out,
 		// on a kept connection that turned out to be closed.
-		request.GetBody = func() (io.ReadCloser, error) { return c.body.reader(), nil }
+		request.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(new(slices.Clone(c.body))), nil }
+		request.Body, err = request.GetBody()
 	}
-	return request, nil
+	return request, err
 }
 
 // tries bounds how often one request is sent, and says how long to wait between.
@@ -148,3 +135,49 @@ func (c call) refusal(status int, answer []byte) error {
 	}
 	return refused
 }
+
+// ConflictError says that the pod is not where the request expected it. The
+// body tells where it is.
+type ConflictError struct {
+	Pod      string
+	Conflict api.Conflict
+}
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("agent of pod %s: conflict %v", e.Pod, &e.Conflict)
+}
+
+// MissingError says that the agent needs files that Apply was not given.
+type MissingError struct {
+	Pod   string
+	Paths []string
+}
+
+func (e *MissingError) Error() string {
+	return fmt.Sprintf("agent of pod %s: %d files are missing, %q first", e.Pod, len(e.Paths), e.Paths[0])
+}
+
+// RefusedError is every other refusal: a bad request, no right to ask, an agent
+// that is not ready or could not write.
+type RefusedError struct {
+	Pod    string
+	Status int
+	Detail api.ErrorDetail
+}
+
+func (e *RefusedError) Error() string {
+	return fmt.Sprintf("agent of pod %s: status %d, stage %q: %s", e.Pod, e.Status, e.Detail.Stage, e.Detail.Message)
+}
+
+// UnansweredError says that an apply may have been carried out. Nothing is
+// known until the state has been read.
+type UnansweredError struct {
+	Pod string
+	Err error
+}
+
+func (e *UnansweredError) Error() string {
+	return fmt.Sprintf("agent of pod %s: no answer to an apply: %v", e.Pod, e.Err)
+}
+
+func (e *UnansweredError) Unwrap() error { return e.Err }

@@ -79,7 +79,7 @@ func New(certDir string) (*Client, error) {
 	}}, nil
 }
 
-// RegisterMetrics tells of the certificate that agents are shown.
+// RegisterMetrics reports on the certificate that agents are shown.
 func (c *Client) RegisterMetrics(reg prometheus.Registerer) {
 	c.files.RegisterRemaining(reg, "controller")
 }
@@ -130,7 +130,7 @@ func (c *Client) Announce(ctx context.Context, target Target, epoch uint64) (api
 	defer cancel()
 	announced, _ := json.Marshal(api.Announcement{LeaderEpoch: epoch}) // a number
 	var floor api.Floor
-	call := call{target: target, method: http.MethodPut, route: api.RouteEpoch, body: body{announced}, contentType: "application/json"}
+	call := call{target: target, method: http.MethodPut, route: api.RouteEpoch, body: net.Buffers{announced}, contentType: "application/json"}
 	err := c.do(ctx, call, &floor)
 	return floor, err
 }

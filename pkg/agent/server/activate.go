@@ -12,61 +12,54 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
 )
 
-// errStopping refuses an apply that a stopping HAProxy would have to load.
-var errStopping = errors.New("HAProxy is stopping and accepts nothing new")
-
 // isStopping reports that HAProxy serves open connections and accepts no new ones. A
 // reload would start a new worker, which no signal stops.
 func (a *agent) isStopping() bool { return a.seen.Info.Stopping != 0 }
 
-// activation is what a finished set is switched to for.
+// activation is a set on its way to the worker, with the apply that it came by.
 type activation struct {
-	began   time.Time
+	staged  *set
 	pending pending
-	due     time.Time // when a reload may happen
-	// ops are the operations that were tried, after the set was finished.
-	ops      []api.OpResult
-	finished time.Time
+	due     time.Time      // when a reload may happen
+	ops     []api.OpResult // those that were tried
 }
 
 // activate makes a finished set current, has HAProxy load it, and either
 // commits it or undoes the switch. From the switch on the end of the request no
 // longer cancels it, so that no apply stops half-way.
-func (a *agent) activate(ctx context.Context, act activation, staged *set) (*api.Result, error) {
+func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, error) {
 	if a.isStopping() {
 		return nil, errStopping
 	}
 	ctx = context.WithoutCancel(ctx)
-	stagedAt := time.Now()
-	touched := len(act.ops) > 0 || a.isAhead()
-	if err := a.switchForward(ctx, staged, act.pending, touched); err != nil {
+	if err := a.switchForward(ctx, act); err != nil {
 		return nil, err
 	}
-	outcome := a.haproxy.reload(ctx, staged.nonce())
-	a.noteReload(outcome)
-	report := &api.Reload{
-		PreviousPID: outcome.Before.Info.PID, WorkerPID: outcome.After.Info.PID, Log: clip(outcome.Log),
-	}
+	outcome := a.reload(ctx, act.staged.nonce())
 	var result *api.Result
 	if outcome.Result == api.OutcomeReload {
-		a.commit(staged, &act.pending)
+		a.commit(act.staged, &act.pending)
 		a.record(ctx, outcome.After, nil)
 		a.proveMaps(ctx)
-		result = a.result(staged.PlanID, act.began, api.OutcomeReload)
+		result = a.result(act.staged.PlanID, api.OutcomeReload)
 	} else {
-		result = a.rollback(ctx, act, staged, outcome)
+		result = a.rollback(ctx, act.staged, outcome)
 	}
-	result.Reload, result.OpResults = report, act.ops
-	result.Timing.StageMicros = stagedAt.Sub(act.began).Microseconds()
-	result.Timing.ReloadMicros = a.lastReload.Sub(stagedAt).Microseconds()
+	result.Reload = &api.Reload{PreviousPID: outcome.Before.Info.PID, WorkerPID: outcome.After.Info.PID, Log: clip(outcome.Log)}
+	result.OpResults = act.ops
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.settle(ctx, result)
 	return result, nil
 }
 
-func (a *agent) noteReload(outcome reloadOutcome) {
+// reload has HAProxy load the current set. Whatever comes of it, it paces the next.
+func (a *agent) reload(ctx context.Context, nonce string) reloadOutcome {
+	began := time.Now()
+	outcome := a.haproxy.reload(ctx, nonce)
 	a.lastReload = time.Now()
 	a.metrics.reloads.WithLabelValues(string(outcome.Result)).Inc()
+	klog.FromContext(ctx).Info("Asked HAProxy to reload", "result", outcome.Result, "reloadSeconds", a.lastReload.Sub(began).Seconds())
+	return outcome
 }
 
 // settle records the outcome. If that cannot be written now, the pending entry
@@ -76,25 +69,40 @@ func (a *agent) settle(ctx context.Context, result *api.Result) {
 	if err := a.save(); err != nil {
 		logger.Error(err, "Could not record the outcome of an apply, will try again")
 	} else {
-		err := a.slots.keep(a.journal)
-		if a.journal.Pending == nil { // the links are needed until then
-			err = errors.Join(err, a.slots.sweepLinks())
-		}
-		if err != nil {
-			logger.Error(err, "Could not remove superseded sets")
-		}
+		a.sweep(ctx)
+		a.sweepLinks(ctx)
 	}
 	if result.OK {
-		logger.Info("Applied an output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken, "worker", result.HAProxy.WorkerPID,
-			"reloadSeconds", time.Duration(result.Timing.ReloadMicros*1000).Seconds())
+		logger.Info("Applied an output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken, "worker", result.HAProxy.WorkerPID)
 		return
 	}
 	logger.Info("Rejected an output", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
 }
 
+// sweep removes what the journal no longer names. What cannot be removed takes up space
+// and harms nothing else.
+func (a *agent) sweep(ctx context.Context) {
+	if err := a.slots.keep(a.journal); err != nil {
+		klog.FromContext(ctx).Error(err, "Could not remove superseded sets")
+	}
+}
+
+// sweepLinks removes what a change left beside the sets, once its outcome is recorded.
+func (a *agent) sweepLinks(ctx context.Context) {
+	if a.journal.Pending != nil {
+		return
+	}
+	l := a.layout
+	for _, leftover := range []string{l.journal() + ".tmp", l.nonce() + ".tmp", l.forward(), l.back(), l.operating()} {
+		if err := a.disk.remove(leftover); err != nil {
+			klog.FromContext(ctx).Error(err, "Could not remove a leftover")
+		}
+	}
+}
+
 // switchForward makes the set current on disk.
-func (a *agent) switchForward(ctx context.Context, staged *set, p pending, touched bool) error {
-	if err := a.prepareSwitch(ctx, staged, p, touched); err != nil {
+func (a *agent) switchForward(ctx context.Context, act *activation) error {
+	if err := a.prepareSwitch(ctx, act, len(act.ops) > 0 || a.isAhead()); err != nil {
 		return err
 	}
 	return a.switchPrepared()
@@ -104,12 +112,13 @@ func (a *agent) switchForward(ctx context.Context, staged *set, p pending, touch
 // before anything changes, because a full disk must not block the rollback.
 //
 // A worker that operations have touched may be between two sets, so that no rollback ends at it.
-func (a *agent) prepareSwitch(ctx context.Context, staged *set, p pending, touched bool) error {
+func (a *agent) prepareSwitch(ctx context.Context, act *activation, touched bool) error {
 	previous, err := os.Readlink(a.layout.current())
 	if err != nil {
 		return fmt.Errorf("reading the current set: %w", err)
 	}
-	p.Set, p.Previous = staged.ID, previous
+	p := act.pending
+	p.Set, p.Previous = act.staged.ID, previous
 	if !touched {
 		p.Worker = a.seen.worker()
 	}
@@ -124,10 +133,7 @@ func (a *agent) prepareSwitch(ctx context.Context, staged *set, p pending, touch
 		a.journal.Pending = nil
 		return err
 	}
-	if err := a.slots.keep(a.journal); err != nil {
-		// What cannot be removed takes up space and harms nothing else.
-		klog.FromContext(ctx).Error(err, "Could not remove superseded sets")
-	}
+	a.sweep(ctx)
 	return nil
 }
 
@@ -144,15 +150,8 @@ func (a *agent) switchPrepared() error {
 // before the switch was loaded from that set; any other has yet to be, see amend.
 func (a *agent) undo() error {
 	p := a.journal.Pending
-	if target, err := os.Readlink(a.layout.current()); err != nil || target != p.Previous {
-		if back, err := os.Readlink(a.layout.back()); err != nil || back != p.Previous {
-			if err := a.disk.symlink(p.Previous, a.layout.back()); err != nil {
-				return fmt.Errorf("preparing the rollback: %w", err)
-			}
-		}
-		if err := a.disk.rename(a.layout.back(), a.layout.current()); err != nil {
-			return fmt.Errorf("restoring the set before: %w", err)
-		}
+	if err := a.disk.relink(p.Previous, a.layout.back(), a.layout.current()); err != nil {
+		return fmt.Errorf("restoring the set before: %w", err)
 	}
 	a.metrics.rollbacks.Inc()
 	a.journal.Pending, a.journal.Undone = nil, &p.Worker
@@ -172,7 +171,7 @@ func (a *agent) commit(proven *set, p *pending) {
 }
 
 // rollback restores the set before and says why the new one does not run.
-func (a *agent) rollback(ctx context.Context, act activation, staged *set, outcome reloadOutcome) *api.Result {
+func (a *agent) rollback(ctx context.Context, staged *set, outcome reloadOutcome) *api.Result {
 	detail := &api.ErrorDetail{Stage: api.StageReload}
 	switch {
 	case outcome.Result == api.StageUnresolved:
@@ -183,7 +182,6 @@ func (a *agent) rollback(ctx context.Context, act activation, staged *set, outco
 	default:
 		detail.Message = a.explain(ctx, staged.ID)
 	}
-	a.metrics.rejections.WithLabelValues(detail.Stage).Inc()
 	a.journal.Scheduled, a.scheduled = nil, nil // it was this set, or an older one
 	if err := a.undo(); err != nil {
 		// The pending entry stays, so a restart tries again; until then the
@@ -191,10 +189,14 @@ func (a *agent) rollback(ctx context.Context, act activation, staged *set, outco
 		klog.FromContext(ctx).Error(err, "Could not restore the set before")
 		a.tree = a.checkTree()
 	}
-	seen, err := a.haproxy.observe(ctx)
-	a.record(ctx, seen, err)
-	a.amend(ctx)
-	result := a.result(staged.PlanID, act.began, api.OutcomeRejected)
-	result.Rollback, result.Error = true, detail
+	a.observe(ctx)
+	return a.reject(staged.PlanID, detail)
+}
+
+// reject is the result of an output that was given up.
+func (a *agent) reject(planID string, why *api.ErrorDetail) *api.Result {
+	a.metrics.rejections.WithLabelValues(why.Stage).Inc()
+	result := a.result(planID, api.OutcomeRejected)
+	result.Rollback, result.Error = true, why
 	return result
 }

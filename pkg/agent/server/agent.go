@@ -22,7 +22,7 @@ const (
 	violationScheduled     = "scheduled_set_is_whole"
 )
 
-// watchInterval is how often the worker is looked at when nothing happens, to
+// watchInterval is how often the worker is read when nothing happens, to
 // notice a restarted master or a worker that is not ours.
 const watchInterval = time.Second
 
@@ -76,7 +76,7 @@ func newAgent(config Config, l layout, d *disk) *agent {
 // ready reports that recovery is done and HAProxy answered.
 func (a *agent) ready() bool { return a.published.Load() != nil }
 
-// watch looks at the worker from time to time, and carries out the scheduled
+// watch reads the worker from time to time, and carries out the scheduled
 // reload when it is due, until the context ends.
 func (a *agent) watch(ctx context.Context) {
 	timer := time.NewTimer(watchInterval)
@@ -88,7 +88,7 @@ func (a *agent) watch(ctx context.Context) {
 		case <-a.wake:
 		case <-timer.C:
 			if !a.lock.TryAcquire(1) {
-				break // an apply looks for itself
+				break // an apply reads the worker itself
 			}
 			if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
 				a.fire(ctx, s)
@@ -107,9 +107,7 @@ func (a *agent) watch(ctx context.Context) {
 // foreign.
 func (a *agent) refresh(ctx context.Context) {
 	before := a.master
-	seen, err := a.haproxy.observe(ctx)
-	a.record(ctx, seen, err)
-	a.amend(ctx)
+	a.observe(ctx)
 	if before.MasterPID != 0 && a.master != before && a.workerStatus() == api.WorkerOwned {
 		// Not a reload of ours, since those are recorded under the same lock.
 		if err := a.verify(ctx); err != nil {
@@ -122,6 +120,13 @@ func (a *agent) refresh(ctx context.Context) {
 			klog.FromContext(ctx).Error(err, "Could not write the journal, will try again")
 		}
 	}
+}
+
+// observe reads master and worker, and reloads a worker that may be between two sets.
+func (a *agent) observe(ctx context.Context) {
+	seen, err := a.haproxy.observe(ctx)
+	a.record(ctx, seen, err)
+	a.amend(ctx)
 }
 
 // lineage tells one master's life from the next. In a container of its own

@@ -25,31 +25,12 @@ type upload struct {
 	term    string
 	plan    []byte
 	staging *staging
-	began   time.Time
 	// reloadInterval is the least time between the last reload and this one's.
 	reloadInterval time.Duration
 	// lastPlan is the size of the plan that is held, and about that of the next: a
 	// buffer that grows to it costs more than to decompress the plan.
 	lastPlan int
 }
-
-// missingError lists the files that have to be sent.
-type missingError struct{ paths []string }
-
-func (e *missingError) Error() string { return fmt.Sprintf("%d files are missing", len(e.paths)) }
-
-// requestError says that a request breaks the contract in one of its stages.
-type requestError struct {
-	stage string
-	err   error
-}
-
-func invalid(stage, format string, args ...any) error {
-	return &requestError{stage: stage, err: fmt.Errorf(format, args...)}
-}
-
-func (e *requestError) Error() string { return fmt.Sprintf("%s: %v", e.stage, e.err) }
-func (e *requestError) Unwrap() error { return e.err }
 
 // apply decides and carries out one upload. The staging directory is gone or
 // committed when it returns.
@@ -75,9 +56,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	m := &up.manifest
 	canonical, _ := json.Marshal(m)                         // texts and numbers
 	identity := fmt.Sprintf("%x", sha256.Sum256(canonical)) // tells a repeat from another manifest
-	seen, seenErr := a.haproxy.observe(ctx)
-	a.record(ctx, seen, seenErr)
-	a.amend(ctx)
+	a.observe(ctx)
 	if c := checkTemplate(up.templateUID, a.journal.TemplateUID); c != nil {
 		return nil, c
 	}
@@ -87,15 +66,18 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if a.isRepeat(m, identity) {
 		return a.journal.LastApply, up.staging.discard()
 	}
-	changed := raiseFence(a.journal, m, up.term)
-	baseline := checkBaseline(m, a.phase(), a.applied(), a.journal.token())
-	if baseline == nil && a.journal.TemplateUID == "" {
-		a.journal.TemplateUID, changed = up.templateUID, true
+	// What was let through is recorded before anything is done about it, and written
+	// with the outcome.
+	j := a.journal
+	if j.Fence != m.Token || j.FencePlan != planOf(m) {
+		j.Fence, j.FencePlan, j.FenceTerm, a.dirty = m.Token, planOf(m), up.term, true
 	}
-	a.dirty = a.dirty || changed // the outcome is written with it
-	if baseline != nil {
+	if c := checkBaseline(m, a.phase(), a.applied(), j.token()); c != nil {
 		a.dropOutranked(ctx)
-		return nil, baseline
+		return nil, c
+	}
+	if j.TemplateUID == "" {
+		j.TemplateUID, a.dirty = up.templateUID, true
 	}
 	return a.deliver(ctx, up, pending{Token: m.Token, Manifest: identity})
 }
@@ -132,11 +114,11 @@ func (a *agent) deliver(ctx context.Context, up *upload, p pending) (*api.Result
 	}
 	inPlace = inPlace && settled
 	staged := &set{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
-	act := activation{began: up.began, pending: p, due: a.dueAt(up.reloadInterval)}
+	act := &activation{staged: staged, pending: p, due: a.dueAt(up.reloadInterval)}
 	if inPlace {
 		staged.inherit(a.current, a.seen)
 	} else if a.movable(m) {
-		result, err := a.operate(ctx, &act, staged, up)
+		result, err := a.operate(ctx, act, up)
 		if result != nil || err != nil {
 			return result, err
 		}
@@ -149,22 +131,14 @@ func (a *agent) deliver(ctx context.Context, up *upload, p pending) (*api.Result
 		return nil, err
 	}
 	if !inPlace {
-		return a.load(ctx, act, staged, m.Ops)
+		return a.load(ctx, act, m.Ops)
 	}
 	// From the switch on the end of the request does not cancel it, as with a reload.
 	ctx = context.WithoutCancel(ctx)
-	if err := a.switchForward(ctx, staged, act.pending, false); err != nil {
+	if err := a.switchForward(ctx, act); err != nil {
 		return nil, err
 	}
-	return a.exchanged(ctx, act, staged, api.OutcomeFileOnly), nil
-}
-
-// sources are the sets whose files the next one may share, newest first.
-func (a *agent) sources() []string {
-	if a.journal.Scheduled != nil {
-		return []string{a.journal.Scheduled.Set, a.journal.Current}
-	}
-	return []string{a.journal.Current}
+	return a.exchanged(ctx, act, api.OutcomeFileOnly), nil
 }
 
 // isSettled reports that the pod is known to be exactly its committed output, on
@@ -177,47 +151,40 @@ func (a *agent) isSettled(ctx context.Context) bool {
 // complete carries over the files that were not sent. If one cannot be, the answer also
 // lists what was sent: that is dropped, so that the next request alone makes the set.
 func (a *agent) complete(up *upload) error {
-	missing := &missingError{paths: slices.Sorted(maps.Keys(up.staging.have))}
-	sent := len(missing.paths)
+	sent := slices.Collect(maps.Keys(up.staging.have))
+	var missing []string
 	for _, f := range up.manifest.Files {
-		taken := up.staging.have[f.Path]
-		for _, source := range a.sources() {
-			if taken {
-				break
-			}
-			var err error
-			if taken, err = up.staging.carry(f, source); err != nil {
+		for _, source := range a.journal.sources() {
+			if err := up.staging.carry(f, source); err != nil {
 				return err
 			}
 		}
-		if !taken {
-			missing.paths = append(missing.paths, f.Path)
+		if !up.staging.have[f.Path] {
+			missing = append(missing, f.Path)
 		}
 	}
-	if len(missing.paths) == sent {
+	if len(missing) == 0 {
 		return nil
 	}
-	slices.Sort(missing.paths)
-	return missing
+	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
 }
 
 // noop advances the token of an output that is there and runs.
 func (a *agent) noop(ctx context.Context, up *upload, p pending) (*api.Result, error) {
 	a.commit(a.current, &p)
-	result := a.result(up.manifest.PlanID, up.began, api.OutcomeNoop)
+	result := a.result(up.manifest.PlanID, api.OutcomeNoop)
 	a.metrics.applies.WithLabelValues(string(api.OutcomeNoop)).Inc()
 	klog.FromContext(ctx).V(2).Info("Found the output in place", "plan", up.manifest.PlanID, "token", p.Token)
 	return result, a.save()
 }
 
 // result describes the pod as it is now, after what is its last apply from now on.
-func (a *agent) result(planID string, began time.Time, mode api.Outcome) *api.Result {
+func (a *agent) result(planID string, mode api.Outcome) *api.Result {
 	a.journal.LastApply = &api.Result{
 		PlanID: planID, OK: mode != api.OutcomeRejected, Mode: mode,
 		Plans: a.plans(), AppliedToken: a.journal.token(), HAProxy: a.identity(),
 		InvariantViolation: a.violation(),
 		At:                 time.Now().UTC(),
-		Timing:             api.Timing{TotalMicros: time.Since(began).Microseconds()},
 	}
 	return a.journal.LastApply
 }

@@ -41,7 +41,7 @@ func TestReloadLatency(t *testing.T) {
 		other.startHAProxy()
 		s := &haproxy{master: other.layout.masterSocket(), worker: other.layout.workerSocket(), wait: waitLimit}
 		eventually(t, "the start", func() bool { _, err := s.observe(t.Context()); return err == nil })
-		var byAgent, byHand, staging, reloading []time.Duration
+		var byAgent, byHand []time.Duration
 		for round := range 9 {
 			answer := fmt.Sprint("round ", round)
 			request := p.request(p.large(answer, count))
@@ -51,9 +51,6 @@ func TestReloadLatency(t *testing.T) {
 			if err != nil || !result.OK {
 				t.Fatalf("apply: %+v, %v", result, err)
 			}
-
-			staging = append(staging, time.Duration(result.Timing.StageMicros)*time.Microsecond)
-			reloading = append(reloading, time.Duration(result.Timing.ReloadMicros)*time.Microsecond)
 
 			content := other.large(answer, count)
 			began = time.Now()
@@ -65,11 +62,10 @@ func TestReloadLatency(t *testing.T) {
 			}
 			byHand = append(byHand, time.Since(began))
 		}
-		for _, times := range [][]time.Duration{byAgent, byHand, staging, reloading} {
+		for _, times := range [][]time.Duration{byAgent, byHand} {
 			slices.Sort(times)
 		}
 		agent, hand := byAgent[len(byAgent)/2], byHand[len(byHand)/2]
-		t.Logf("of the agent's time, staging %s, reload %s", staging[len(staging)/2].Round(time.Millisecond), reloading[len(reloading)/2].Round(time.Millisecond))
 		t.Logf("%d backends: %s by the agent, %s by hand, ratio %.2f (best %s and %s)", count,
 			agent.Round(time.Millisecond), hand.Round(time.Millisecond), float64(agent)/float64(hand), byAgent[0].Round(time.Millisecond), byHand[0].Round(time.Millisecond))
 	}

@@ -38,8 +38,8 @@ func initialise(ctx context.Context, d *disk, l layout, bootstrap []byte) error 
 	if err := os.Chmod(l.run(), 0o700); err != nil {
 		return fmt.Errorf("closing %s to others: %w", l.run(), err)
 	}
-	if err := layNonce(d, l); err != nil {
-		return err
+	if err := d.relink(nonceTarget, l.nonce()+".tmp", l.nonce()); err != nil {
+		return fmt.Errorf("linking %s: %w", l.nonce(), err)
 	}
 	if _, err := os.Lstat(l.current()); !errors.Is(err, fs.ErrNotExist) {
 		return err // none, as a rule
@@ -54,10 +54,7 @@ func initialise(ctx context.Context, d *disk, l layout, bootstrap []byte) error 
 	if err := saveJournal(d, l, freshJournal(l, id)); err != nil {
 		return err
 	}
-	if err := d.symlink(currentTarget(id), l.forward()); err != nil {
-		return err
-	}
-	if err := d.rename(l.forward(), l.current()); err != nil {
+	if err := d.relink(currentTarget(id), l.forward(), l.current()); err != nil {
 		return err
 	}
 	klog.FromContext(ctx).Info("Laid out the bootstrap set", "set", id, "dir", l.dir)
@@ -76,21 +73,6 @@ func freshJournal(l layout, id string) *journal {
 	fresh.AppliedToken, fresh.Generation = old.AppliedToken, old.Generation
 	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
 	return fresh
-}
-
-func layNonce(d *disk, l layout) error {
-	if target, err := os.Readlink(l.nonce()); err == nil && target == nonceTarget {
-		return nil
-	}
-	temporary := l.nonce() + ".tmp"
-	err := d.symlink(nonceTarget, temporary)
-	if err == nil {
-		err = d.rename(temporary, l.nonce())
-	}
-	if err != nil {
-		return fmt.Errorf("linking %s: %w", l.nonce(), err)
-	}
-	return nil
 }
 
 func stageBootstrap(s *slots, config []byte) (string, error) {

@@ -91,9 +91,7 @@ func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) err
 	}
 	if err := c.transact(ctx, file, payload, fingerprint(content)); err != nil {
 		// In doubt too: an open one would block the next.
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
-		defer cancel()
-		_, _ = c.ask(ending, "abort ssl cert "+file) // none is open, then
+		_, _ = c.ask(context.WithoutCancel(ctx), "abort ssl cert "+file) // none is open, then
 		return err
 	}
 	return nil

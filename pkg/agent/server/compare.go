@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
@@ -98,11 +96,6 @@ func (a *agent) compareCurrent(ctx context.Context, loaded bool) error {
 	return nil
 }
 
-// read asks the worker for what it has.
-func (c *runtimeClient) read(ctx context.Context, command string) (string, error) {
-	return askUnlocked(ctx, c.socket, c.prefix+command)
-}
-
 // patterns compares every map, or every list, that was loaded from a file of the
 // set. It is named by number: a path may hold what the command line reads as
 // more than a letter.
@@ -135,18 +128,14 @@ func (c *runtimeClient) patterns(ctx context.Context, kind string) error {
 // servers compares all servers with the configuration, which is read while HAProxy
 // writes its answer.
 func (c *runtimeClient) servers(ctx context.Context) error {
-	var want *backends
-	var reading errgroup.Group
-	reading.Go(func() error {
+	return stream(ctx, c.socket, c.prefix+"show servers state", func(answer io.Reader) error {
 		config, err := c.root.ReadFile(api.ConfigPath)
-		want = configuredServers(string(config))
-		return err
-	})
-	err := stream(ctx, c.socket, c.prefix+"show servers state", func(answer io.Reader) error {
-		if err := reading.Wait(); err != nil || want == nil {
+		if err != nil {
 			return err
 		}
-		return checkServers(answer, want)
+		if want := configuredServers(string(config)); want != nil {
+			return checkServers(answer, want)
+		}
+		return nil
 	})
-	return cmp.Or(reading.Wait(), err)
 }

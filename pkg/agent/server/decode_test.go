@@ -133,8 +133,8 @@ func TestCarryCopiesWhereLinksFail(t *testing.T) {
 			next, err := newStaging(s)
 			must(t, err)
 			file.Kind = kind
-			carried, err := next.carry(file, source.id)
-			if err != nil || !carried {
+			err = next.carry(file, source.id)
+			if carried := next.have[file.Path]; err != nil || !carried {
 				t.Fatalf("carry as %s, links fail %t: %t, %v", kind, linkFails, carried, err)
 			}
 			got, mode, err := hashFile(next.root, file.Path)

@@ -139,6 +139,20 @@ func (d *disk) symlink(target, path string) error {
 	})
 }
 
+// relink has the link at path lead to target in one step, by way of a prepared one. It
+// writes neither if it is right already, so that it works on a full disk.
+func (d *disk) relink(target, prepared, path string) error {
+	if now, _ := os.Readlink(path); now == target {
+		return nil
+	}
+	if now, _ := os.Readlink(prepared); now != target {
+		if err := d.symlink(target, prepared); err != nil {
+			return err
+		}
+	}
+	return d.rename(prepared, path)
+}
+
 // rename replaces to and makes that durable.
 func (d *disk) rename(from, to string) error {
 	if err := d.step("rename", to, func() error { return os.Rename(from, to) }); err != nil {

@@ -73,11 +73,3 @@ func checkBaseline(m *api.Manifest, phase api.Phase, applied planRef, token api.
 	}
 	return nil
 }
-
-// raiseFence records what was let through, before anything is done about it.
-// It reports whether the journal changed.
-func raiseFence(j *journal, m *api.Manifest, term string) bool {
-	changed := j.Fence != m.Token || j.FencePlan != planOf(m)
-	j.Fence, j.FencePlan, j.FenceTerm = m.Token, planOf(m), term
-	return changed
-}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
@@ -19,155 +19,157 @@ import (
 // api.MaxApplyBytes on disk. One controller needs one.
 const maxUploads = 2
 
-// handlers translate between HTTP and the state machine.
-type handlers struct {
-	agent    *agent
-	uploads  *semaphore.Weighted
-	patience time.Duration // with one upload
+// maxDrain bounds how long a drain may be asked to wait.
+const maxDrain = 5 * time.Minute
+
+// requestError refuses a request in one of its stages.
+type requestError struct {
+	status int
+	stage  string
+	err    error
 }
 
-func newHandlers(a *agent) *handlers {
-	return &handlers{agent: a, uploads: semaphore.NewWeighted(maxUploads), patience: uploadTimeout}
+func (e *requestError) Error() string { return fmt.Sprintf("%s: %v", e.stage, e.err) }
+func (e *requestError) Unwrap() error { return e.err }
+
+// invalid says that a request breaks the contract.
+func invalid(stage, format string, args ...any) error {
+	return &requestError{http.StatusBadRequest, stage, fmt.Errorf(format, args...)}
 }
 
-// health answers for the process alone.
-func (h *handlers) health(w http.ResponseWriter, _ *http.Request) {
-	_, _ = io.WriteString(w, "ok") // a client that is gone gets no answer
-}
+var (
+	errStarting = &requestError{http.StatusServiceUnavailable, api.StageStartup, errors.New("initialising")}
+	// errBusy turns an upload away before it costs anything.
+	errBusy = &requestError{http.StatusServiceUnavailable, api.StageBusy, errors.New("too many uploads at once")}
+	// errStopping refuses an apply that a stopping HAProxy would have to load.
+	errStopping = &requestError{http.StatusServiceUnavailable, api.StageStopping, errors.New("HAProxy is stopping and accepts nothing new")}
+)
 
-func (h *handlers) ready(w http.ResponseWriter, _ *http.Request) {
-	if !h.agent.ready() {
-		http.Error(w, "initialising", http.StatusServiceUnavailable)
-		return
+// route translates a request for the state machine, and returns the body of the answer.
+type route func(http.ResponseWriter, *http.Request) (any, error)
+
+// handle answers what a route returns; stage is for errors that have none.
+func (s *Server) handle(stage string, next route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, err := next(w, r)
+		if err != nil {
+			s.fail(w, r, err, stage)
+			return
+		}
+		answerJSON(w, http.StatusOK, body)
 	}
-	_, _ = io.WriteString(w, "ready")
 }
 
 // addressed admits requests that are meant for this pod, once it is ready.
-func (h *handlers) addressed(next http.HandlerFunc) http.HandlerFunc {
-	return h.whenReady(func(w http.ResponseWriter, r *http.Request) {
+func (s *Server) addressed(next route) route {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		if !s.agent.ready() {
+			return nil, errStarting
+		}
 		for _, name := range []string{api.HeaderPodUID, api.HeaderTemplateUID, api.HeaderTerm} {
 			// A proxy in between may have read either of two values.
 			if count := len(r.Header.Values(name)); count > 1 {
-				h.fail(w, r, invalid(api.StageRequest, "header %s is given %d times", name, count))
-				return
+				return nil, invalid(api.StageRequest, "header %s is given %d times", name, count)
 			}
 		}
-		c := checkTemplate(r.Header.Get(api.HeaderTemplateUID), h.agent.published.Load().state.TemplateUID)
-		if meant, actual := r.Header.Get(api.HeaderPodUID), h.agent.config.PodUID; meant != actual {
-			c = refuse(api.ReasonWrongPod, "this is pod %s, the request is for %q", actual, meant)
+		if meant, actual := r.Header.Get(api.HeaderPodUID), s.agent.config.PodUID; meant != actual {
+			return nil, refuse(api.ReasonWrongPod, "this is pod %s, the request is for %q", actual, meant)
 		}
-		if c != nil {
-			h.fail(w, r, c)
-			return
+		if c := checkTemplate(r.Header.Get(api.HeaderTemplateUID), s.agent.published.Load().state.TemplateUID); c != nil {
+			return nil, c
 		}
-		next(w, r)
-	})
-}
-
-func (h *handlers) whenReady(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if !h.agent.ready() {
-			answerJSON(w, http.StatusServiceUnavailable, api.ErrorDetail{Stage: api.StageStartup, Message: "initialising"})
-			return
-		}
-		next(w, r)
+		return next(w, r)
 	}
 }
 
-func (h *handlers) state(w http.ResponseWriter, r *http.Request) {
+func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
+	published := s.agent.published.Load()
+	if published == nil {
+		return nil, errStarting
+	}
 	verify, err := flagOf(r, api.QueryVerify, false)
 	withPlan, planErr := flagOf(r, api.QueryPlan, true)
-	if err := errors.Join(err, planErr); err != nil {
-		h.fail(w, r, err)
-		return
+	if err = errors.Join(err, planErr); err == nil && verify {
+		published, err = s.agent.verified(r.Context())
 	}
-	state, err := h.agent.state(r.Context(), verify, withPlan)
 	if err != nil {
-		h.failAs(w, r, err, api.StageState)
-		return
+		return nil, err
 	}
-	answerJSON(w, http.StatusOK, state)
+	state := published.state
+	state.Verified = verify
+	if !withPlan {
+		state.AppliedPlan = nil
+	}
+	return state, nil
 }
 
-func (h *handlers) epoch(w http.ResponseWriter, r *http.Request) {
+func (s *Server) epoch(w http.ResponseWriter, r *http.Request) (any, error) {
 	var announced api.Announcement
 	raw, err := readPart(http.MaxBytesReader(w, r.Body, api.MaxEpochBytes+1), api.MaxEpochBytes)
 	if err == nil {
 		err = decodeStrict(raw, &announced)
 	}
-	if err == nil && announced.LeaderEpoch == 0 {
-		err = errors.New("leader_epoch must not be zero")
-	}
 	if err != nil {
-		h.fail(w, r, &requestError{stage: api.StageRequest, err: err})
-		return
+		return nil, invalid(api.StageRequest, "%w", err)
 	}
-	floor, err := h.agent.announce(r.Context(), announced.LeaderEpoch, r.Header.Get(api.HeaderTerm))
-	if err != nil {
-		h.failAs(w, r, err, api.StageIdentity)
-		return
+	if announced.LeaderEpoch == 0 {
+		return nil, invalid(api.StageRequest, "leader_epoch must not be zero")
 	}
-	answerJSON(w, http.StatusOK, floor)
+	return s.agent.announce(r.Context(), announced.LeaderEpoch, r.Header.Get(api.HeaderTerm))
 }
 
-func (h *handlers) apply(w http.ResponseWriter, r *http.Request) {
-	if !h.uploads.TryAcquire(1) {
-		h.fail(w, r, errBusy)
-		return
+func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
+	if !s.uploads.TryAcquire(1) {
+		return nil, errBusy
 	}
-	defer h.uploads.Release(1)
-	up := &upload{templateUID: r.Header.Get(api.HeaderTemplateUID), term: r.Header.Get(api.HeaderTerm), began: time.Now()}
-	form, err := formOf(w, r, h.patience)
-	if err == nil {
-		up.reloadInterval, err = reloadIntervalOf(r, h.agent.config.MinReloadInterval)
-	}
-	if err == nil {
-		err = h.agent.receive(form, up)
-	}
+	defer s.uploads.Release(1)
+	form, err := formOf(w, r, s.patience)
 	if err != nil {
-		h.fail(w, r, err)
-		return
+		return nil, err
 	}
-	result, err := h.agent.apply(r.Context(), up)
-	if err != nil {
-		h.fail(w, r, err)
-		return
+	up := &upload{templateUID: r.Header.Get(api.HeaderTemplateUID), term: r.Header.Get(api.HeaderTerm)}
+	if up.reloadInterval, err = reloadIntervalOf(r, s.agent.config.MinReloadInterval); err != nil {
+		return nil, err
 	}
-	answerJSON(w, http.StatusOK, result)
+	if err := s.agent.receive(form, up); err != nil {
+		return nil, err
+	}
+	return s.agent.apply(r.Context(), up)
 }
 
-// errBusy turns an upload away before it costs anything.
-var errBusy = errors.New("too many uploads at once")
-
-func (h *handlers) fail(w http.ResponseWriter, r *http.Request, err error) {
-	h.failAs(w, r, err, api.StageFiles)
+func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
+	bound, err := time.ParseDuration(r.URL.Query().Get("bound"))
+	if err != nil || bound <= 0 || bound > maxDrain {
+		return nil, invalid(api.StageRequest, "bound %q is not a duration up to %s", r.URL.Query().Get("bound"), maxDrain)
+	}
+	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + askTimeout)); err != nil {
+		return nil, err
+	}
+	return s.agent.haproxy.drain(r.Context(), bound), nil
 }
 
-// failAs answers an error by its type; stage is for those that have none.
-func (h *handlers) failAs(w http.ResponseWriter, r *http.Request, err error, stage string) {
+// fail answers an error by its type.
+func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error, stage string) {
 	// A sender that is still sending would see a broken connection instead of
 	// the answer. The read deadline bounds how long this takes.
 	_, _ = io.CopyN(io.Discard, r.Body, api.MaxApplyBytes) // its end is all that is waited for
-	var refused *api.Conflict
-	var missing *missingError
-	var malformed *requestError
+	var conflict *api.Conflict
+	var missing *api.Missing
+	var refused *requestError
 	status, detail := http.StatusInternalServerError, api.ErrorDetail{Stage: stage, Message: clip(err.Error())}
 	var body any = &detail
 	switch {
-	case errors.As(err, &refused):
-		status, detail.Stage, body = http.StatusConflict, "conflict", h.agent.locate(refused)
+	case errors.As(err, &conflict):
+		status, detail.Stage, body = http.StatusConflict, "conflict", s.agent.locate(conflict)
 	case errors.As(err, &missing):
-		status, detail.Stage, body = http.StatusConflict, "missing", api.Missing{Missing: missing.paths}
-	case errors.As(err, &malformed):
-		status, detail = http.StatusBadRequest, api.ErrorDetail{Stage: malformed.stage, Message: clip(malformed.err.Error())}
-	case errors.Is(err, errStopping):
-		status, detail.Stage = http.StatusServiceUnavailable, api.StageStopping
-	case errors.Is(err, errBusy), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		status, detail.Stage, body = http.StatusConflict, "missing", missing
+	case errors.As(err, &refused):
+		status, detail = refused.status, api.ErrorDetail{Stage: refused.stage, Message: clip(refused.err.Error())}
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		status, detail.Stage = http.StatusServiceUnavailable, api.StageBusy
 	}
 	if r.URL.Path == api.RouteApply {
-		h.agent.metrics.rejections.WithLabelValues(detail.Stage).Inc()
+		s.agent.metrics.rejections.WithLabelValues(detail.Stage).Inc()
 	}
 	logger := klog.FromContext(r.Context())
 	if status == http.StatusInternalServerError {

@@ -26,7 +26,7 @@ type haproxy struct {
 	wait   time.Duration
 }
 
-// observation is one consistent look at both.
+// observation is one consistent reading of both.
 type observation struct {
 	processes
 	Info   workerInfo
@@ -131,7 +131,7 @@ func (s *haproxy) reload(ctx context.Context, nonce string) (o reloadOutcome) {
 	return o
 }
 
-// step looks once and sends the command when it is certain that the master has
+// step observes once and sends the command when it is certain that the master has
 // not carried it out. It reports whether the outcome is known.
 func (o *reloadOutcome) step(ctx context.Context, s *haproxy, nonce string) bool {
 	seen, err := s.observe(ctx)
@@ -183,4 +183,25 @@ func (o *reloadOutcome) send(ctx context.Context, s *haproxy) bool {
 	}
 	o.Result = api.OutcomeRejected
 	return true
+}
+
+// drainGone is how long the master is absent until it has ended: after a reload it is
+// for a moment.
+const drainGone = time.Second
+
+// drain waits until HAProxy has ended, at most for the bound. It stops nothing itself: it
+// is what the agent's preStop hook waits in, so that a pod which still serves can be asked
+// what it runs.
+func (s *haproxy) drain(ctx context.Context, bound time.Duration) api.DrainReport {
+	began := time.Now()
+	for lastSeen := began; ; {
+		seen, _ := s.observe(ctx)
+		if seen.Master != api.MasterAbsent {
+			lastSeen = time.Now()
+		}
+		ended, waited := time.Since(lastSeen) >= drainGone, time.Since(began)
+		if ended || waited >= bound || pause(ctx, pollMax) != nil {
+			return api.DrainReport{Ended: ended, Waited: waited.Round(time.Millisecond).String(), Connections: seen.Info.Connections}
+		}
+	}
 }

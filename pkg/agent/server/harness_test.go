@@ -44,7 +44,7 @@ type pod struct {
 	disk     *disk
 	wait     time.Duration
 	pace     time.Duration
-	patience time.Duration   // with one upload; zero: the default
+	patience time.Duration   // with one upload
 	maxOld   int             // zero: the default
 	second   int             // another port of the frontend, once it is asked for
 	logs     context.Context // carries the logger of agents
@@ -94,7 +94,7 @@ func layPodOn(t *testing.T, prepare func(shared string)) *pod {
 	must(t, os.Mkdir(l.dir, 0o700))
 	prepare(l.dir)
 	p := &pod{t: t, dir: dir, layout: l, port: freePort(t), certs: newAuthority(t), disk: &disk{},
-		wait: waitLimit, log: &lockedBuffer{}, logs: t.Context()}
+		wait: waitLimit, patience: uploadTimeout, log: &lockedBuffer{}, logs: t.Context()}
 	p.certs.issue(t, filepath.Join(dir, "agent-tls"), api.AgentName)
 	p.certs.issue(t, filepath.Join(dir, "controller-tls"), api.ControllerName)
 	if err := initialise(t.Context(), p.disk, l, []byte(p.config("bootstrap"))); err != nil {

@@ -170,3 +170,11 @@ func (j *journal) token() api.Token {
 	}
 	return j.AppliedToken
 }
+
+// sources are the sets whose files the next one may share, newest first.
+func (j *journal) sources() []string {
+	if j.Scheduled != nil {
+		return []string{j.Scheduled.Set, j.Current}
+	}
+	return []string{j.Current}
+}

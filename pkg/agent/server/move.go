@@ -62,7 +62,8 @@ func (a *agent) loadedPlan() planRef {
 // with all of it. Without an outcome the caller has to reload: something was refused,
 // is in doubt or is not what the set says, and the worker may be in between. After an
 // error it is loaded again with the set before, see amend.
-func (a *agent) operate(ctx context.Context, act *activation, staged *set, up *upload) (*api.Result, error) {
+func (a *agent) operate(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	staged := act.staged
 	ctx = context.WithoutCancel(ctx)
 	// What a full disk does not take is found out before the worker is changed.
 	staged.inherit(a.current, a.seen)
@@ -79,7 +80,6 @@ func (a *agent) operate(ctx context.Context, act *activation, staged *set, up *u
 		return nil, err
 	}
 	defer worker.close()
-	act.finished = time.Now()
 	limited, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	var moved error
@@ -91,7 +91,7 @@ func (a *agent) operate(ctx context.Context, act *activation, staged *set, up *u
 			if err := up.staging.sync(); err != nil {
 				return err
 			}
-			return a.prepareSwitch(ctx, staged, act.pending, true)
+			return a.prepareSwitch(ctx, act, true)
 		})
 	}
 	if err == nil && moved == nil {
@@ -120,10 +120,10 @@ func (a *agent) operate(ctx context.Context, act *activation, staged *set, up *u
 		a.slots.hold(staged.ID)
 		return nil, a.undo()
 	}
-	return a.exchanged(ctx, *act, staged, api.OutcomeRuntime), nil
+	return a.exchanged(ctx, act, api.OutcomeRuntime), nil
 }
 
-// stillThere looks again, at both sockets, and requires that worker.
+// stillThere asks again, at both sockets, and requires that worker.
 func (a *agent) stillThere(ctx context.Context, worker *movedWorker) error {
 	seen, err := a.haproxy.observeBoth(ctx)
 	a.record(ctx, seen, err)
@@ -177,7 +177,7 @@ func isLoaded(file api.File) bool {
 // differsBy reports that each file that is not the committed set's is such a change,
 // where a zero file stands for none.
 func (a *agent) differsBy(files []api.File, such func(was, now api.File) bool) bool {
-	was, now := a.current.byPath(), (&set{Files: files}).byPath()
+	was, now := byPath(a.current.Files), byPath(files)
 	paths := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(now))
 	return !slices.ContainsFunc(paths, func(path string) bool { return was[path] != now[path] && !such(was[path], now[path]) })
 }
@@ -185,13 +185,10 @@ func (a *agent) differsBy(files []api.File, such func(was, now api.File) bool) b
 // exchanged records a set that was made current beneath a worker that is what the set
 // asks for already. The set has the nonce of the one before, by which that worker stays
 // known; a master that restarts meanwhile loads the set with that nonce.
-func (a *agent) exchanged(ctx context.Context, act activation, staged *set, outcome api.Outcome) *api.Result {
-	a.commit(staged, &act.pending)
-	result := a.result(staged.PlanID, act.began, outcome)
+func (a *agent) exchanged(ctx context.Context, act *activation, outcome api.Outcome) *api.Result {
+	a.commit(act.staged, &act.pending)
+	result := a.result(act.staged.PlanID, outcome)
 	result.OpResults = act.ops
-	if !act.finished.IsZero() {
-		result.Timing.StageMicros = act.finished.Sub(act.began).Microseconds()
-	}
 	a.metrics.applies.WithLabelValues(string(outcome)).Inc()
 	a.settle(ctx, result)
 	return result

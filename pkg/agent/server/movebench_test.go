@@ -51,7 +51,7 @@ func TestOperationLatency(t *testing.T) {
 			}},
 		}
 		for _, kind := range kinds {
-			var atAgent, inWorker, byClient []time.Duration
+			var atAgent, byClient []time.Duration
 			for round := range 21 {
 				next, op := kind.next(round)
 				request := p.request(next)
@@ -62,16 +62,15 @@ func TestOperationLatency(t *testing.T) {
 				if err != nil || result.Mode != api.OutcomeRuntime {
 					t.Fatalf("%s: %+v, %v", kind.name, result, err)
 				}
-				atAgent = append(atAgent, time.Duration(result.Timing.TotalMicros)*time.Microsecond)
-				inWorker = append(inWorker, time.Duration(result.Timing.TotalMicros-result.Timing.StageMicros)*time.Microsecond)
+				atAgent = append(atAgent, result.At.Sub(began))
 				o = next
 			}
-			for _, times := range [][]time.Duration{atAgent, inWorker, byClient} {
+			for _, times := range [][]time.Duration{atAgent, byClient} {
 				slices.Sort(times)
 			}
 			middle := len(atAgent) / 2
-			t.Logf("%d backends, %s: %s at the agent, of it %s after the files were written (best %s), %s by the client", count, kind.name,
-				atAgent[middle].Round(100*time.Microsecond), inWorker[middle].Round(100*time.Microsecond), atAgent[0].Round(100*time.Microsecond), byClient[middle].Round(100*time.Microsecond))
+			t.Logf("%d backends, %s: %s until the agent has the result (best %s), %s by the client", count, kind.name,
+				atAgent[middle].Round(100*time.Microsecond), atAgent[0].Round(100*time.Microsecond), byClient[middle].Round(100*time.Microsecond))
 		}
 	}
 }

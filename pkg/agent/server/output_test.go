@@ -62,11 +62,9 @@ func (o output) request(token api.Token) client.ApplyRequest {
 		files = append(files, file)
 		plan += " " + path + "=" + file.Digest
 	}
-	hasher := api.NewHasher()
-	_, _ = hasher.Write([]byte(plan))
 	return client.ApplyRequest{
 		Manifest: api.Manifest{
-			IdentityVersion: api.IdentityVersion, PlanID: hasher.State().Digest, PlanProof: api.PlanProof([]byte(plan)),
+			IdentityVersion: api.IdentityVersion, PlanID: api.Declare(api.File{}, []byte(plan)).Digest, PlanProof: api.PlanProof([]byte(plan)),
 			PlanSchemaVersion: api.PlanSchemaVersion, Token: token, Files: files, Mode: api.ModeAuto,
 		},
 		Plan: []byte(plan), Parts: parts,

@@ -20,8 +20,8 @@ import (
 // valueFlags are HAProxy's options that take the next argument as their value.
 var valueFlags = []string{"-f", "-S", "-p", "-L", "-C", "-n", "-N", "-m", "-x"}
 
-// listFlags are followed by process IDs.
-var listFlags = []string{"-sf", "-st"}
+// listFlags are followed by files or process IDs.
+var listFlags = []string{"--", "-sf", "-st"}
 
 // judgingFlags change what a configuration has to be to be taken, so a check
 // that is to explain a refusal needs the same ones.
@@ -70,11 +70,7 @@ func flagsOf(arguments []string) []string {
 		switch {
 		case slices.Contains(valueFlags, argument):
 			i++
-		case slices.Contains(listFlags, argument):
-			for i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "-") {
-				i++
-			}
-		case strings.HasPrefix(argument, "-") && argument != "--" && !slices.Contains(flags, argument):
+		case strings.HasPrefix(argument, "-") && !slices.Contains(listFlags, argument) && !slices.Contains(flags, argument):
 			flags = append(flags, argument)
 		}
 	}
@@ -90,7 +86,7 @@ func checkFlags(flags []string) []string {
 	return slices.DeleteFunc(slices.Clone(judgingFlags), func(flag string) bool { return !slices.Contains(flags, flag) })
 }
 
-// memoryInterval is how many looks lie between two readings of memory.
+// memoryInterval is how many refreshes lie between two readings of memory.
 const memoryInterval = 10
 
 // measureMemory sets the metric of all workers' resident memory, at intervals. HAProxy

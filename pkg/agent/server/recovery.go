@@ -24,24 +24,18 @@ func (a *agent) start(ctx context.Context) error {
 		return err
 	}
 	defer a.lock.Release(1)
-	if err := a.remember(ctx); err != nil {
-		return err
-	}
+	a.remember(ctx)
 	if a.journal.Pending != nil {
 		if err := a.resolvePending(ctx); err != nil {
 			return fmt.Errorf("resolving an interrupted apply: %w", err)
 		}
 	}
-	if err := errors.Join(a.slots.keep(a.journal), a.slots.sweepLinks()); err != nil {
-		// A full or failing disk must not keep the pod's state unreadable.
-		klog.FromContext(ctx).Error(err, "Could not remove leftovers")
-	}
+	a.sweep(ctx)
+	a.sweepLinks(ctx)
 	if err := a.verify(ctx); err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, startWait)
-	defer cancel()
-	seen, err := a.awaitHAProxy(limited)
+	seen, err := a.awaitHAProxy(ctx, startWait)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -56,7 +50,7 @@ func (a *agent) start(ctx context.Context) error {
 
 // remember reads the journal. A pod that has files and no journal lost its
 // state: it may be serving, so it is disowned and never taken for untouched.
-func (a *agent) remember(ctx context.Context) error {
+func (a *agent) remember(ctx context.Context) {
 	j, err := loadJournal(a.layout)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Lost the state of this pod")
@@ -85,7 +79,6 @@ func (a *agent) remember(ctx context.Context) error {
 		// On a full disk the pod serves on, and so does its agent.
 		klog.FromContext(ctx).Error(err, "Could not record the state of this pod, will try again")
 	}
-	return nil
 }
 
 // resolvePending finds out what became of an apply whose outcome the last
@@ -95,9 +88,7 @@ func (a *agent) remember(ctx context.Context) error {
 func (a *agent) resolvePending(ctx context.Context) error {
 	interrupted := a.journal.Pending
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "set", interrupted.Set)
-	limited, cancel := context.WithTimeout(ctx, a.haproxy.wait)
-	defer cancel()
-	seen, err := a.awaitHAProxy(limited)
+	seen, err := a.awaitHAProxy(ctx, a.haproxy.wait)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -123,8 +114,7 @@ func (a *agent) adopt(ctx context.Context, adopted *set, p *pending, seen observ
 	case adopted.Moved != nil:
 		outcome = api.OutcomeRuntime
 	case seen.worker() != p.Worker:
-		again := a.haproxy.reload(ctx, adopted.nonce())
-		a.noteReload(again)
+		again := a.reload(ctx, adopted.nonce())
 		if again.Result != api.OutcomeReload {
 			return errors.Join(again.Problem, a.undo())
 		}
@@ -132,7 +122,7 @@ func (a *agent) adopt(ctx context.Context, adopted *set, p *pending, seen observ
 	}
 	a.commit(adopted, p)
 	a.record(ctx, seen, nil)
-	a.result(adopted.PlanID, time.Now(), outcome)
+	a.result(adopted.PlanID, outcome)
 	return a.save()
 }
 
@@ -151,8 +141,7 @@ func (a *agent) amend(ctx context.Context) {
 		}
 		a.amended = time.Now()
 		klog.FromContext(ctx).Info("Found a worker that may be between two sets, will reload", "worker", a.seen.Info.PID, "set", a.journal.Current)
-		outcome := a.haproxy.reload(context.WithoutCancel(ctx), a.nonce())
-		a.noteReload(outcome)
+		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
 		if outcome.Result != api.OutcomeReload {
 			a.record(ctx, outcome.After, outcome.Problem)
 			return
@@ -167,7 +156,9 @@ func (a *agent) amend(ctx context.Context) {
 }
 
 // awaitHAProxy waits until the master lists a worker that answers.
-func (a *agent) awaitHAProxy(ctx context.Context) (observation, error) {
+func (a *agent) awaitHAProxy(ctx context.Context, limit time.Duration) (observation, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	for waited := false; ; waited = true {
 		seen, err := a.haproxy.observe(ctx)
 		if err == nil {
@@ -184,12 +175,10 @@ func (a *agent) awaitHAProxy(ctx context.Context) (observation, error) {
 
 // pause waits, unless the context ends first.
 func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/agent/client"
@@ -36,15 +37,8 @@ func (p *pod) post(contentType string, body io.Reader) (int, string) {
 // otherwise.
 func (p *pod) send(method, route string, header http.Header, body io.Reader) (int, string) {
 	p.t.Helper()
-	h := newHandlers(p.agent)
-	if p.patience > 0 {
-		h.patience = p.patience
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+api.RouteState, h.addressed(h.state))
-	mux.HandleFunc("POST "+api.RouteApply, h.addressed(h.apply))
-	mux.HandleFunc("PUT "+api.RouteEpoch, h.addressed(h.epoch))
-	server := httptest.NewServer(mux)
+	s := &Server{agent: p.agent, uploads: semaphore.NewWeighted(maxUploads), patience: p.patience}
+	server := httptest.NewServer(s.network(func(next http.HandlerFunc) http.HandlerFunc { return next }))
 	defer server.Close()
 	request, err := http.NewRequestWithContext(p.t.Context(), method, server.URL+route, body)
 	must(p.t, err)

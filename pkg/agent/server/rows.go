@@ -57,10 +57,7 @@ const blanks = " \t\r"
 // for a line that is none.
 func fileRow(line []byte) (mapRow, bool) {
 	line = bytes.Trim(line, blanks)
-	if len(line) == 0 || line[0] == '#' {
-		return nil, false
-	}
-	return line, true
+	return line, len(line) > 0 && line[0] != '#'
 }
 
 // workerRow is one line of the worker's answer, which starts with an address.
@@ -185,9 +182,7 @@ func (c *runtimeClient) replaceMap(ctx context.Context, file string) error {
 	if err == nil {
 		return c.command(ctx, "commit map "+version+id)
 	}
-	cleared, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
-	defer cancel()
-	_ = c.command(cleared, "clear map "+version+id) // no request uses that version
+	_ = c.command(context.WithoutCancel(ctx), "clear map "+version+id) // no request uses that version
 	return err
 }
 

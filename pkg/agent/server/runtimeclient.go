@@ -67,7 +67,7 @@ func (a *agent) newRuntimeClient(s *set, socket, prefix string) (*runtimeClient,
 		content, err := root.ReadFile(api.ConfigPath)
 		return string(content), err
 	})
-	return &runtimeClient{socket: socket, prefix: prefix, root: root, files: s.byPath(), config: config}, nil
+	return &runtimeClient{socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}, nil
 }
 
 func (c *runtimeClient) close() { _ = c.root.Close() } // only read from
@@ -144,6 +144,28 @@ func (c *runtimeClient) do(ctx context.Context, op plan.Operation) error {
 	return refusal("not a kind that is known here")
 }
 
+// lockedAnswer is what every command on certificates says while another one is at
+// work, ours or another client's. Nothing was done then, and a list would read
+// like that of a worker without certificates.
+const lockedAnswer = "currently locked"
+
+// maxLocked is how long such an answer may be; a longer one lists something.
+const maxLocked = 256
+
+// read asks the worker, again for as long as there is time while its
+// certificates are locked.
+func (c *runtimeClient) read(ctx context.Context, command string) (string, error) {
+	for wait := pollStart; ; wait = min(2*wait, pollMax) {
+		answer, err := ask(ctx, c.socket, c.prefix+command)
+		if err != nil || len(answer) > maxLocked || !strings.Contains(answer, lockedAnswer) {
+			return answer, err
+		}
+		if err := pause(ctx, wait); err != nil {
+			return "", fmt.Errorf("certificates stay locked: %w", err)
+		}
+	}
+}
+
 // ask gives the worker one command. What goes wrong is not quoted: the error of
 // a broken connection would name the command.
 func (c *runtimeClient) ask(ctx context.Context, command string) (string, error) {
@@ -201,7 +223,7 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 func (c *runtimeClient) remove(ctx context.Context, command, sentence string) error {
 	for wait := pollStart; ; wait *= 2 {
 		err := c.command(ctx, command, sentence)
-		if err == nil || !errors.Is(err, refusedByWorker) || wait > deletePause {
+		if !errors.Is(err, refusedByWorker) || wait > deletePause {
 			return err
 		}
 		if err := pause(ctx, wait); err != nil {

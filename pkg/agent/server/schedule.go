@@ -49,14 +49,15 @@ func (a *agent) untilNext() time.Duration {
 
 // load has HAProxy load a finished set, at once or when its time has come. Until then
 // nothing is switched: the current set stays the one that a worker proved.
-func (a *agent) load(ctx context.Context, act activation, staged *set, ops []plan.Operation) (*api.Result, error) {
+func (a *agent) load(ctx context.Context, act *activation, ops []plan.Operation) (*api.Result, error) {
 	if !act.due.After(time.Now()) && a.hasRoom(ctx, a.seen) {
-		return a.activate(ctx, act, staged)
+		return a.activate(ctx, act)
 	}
+	staged := act.staged
 	j, before := a.journal, *a.journal
 	due := act.due.UTC().Truncate(time.Millisecond)
 	j.Scheduled = &scheduled{Set: staged.ID, Plan: staged.ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, Due: due}
-	result := a.result(staged.PlanID, act.began, api.OutcomeScheduled)
+	result := a.result(staged.PlanID, api.OutcomeScheduled)
 	result.OpResults, result.ReloadPendingAt = act.ops, &due
 	if err := a.save(); err != nil {
 		*j = before
@@ -66,12 +67,10 @@ func (a *agent) load(ctx context.Context, act activation, staged *set, ops []pla
 	a.metrics.applies.WithLabelValues(string(api.OutcomeScheduled)).Inc()
 	select {
 	case a.wake <- struct{}{}:
-	default: // it will look anyway
+	default: // it was woken already
 	}
 	klog.FromContext(ctx).V(2).Info("Scheduled a reload", "plan", staged.PlanID, "token", act.pending.Token, "due", due)
-	if err := a.slots.keep(j); err != nil {
-		klog.FromContext(ctx).Error(err, "Could not remove superseded sets")
-	}
+	a.sweep(ctx)
 	if before.Scheduled != nil {
 		a.anticipate(ctx, staged, ops)
 		return result, nil
@@ -123,8 +122,8 @@ func (a *agent) fire(ctx context.Context, s *scheduled) {
 	if seen.Info.Stopping != 0 || !a.hasRoom(ctx, seen) {
 		return
 	}
-	act := activation{began: time.Now(), pending: pending{Token: s.Token, Manifest: s.Manifest}}
-	if _, err := a.activate(ctx, act, a.scheduled); err != nil {
+	act := &activation{staged: a.scheduled, pending: pending{Token: s.Token, Manifest: s.Manifest}}
+	if _, err := a.activate(ctx, act); err != nil {
 		// Nothing was loaded. A disk that refuses to be written may be well
 		// again soon, so the reload stays due; the watch interval paces it.
 		klog.FromContext(ctx).Error(err, "Could not carry out the scheduled reload, will try again", "set", s.Set)
@@ -153,10 +152,7 @@ func (a *agent) drop(ctx context.Context, why *api.ErrorDetail) {
 		a.journal.Undone = &workerID{}
 	}
 	a.journal.Scheduled, a.scheduled = nil, nil
-	result := a.result(plan, time.Now(), api.OutcomeRejected)
-	result.Rollback, result.Error = true, why
-	a.metrics.rejections.WithLabelValues(why.Stage).Inc()
-	a.settle(ctx, result)
+	a.settle(ctx, a.reject(plan, why))
 }
 
 // loadScheduled takes up a reload that an earlier process scheduled.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
@@ -25,7 +27,6 @@ import (
 
 // Defaults of the flags. The ports are those of the project's manifests.
 const (
-	defaultDir      = "/var/lib/holdfast"
 	defaultCertDir  = "/etc/holdfast/tls"
 	defaultPort     = "9444"
 	defaultHealth   = "9445"
@@ -35,7 +36,7 @@ const (
 // Config is what an agent needs to know about its pod. AddFlags says what each
 // member that is a flag means.
 type Config struct {
-	Dir         string
+	Dir         string // shared with HAProxy
 	PodName     string
 	PodUID      string
 	TemplateUID string
@@ -59,7 +60,6 @@ type Config struct {
 // is their default.
 func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	ip := env("POD_IP")
-	flags.StringVar(&c.Dir, "dir", defaultDir, "directory shared with HAProxy")
 	flags.StringVar(&c.PodName, "pod-name", env("POD_NAME"), "name of this pod ($POD_NAME)")
 	flags.StringVar(&c.PodUID, "pod-uid", env("POD_UID"), "UID of this pod, which every request must name ($POD_UID)")
 	flags.StringVar(&c.TemplateUID, "template-uid", "",
@@ -111,8 +111,10 @@ const (
 
 // Server is an agent with its listeners.
 type Server struct {
-	agent *agent
-	certs *mtls.Files
+	agent    *agent
+	certs    *mtls.Files
+	uploads  *semaphore.Weighted
+	patience time.Duration // with one upload
 }
 
 // New checks the configuration and reads the certificates. It changes nothing.
@@ -129,7 +131,7 @@ func New(config Config) (*Server, error) {
 		return nil, err
 	}
 	certs.RegisterRemaining(config.Registry, "agent")
-	return &Server{agent: newAgent(config, l, &disk{}), certs: certs}, nil
+	return &Server{agent: newAgent(config, l, &disk{}), certs: certs, uploads: semaphore.NewWeighted(maxUploads), patience: uploadTimeout}, nil
 }
 
 // Run serves until the context ends, and returns when everything it started has
@@ -142,17 +144,16 @@ func (s *Server) Run(ctx context.Context) error {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("removing the socket of an earlier process: %w", err)
 	}
-	h := newHandlers(s.agent)
 	// What kubelet and Prometheus may ask without a certificate.
-	health := h.probes()
+	health := s.probes()
 	health.Handle("GET /metrics", promhttp.HandlerFor(s.agent.config.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 2, Timeout: bodyTimeout}))
 	// What the pod's own containers may ask: nothing here changes the pod.
-	local := h.probes()
-	local.HandleFunc("GET "+api.RouteState, h.whenReady(h.state))
-	local.HandleFunc("GET "+api.RouteDrain, h.drain)
+	local := s.probes()
+	local.HandleFunc("GET "+api.RouteState, s.handle(api.StageState, s.state))
+	local.HandleFunc("GET "+api.RouteDrain, s.handle(api.StageState, s.drain))
 	group, ctx := errgroup.WithContext(ctx)
 	for _, e := range []endpoint{
-		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: s.network(h), secure: s.certs.Server()},
+		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: s.network(s.controllerOnly), secure: s.certs.Server()},
 		{name: "health", network: "tcp", address: s.agent.config.HealthAddress, handler: health},
 		{name: "local", network: "unix", address: socket, handler: local},
 	} {
@@ -224,38 +225,47 @@ func (e endpoint) serve(ctx context.Context, listener net.Listener) error {
 	return nil
 }
 
-// network is what the TLS port serves: everything that concerns the pod needs
-// the controller's certificate, whatever else is known about the sender.
-func (s *Server) network(h *handlers) http.Handler {
-	controller := func(next http.HandlerFunc) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) {
-			err := s.certs.Authorize(r.Context(), r.TLS, api.ControllerName)
-			if err == nil {
-				next(w, r)
-				return
-			}
-			status := http.StatusUnauthorized
-			if _, ok := errors.AsType[*mtls.RoleError](err); ok {
-				status = http.StatusForbidden
-			}
-			// The peer may hold a better certificate by now. It shows it only in a
-			// new handshake, so this connection is of no more use to anybody.
-			w.Header().Set("Connection", "close")
-			klog.FromContext(r.Context()).Info("Refused a request", "peer", r.RemoteAddr, "route", r.URL.Path, "reason", err)
-			answerJSON(w, status, api.ErrorDetail{Stage: api.StageIdentity, Message: clip(err.Error())})
-		}
-	}
-	mux := h.probes()
-	mux.HandleFunc("GET "+api.RouteState, controller(h.addressed(h.state)))
-	mux.HandleFunc("POST "+api.RouteApply, controller(h.addressed(h.apply)))
-	mux.HandleFunc("PUT "+api.RouteEpoch, controller(h.addressed(h.epoch)))
+// network is what the TLS port serves. Everything that concerns the pod is behind the guard.
+func (s *Server) network(guard func(http.HandlerFunc) http.HandlerFunc) http.Handler {
+	mux := s.probes()
+	mux.HandleFunc("GET "+api.RouteState, guard(s.handle(api.StageState, s.addressed(s.state))))
+	mux.HandleFunc("POST "+api.RouteApply, guard(s.handle(api.StageFiles, s.addressed(s.apply))))
+	mux.HandleFunc("PUT "+api.RouteEpoch, guard(s.handle(api.StageIdentity, s.addressed(s.epoch))))
 	return mux
 }
 
-// probes are what any client may ask on every listener.
-func (h *handlers) probes() *http.ServeMux {
+// controllerOnly requires the controller's certificate, whatever else is known about the sender.
+func (s *Server) controllerOnly(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		err := s.certs.Authorize(r.Context(), r.TLS, api.ControllerName)
+		if err == nil {
+			next(w, r)
+			return
+		}
+		status := http.StatusUnauthorized
+		if _, ok := errors.AsType[*mtls.RoleError](err); ok {
+			status = http.StatusForbidden
+		}
+		// The peer may hold a better certificate by now. It shows it only in a
+		// new handshake, so this connection is of no more use.
+		w.Header().Set("Connection", "close")
+		klog.FromContext(r.Context()).Info("Refused a request", "peer", r.RemoteAddr, "route", r.URL.Path, "reason", err)
+		answerJSON(w, status, api.ErrorDetail{Stage: api.StageIdentity, Message: clip(err.Error())})
+	}
+}
+
+// probes are what any client may ask on every listener. Health is that of the process alone.
+func (s *Server) probes() *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+api.RouteHealth, h.health)
-	mux.HandleFunc("GET "+api.RouteReady, h.ready)
+	mux.HandleFunc("GET "+api.RouteHealth, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "ok") // a client that is gone gets no answer
+	})
+	mux.HandleFunc("GET "+api.RouteReady, func(w http.ResponseWriter, _ *http.Request) {
+		if !s.agent.ready() {
+			http.Error(w, "initialising", http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "ready")
+	})
 	return mux
 }

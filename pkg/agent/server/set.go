@@ -48,16 +48,14 @@ func (s *set) ref() planRef { return planRef{ID: s.PlanID, Proof: s.PlanProof} }
 func (s *set) isOutput() bool { return s.PlanID != "" }
 
 // sameFiles reports that both lists declare the same files, in any order.
-func (s *set) sameFiles(files []api.File) bool {
-	return maps.Equal(s.byPath(), (&set{Files: files}).byPath())
-}
+func (s *set) sameFiles(files []api.File) bool { return maps.Equal(byPath(s.Files), byPath(files)) }
 
-func (s *set) byPath() map[string]api.File {
-	files := make(map[string]api.File, len(s.Files))
-	for _, f := range s.Files {
-		files[f.Path] = f
+func byPath(files []api.File) map[string]api.File {
+	found := make(map[string]api.File, len(files))
+	for _, f := range files {
+		found[f.Path] = f
 	}
-	return files
+	return found
 }
 
 // newSetID names a set by its slot and a random part. The whole doubles as the
@@ -116,9 +114,6 @@ func loadSet(l layout, id string) (*set, error) {
 	}
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s holds set %q", id, loaded.ID)
-	}
-	if !loaded.isOutput() {
-		return loaded, nil
 	}
 	if blob, err := readBounded(filepath.Join(l.set(id), setPlan), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.plan = blob
@@ -189,11 +184,8 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 		return api.FileState{}, 0, err
 	}
 	defer file.Close()
-	hasher := api.NewHasher()
-	if _, err := io.Copy(hasher, io.LimitReader(file, api.MaxApplyBytes+1)); err != nil {
-		return api.FileState{}, 0, err
-	}
-	return hasher.State(), info.Mode().Perm(), nil
+	got, err := api.Identify(io.LimitReader(file, api.MaxApplyBytes+1))
+	return got, info.Mode().Perm(), err
 }
 
 // verifyTree hashes a set's files and refuses anything that is not exactly
@@ -210,7 +202,7 @@ func verifyTree(l layout, s *set) error {
 		return err
 	}
 	defer root.Close()
-	missing := s.byPath()
+	missing := byPath(s.Files)
 	err = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err

@@ -140,14 +140,3 @@ func realDir(path string) error {
 	}
 	return nil
 }
-
-// sweepLinks removes what an interrupted change left beside the sets.
-func (s *slots) sweepLinks() error {
-	l := s.layout
-	for _, leftover := range []string{l.journal() + ".tmp", l.nonce() + ".tmp", l.forward(), l.back(), l.operating()} {
-		if err := s.disk.remove(leftover); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -61,12 +61,12 @@ func (st *staging) write(file api.File, content io.Reader) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	hasher := api.NewHasher()
 	// One byte more than declared is enough to see that there are too many.
-	if _, err := io.Copy(io.MultiWriter(out, hasher), io.LimitReader(content, file.Size+1)); err != nil {
+	got, err := api.Identify(io.TeeReader(io.LimitReader(content, file.Size+1), out))
+	if err != nil {
 		return err
 	}
-	if got := hasher.State(); got != file.FileState {
+	if got != file.FileState {
 		return &contentError{Path: file.Path, Want: file.FileState, Got: got}
 	}
 	st.have[file.Path] = true
@@ -93,35 +93,38 @@ func (e *contentError) Error() string {
 		e.Path, e.Want.Size, e.Want.Digest, e.Want.Proof, e.Got.Size, e.Got.Digest, e.Got.Proof)
 }
 
-// carry takes a file over from another set if it is there and, hashed now, is
+// carry takes a missing file over from another set if it is there and, hashed now, is
 // what was declared. Sets never change, so they may share a file by hard link.
-func (st *staging) carry(file api.File, from string) (bool, error) {
+func (st *staging) carry(file api.File, from string) error {
+	if st.have[file.Path] {
+		return nil
+	}
 	root, err := os.OpenRoot(filepath.Join(st.layout.set(from), setFiles))
 	if err != nil {
-		return false, nil // no such set: nothing to carry
+		return nil // no such set: nothing to carry
 	}
 	defer root.Close()
 	got, mode, err := hashFile(root, file.Path)
 	if err != nil || got != file.FileState {
-		return false, nil // the sender has to send it again
+		return nil // the sender has to send it again
 	}
 	if err := st.dirOf(file.Path); err != nil {
-		return false, err
+		return err
 	}
 	if mode == modeOf(file.Kind) {
 		source := filepath.Join(root.Name(), file.Path)
 		if err := st.disk.link(source, filepath.Join(st.root.Name(), file.Path)); err == nil {
 			st.have[file.Path] = true
-			return true, nil
+			return nil
 		}
 		// Another device, or a file system without links: copy instead.
 	}
 	source, err := root.Open(file.Path)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer source.Close()
-	return true, st.write(file, source)
+	return st.write(file, source)
 }
 
 // finish completes the set and makes it durable.

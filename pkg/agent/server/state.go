@@ -13,16 +13,6 @@ type snapshot struct {
 	journal journal
 }
 
-// answer is the state as one caller wants it.
-func (s *snapshot) answer(withPlan, verified bool) *api.State {
-	state := s.state
-	state.Verified = verified
-	if !withPlan {
-		state.AppliedPlan = nil
-	}
-	return &state
-}
-
 // publish makes the present state readable without the lock.
 func (a *agent) publish() {
 	j := a.journal
@@ -101,13 +91,9 @@ func (a *agent) violation() string {
 	return ""
 }
 
-// state answers from the snapshot, or after looking at files and worker. A
-// verified read waits for an apply that is under way: in the middle of one, the
-// new worker would look foreign.
-func (a *agent) state(ctx context.Context, verify, withPlan bool) (*api.State, error) {
-	if !verify {
-		return a.published.Load().answer(withPlan, false), nil
-	}
+// verified is the state after files and worker were read again. It waits for an apply
+// that is under way: in the middle of one, the new worker would look foreign.
+func (a *agent) verified(ctx context.Context) (*snapshot, error) {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
@@ -126,7 +112,7 @@ func (a *agent) state(ctx context.Context, verify, withPlan bool) (*api.State, e
 		return nil, err
 	}
 	a.publish()
-	return a.published.Load().answer(withPlan, true), nil
+	return a.published.Load(), nil
 }
 
 // locate fills a conflict with where the pod is.

@@ -29,9 +29,9 @@ func TestAnHAProxyThatEndsIsNotBroughtBackToLife(t *testing.T) {
 		t.Errorf("an apply while HAProxy ends: %v", err)
 	}
 	ended := make(chan api.DrainReport, 1)
-	go func() { ended <- p.agent.drain(t.Context(), api.DrainUntilEnd, waitLimit) }()
+	go func() { ended <- p.agent.haproxy.drain(t.Context(), waitLimit) }()
 	open.close()
-	if report := <-ended; report.Reason != api.DrainEnded {
+	if report := <-ended; !report.Ended {
 		t.Errorf("HAProxy has not ended: %+v", report)
 	}
 }

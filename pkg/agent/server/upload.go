@@ -59,7 +59,7 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 		up.manifest, err = decodeManifest(raw)
 	}
 	if err != nil {
-		return &requestError{stage: api.StageManifest, err: err}
+		return invalid(api.StageManifest, "%w", err)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func decodeStrict(raw []byte, into any) error {
 }
 
 func (up *upload) readParts(form *multipart.Reader) error {
-	declared := (&set{Files: up.manifest.Files}).byPath()
+	declared := byPath(up.manifest.Files)
 	for count := 1; ; count++ {
 		part, err := form.NextRawPart()
 		if errors.Is(err, io.EOF) {
@@ -103,11 +103,16 @@ func (up *upload) readParts(form *multipart.Reader) error {
 }
 
 func (up *upload) readPart(part *multipart.Part, declared map[string]api.File) error {
-	path, isFile, err := partPath(part)
-	content, unreadable := contentOf(part)
-	if err := cmp.Or(err, unreadable); err != nil {
-		return &requestError{stage: api.StageParts, err: err}
+	// The filename as it was sent: Part.FileName would drop directories.
+	_, params, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
+	if err != nil {
+		return invalid(api.StageParts, "part without a readable disposition: %w", err)
 	}
+	content, err := contentOf(part)
+	if err != nil {
+		return err
+	}
+	path, isFile := params["filename"]
 	if !isFile {
 		return up.readPlan(part.FormName(), content)
 	}
@@ -119,14 +124,11 @@ func (up *upload) readPart(part *multipart.Part, declared map[string]api.File) e
 		return invalid(api.StageParts, "file %q is sent twice", path)
 	}
 	source := &sourceReader{reader: content}
-	if err := up.staging.write(file, source); err != nil {
-		var mismatch *contentError
-		if source.err != nil || errors.As(err, &mismatch) {
-			return &requestError{stage: api.StageParts, err: err}
-		}
-		return err
+	err = up.staging.write(file, source)
+	if _, differs := errors.AsType[*contentError](err); differs || source.err != nil {
+		return invalid(api.StageParts, "%w", err)
 	}
-	return nil
+	return err
 }
 
 func (up *upload) readPlan(name string, content io.Reader) error {
@@ -147,16 +149,6 @@ func (up *upload) readPlan(name string, content io.Reader) error {
 	return nil
 }
 
-// partPath reads the filename as it was sent. Part.FileName would drop directories.
-func partPath(part *multipart.Part) (string, bool, error) {
-	_, params, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
-	if err != nil {
-		return "", false, fmt.Errorf("part without a readable disposition: %w", err)
-	}
-	path, ok := params["filename"]
-	return path, ok, nil
-}
-
 // maxBlock bounds what a compressed part makes the agent hold at once, minBlock is
 // what small files make it hold.
 const (
@@ -173,7 +165,7 @@ func contentOf(part *multipart.Part) (io.Reader, error) {
 	case api.EncodingS2:
 		return s2.NewReader(part, s2.ReaderMaxBlockSize(maxBlock), s2.ReaderAllocBlock(minBlock)), nil
 	default:
-		return nil, fmt.Errorf("a part has the unknown encoding %q", encoding)
+		return nil, invalid(api.StageParts, "a part has the unknown encoding %q", encoding)
 	}
 }
 
@@ -215,7 +207,7 @@ func formOf(w http.ResponseWriter, r *http.Request, patience time.Duration) (*mu
 	r.Body = http.MaxBytesReader(w, r.Body, api.MaxApplyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {
-		return nil, &requestError{stage: api.StageRequest, err: err}
+		return nil, invalid(api.StageRequest, "%w", err)
 	}
 	return form, nil
 }

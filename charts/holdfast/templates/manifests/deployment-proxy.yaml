@@ -128,7 +128,6 @@ spec:
               command:
               - holdfast-agent
               - drain
-              - --until=end
               - --bound=5m
         livenessProbe:
           exec:
