@@ -29,6 +29,7 @@ const agentDir = "/var/lib/holdfast"
 
 var (
 	absolutePath = regexp.MustCompile(`(?:^|[\s"'(,=])(/[^\s"'(),]+)`)
+	envName      = regexp.MustCompile(`^\w*`)
 	readsEnv     = regexp.MustCompile(`\b(?:env|defined)\(\s*["']?([A-Za-z0-9_]+)`)
 )
 
@@ -120,14 +121,7 @@ func scanLine(line string) (code string, names []string) {
 		case c == '"':
 			weak = !weak
 		case weak && c == '$':
-			rest := strings.TrimPrefix(line[i+1:], "{")
-			end := strings.IndexFunc(rest, func(r rune) bool {
-				return r != '_' && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
-			})
-			if end < 0 {
-				end = len(rest)
-			}
-			names = append(names, rest[:end])
+			names = append(names, envName.FindString(strings.TrimPrefix(line[i+1:], "{")))
 		case c == '\'' && !weak:
 			strong = true
 		case c == '#' && !weak:

@@ -65,7 +65,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if r.paths, err = checkResources(spec.WatchedResources); err != nil {
 		return nil, err
 	}
-	sources := map[string]string{configTemplate: spec.HAProxyConfig.Template}
+	r.sources = map[string]string{configTemplate: spec.HAProxyConfig.Template}
 	for _, group := range []struct {
 		dir       string
 		family    checkpoint.Family
@@ -80,7 +80,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 			if err := checkFileName(path, name); err != nil {
 				return nil, invalid(path, "%w", err)
 			}
-			sources[path] = group.templates[name].Template
+			r.sources[path] = group.templates[name].Template
 			r.files[path] = group.family
 		}
 	}
@@ -88,27 +88,26 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 		return nil, tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
 	}
 	for name, snippet := range spec.TemplateSnippets {
-		if _, taken := sources[name]; taken {
+		if _, taken := r.sources[name]; taken {
 			return nil, invalid(name, "the snippet has the name of a file")
 		}
-		sources[name] = snippet.Template
+		r.sources[name] = snippet.Template
 	}
-	r.sources = sources
-	return r, r.parse(sources)
+	return r, r.parse()
 }
 
 // parse reads each source apart and refuses a name that is defined twice, which
 // text/template would let the later one win.
-func (r *Renderer) parse(sources map[string]string) error {
+func (r *Renderer) parse() error {
 	declarations := fixedFunctions()
 	maps.Copy(declarations, (&run{}).functions())
 	r.set = template.New("").Option("missingkey=error").Funcs(declarations)
 	definedIn := make(map[string]string)
-	for _, name := range slices.Sorted(maps.Keys(sources)) {
+	for _, name := range slices.Sorted(maps.Keys(r.sources)) {
 		if strings.ContainsAny(name, ": \t\n\"") {
 			return invalid("", "the snippet name %q must hold no space, colon or quote", name)
 		}
-		parsed, err := template.New(name).Funcs(declarations).Parse(sources[name])
+		parsed, err := template.New(name).Funcs(declarations).Parse(r.sources[name])
 		if err != nil {
 			return templateError(ReasonTemplateInvalid, name, err)
 		}
@@ -116,7 +115,7 @@ func (r *Renderer) parse(sources map[string]string) error {
 			if other, ok := definedIn[t.Name()]; ok {
 				return invalid(name, "%q is defined here and in %s", t.Name(), other)
 			}
-			if _, isSource := sources[t.Name()]; isSource && t.Name() != name {
+			if _, isSource := r.sources[t.Name()]; isSource && t.Name() != name {
 				return invalid(name, "define %q would replace the template of that name", t.Name())
 			}
 			definedIn[t.Name()] = name

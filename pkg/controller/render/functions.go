@@ -137,13 +137,10 @@ func indent(spaces int, text string) (string, error) {
 
 func untilStep(start, stop, step int) ([]int, error) {
 	out := []int{}
-	if step == 0 || step > 0 && start >= stop || step < 0 && start <= stop {
-		return out, nil
-	}
-	if count := (stop - start) / step; count > maxListLen {
-		return nil, fmt.Errorf("a list of %d numbers exceeds the limit of %d", count, maxListLen)
-	}
 	for i := start; step > 0 && i < stop || step < 0 && i > stop; i += step {
+		if len(out) == maxListLen {
+			return nil, fmt.Errorf("a list from %d to %d exceeds the limit of %d numbers", start, stop, maxListLen)
+		}
 		out = append(out, i)
 	}
 	return out, nil

@@ -38,8 +38,12 @@ func (s Snapshot) Redact(text string) string {
 			}
 		}
 	}
-	for _, value := range s.secrets() {
-		hide(value)
+	for _, kind := range s {
+		for _, o := range kind.Objects {
+			for _, value := range secretValues(o) {
+				hide(value)
+			}
+		}
 	}
 	words := strings.FieldsFunc(text, betweenWords)
 	for _, document := range s.Documents() {
@@ -70,18 +74,7 @@ func betweenWords(r rune) bool {
 
 func isNoLetter(r rune) bool { return !unicode.IsLetter(r) }
 
-// secrets are the values of watched Secrets, encoded and decoded.
-func (s Snapshot) secrets() []string {
-	var out []string
-	for _, kind := range s {
-		for _, o := range kind.Objects {
-			out = append(out, secretValues(o)...)
-		}
-	}
-	return out
-}
-
-// secretValues are those of a Secret, and none of any other object.
+// secretValues are those of a Secret, encoded and decoded, and none of any other object.
 func secretValues(o *unstructured.Unstructured) (out []string) {
 	if o.GetKind() != "Secret" || o.GroupVersionKind().Group != "" {
 		return nil

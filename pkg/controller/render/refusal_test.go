@@ -342,7 +342,13 @@ func TestRefusedIsWhatHasNoEnd(t *testing.T) {
 			name:     "an endless list",
 			template: templateOf(head + "{{ range until 2000000000 }}{{ end }}\n"),
 			want:     Error{Reason: ReasonRenderFailed, Template: "haproxyConfig", Line: 3, Value: "until 2000000000"},
-			message:  "error calling until: a list of 2000000000 numbers exceeds the limit of 1048576",
+			message:  "error calling until: a list from 0 to 2000000000 exceeds the limit of 1048576 numbers",
+		},
+		{
+			name:     "a list whose length overflows",
+			template: templateOf(head + "{{ untilStep -1 9223372036854775807 1 }}\n"),
+			want:     Error{Reason: ReasonRenderFailed, Template: "haproxyConfig", Line: 3, Value: "untilStep -1 9223372036854775807 1"},
+			message:  "error calling untilStep: a list from -1 to 9223372036854775807 exceeds the limit of 1048576 numbers",
 		},
 		{
 			name:     "an output without end",

@@ -274,7 +274,8 @@ func TestLookupFindsByLeadingIndexValues(t *testing.T) {
 		return object(t, "{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: "+name+", namespace: n, labels: {svc: "+service+"}}, zones: ["+zone+"]}")
 	}
 	snapshot := Snapshot{"slices": {
-		Objects: []*unstructured.Unstructured{slice("c", "web", "west"), slice("a", "web", "east, west"), slice("b", "api", "east")},
+		Objects: []*unstructured.Unstructured{slice("c", "web", "west"), slice("a", "web", "east, west, east"), slice("b", "api", "east"),
+			slice("d", "web", ""), slice("e", "web", "")},
 	}}
 	r, err := Compile(templateOf(head+`# {{ range lookup "slices" "web" }}{{ .metadata.name }} {{ end }}`+
 		`| {{ range lookup "slices" "web" "east" }}{{ .metadata.name }} {{ end }}`+
@@ -286,7 +287,7 @@ func TestLookupFindsByLeadingIndexValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(head+"# a c | a | 0 nil\n", string(out.Configuration)); diff != "" {
+	if diff := cmp.Diff(head+"# a c d e | a | 0 nil\n", string(out.Configuration)); diff != "" {
 		t.Errorf("Render() (-want +got):\n%s", diff)
 	}
 }

@@ -199,7 +199,7 @@ func (b *boundedBuffer) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	if b.Len()+len(p) > maxFileBytes {
-		return 0, &Error{Reason: ReasonTooLarge, Err: fmt.Errorf("the output exceeds the limit of %d bytes", maxFileBytes)}
+		return 0, tooLarge("the output exceeds the limit of %d bytes", maxFileBytes)
 	}
 	return b.Buffer.Write(p)
 }

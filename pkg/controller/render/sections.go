@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/pkg/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/controller/ingress"
 	"github.com/holdfast-project/holdfast/pkg/plan"
 )
@@ -112,7 +113,7 @@ func (t *tiling) core(text []byte, after string) error {
 			after = ""
 			next := ""
 			if words[0] == "defaults" {
-				if len(words) > 1 && properName.MatchString(words[1]) && words[1] != "from" && t.profiles[words[1]].Name == "" && words[1] != name {
+				if len(words) > 1 && api.ProperName.MatchString(words[1]) && words[1] != "from" && t.profiles[words[1]].Name == "" && words[1] != name {
 					next = words[1]
 				}
 				t.profile = next

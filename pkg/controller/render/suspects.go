@@ -13,8 +13,6 @@ import (
 	"text/template"
 	"text/template/parse"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-
 	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/ingress"
 )
@@ -112,7 +110,7 @@ func (s Snapshot) holding(text string) []ObjectRef {
 	text = text[:min(len(text), maxSuspectBytes)]
 	p, found := newOverlap(text), make([]bool, len(text))
 	// has counts the bytes of the text that others have too.
-	has := func(others ...string) (length int) {
+	has := func(others []string) (length int) {
 		clear(found)
 		for _, other := range others {
 			p.shared(other, found)
@@ -130,7 +128,7 @@ func (s Snapshot) holding(text string) []ObjectRef {
 	for _, kind := range s {
 		for _, o := range kind.Objects {
 			ref := refOf(o.Object)
-			lengths[ref] = max(lengths[ref], has(append(secretValues(o), texts(o)...)...))
+			lengths[ref] = max(lengths[ref], has(appendTexts(secretValues(o), o.Object)))
 		}
 	}
 	for name, document := range s.Documents() {
@@ -149,24 +147,20 @@ func (s Snapshot) holding(text string) []ObjectRef {
 	return slices.SortedFunc(maps.Keys(lengths), func(a, b ObjectRef) int { return strings.Compare(a.String(), b.String()) })
 }
 
-// texts are all texts in an object.
-func texts(o *unstructured.Unstructured) (out []string) {
-	var walk func(value any)
-	walk = func(value any) {
-		switch v := value.(type) {
-		case string:
-			out = append(out, v)
-		case []any:
-			for _, each := range v {
-				walk(each)
-			}
-		case map[string]any:
-			for _, each := range v {
-				walk(each)
-			}
+// appendTexts adds all texts in a value of JSON.
+func appendTexts(out []string, value any) []string {
+	switch v := value.(type) {
+	case string:
+		out = append(out, v)
+	case []any:
+		for _, each := range v {
+			out = appendTexts(out, each)
+		}
+	case map[string]any:
+		for _, each := range v {
+			out = appendTexts(out, each)
 		}
 	}
-	walk(o.Object)
 	return out
 }
 
