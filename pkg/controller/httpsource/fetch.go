@@ -10,11 +10,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -34,13 +35,6 @@ var ErrTooLarge = errors.New("the document has too many bytes")
 type laterError struct{ status, seconds int }
 
 func (e *laterError) Error() string { return fmt.Sprintf("the server answered %d", e.status) }
-
-func (e *laterError) after() time.Duration {
-	if e == nil {
-		return 0
-	}
-	return time.Duration(e.seconds) * time.Second
-}
 
 // Content is a document as it was at one time. It is never changed.
 type Content struct {
@@ -179,3 +173,52 @@ func refuseInternal(_, address string, _ syscall.RawConn) error {
 	}
 	return nil
 }
+
+// hidden stands for the query of a URL in messages.
+const hidden = "…"
+
+// display is a URL as messages may show it.
+func display(text string) string {
+	u, err := url.Parse(text)
+	if err != nil {
+		return "an unreadable URL"
+	}
+	shown := url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}
+	if u.RawQuery != "" {
+		shown.RawQuery = hidden
+	}
+	return shown.String()
+}
+
+var (
+	userInfo = regexp.MustCompile(`//[^/\s@"']*@`)
+	query    = regexp.MustCompile(`\?[^\s"']*`)
+	// malformed is where net/http begins to quote a server that does not speak HTTP.
+	malformed = regexp.MustCompile(`(?s)(malformed (?:HTTP|MIME)[^":]*[^":\s]).*`)
+	// ownPort is the port of this side of a connection, which differs from
+	// attempt to attempt and would make news of every one.
+	ownPort = regexp.MustCompile(`\b(tcp[46]?|udp[46]?) \S+->`)
+)
+
+// scrub makes the text of a failed request safe to show: without the URL that
+// net/http wraps around it, and without credentials of any other URL in it.
+func scrub(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return context.DeadlineExceeded
+	}
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
+		return scrub(wrapped.Err)
+	}
+	text := malformed.ReplaceAllString(err.Error(), "$1")
+	text = userInfo.ReplaceAllString(text, "//")
+	text = query.ReplaceAllString(text, "?"+hidden)
+	text = ownPort.ReplaceAllString(text, "$1 ")
+	if len(text) > maxCauseBytes {
+		text = strings.ToValidUTF8(text[:maxCauseBytes], "") + " …"
+	}
+	return errors.New(text)
+}
+
+// maxCauseBytes bounds the text of a failure, parts of which can come from the
+// server.
+const maxCauseBytes = 512

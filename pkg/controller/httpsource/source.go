@@ -15,15 +15,12 @@ import (
 )
 
 const (
-	// firstRetry is the pause after a failed fetch; it grows up to maxRetry or
+	// firstRetry is the pause after a failed fetch; it doubles up to maxRetry or
 	// the interval.
 	firstRetry = time.Second
 	maxRetry   = time.Minute
-	// retryFactor and jitter keep replicas from asking all at once.
-	retryFactor = 2
-	jitter      = 0.1
-	// intervalRetries is more steps than lead from firstRetry to maxRetry.
-	intervalRetries = 10
+	// jitter keeps replicas from asking all at once.
+	jitter = 0.1
 )
 
 // source follows one document. One goroutine fetches, others read.
@@ -54,34 +51,28 @@ type memory struct {
 // run fetches until ctx ends. The first fetch is at once: a render waits for it.
 func (s *source) run(ctx context.Context) {
 	ctx = klog.NewContext(ctx, klog.LoggerWithValues(klog.FromContext(ctx), "httpResource", s.name, "url", display(s.declared.URL)))
-	backoff := s.newBackoff()
-	var err error
-	pause := wait.DelayFunc(func() time.Duration {
-		if err != nil {
-			later, _ := errors.AsType[*laterError](err)
-			return max(backoff.Step(), min(later.after(), s.declared.Interval.Duration))
+	interval := s.declared.Interval.Duration
+	for retry := firstRetry; ; {
+		pause := wait.Jitter(interval, jitter)
+		err := s.fetch(ctx)
+		if err == nil {
+			retry = firstRetry
+		} else {
+			pause, retry = wait.Jitter(retry, jitter), min(2*retry, maxRetry, interval)
 		}
-		backoff = s.newBackoff()
-		return wait.Jitter(s.declared.Interval.Duration, jitter)
-	})
-	_ = pause.Until(ctx, true, true, func(ctx context.Context) (bool, error) { // ends with ctx
-		err = s.fetch(ctx)
-		return false, nil
-	})
-}
-
-func (s *source) newBackoff() *wait.Backoff {
-	return &wait.Backoff{
-		Duration: firstRetry, Factor: retryFactor, Jitter: jitter, Steps: intervalRetries,
-		Cap: min(max(s.declared.Interval.Duration, firstRetry), maxRetry),
+		if later, ok := errors.AsType[*laterError](err); ok {
+			pause = max(pause, min(time.Duration(later.seconds)*time.Second, interval))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
 	}
 }
 
 func (s *source) fetch(ctx context.Context) error {
-	s.mu.Lock()
-	last := s.validators
-	s.mu.Unlock()
-	content, now, err := fetch(ctx, s.config.Transport, s.declared, last)
+	content, now, err := fetch(ctx, s.config.Transport, s.declared, s.remembers().validators)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

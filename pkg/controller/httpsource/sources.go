@@ -11,6 +11,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -169,5 +172,27 @@ func (s *Sources) Accept(texts map[string]string) {
 			each.measure = int64(len(text))
 			each.mu.Unlock()
 		}
+	}
+}
+
+// Outcomes of fetches.
+const (
+	outcomeChanged   = "changed"
+	outcomeUnchanged = "unchanged"
+	outcomeFailed    = "failed"
+)
+
+// Metrics are the numbers of all documents together.
+type Metrics struct {
+	fetches *prometheus.CounterVec
+}
+
+// NewMetrics makes and registers them.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	return &Metrics{
+		fetches: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
+			Namespace: "holdfast", Subsystem: "controller", Name: "http_fetches_total",
+			Help: "Fetches of httpResources, by outcome: changed, unchanged or failed.",
+		}, []string{"outcome"}),
 	}
 }
