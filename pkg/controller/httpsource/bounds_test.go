@@ -83,6 +83,18 @@ func TestP24AMuchSmallerDocumentIsUsedOnceItStaysTheSame(t *testing.T) {
 	})
 }
 
+func TestP24AListThatLostAllButItsCommentsWaitsToo(t *testing.T) {
+	list := "# list\n" + strings.Repeat("192.0.2.1\n", 10)
+	inBubble(t, &web{text: list}, v1alpha1.HTTPResource{MaxLossPercent: ptr.To(int32(50))}, func(t *testing.T, f *fixture) {
+		f.accept(list)
+		f.web.set("# list\n", nil)
+		pass(DefaultAcceptAfter / 2)
+		f.expect(t, "within acceptAfter", list)
+		pass(DefaultAcceptAfter)
+		f.expect(t, "after it", "# list\n")
+	})
+}
+
 func TestValidateNamesFieldValueAndWhatIsExpected(t *testing.T) {
 	tests := []struct {
 		want     string

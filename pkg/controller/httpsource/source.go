@@ -152,7 +152,7 @@ func (m *memory) checkLoss(declared v1alpha1.HTTPResource, content *Content, now
 		return nil
 	}
 	size := int64(len(content.Text))
-	if text := withoutComments(content.Text); m.shrunk.text != text {
+	if text := withoutComments(content.Text); m.shrunk.since.IsZero() || m.shrunk.text != text {
 		m.shrunk = shrunk{text: text, since: now}
 	}
 	until := m.shrunk.since.Add(declared.AcceptAfter.Duration)
