@@ -69,7 +69,7 @@ func freshJournal(l layout, id string) *journal {
 	if err != nil {
 		return fresh
 	}
-	fresh.TemplateUID, fresh.Fence, fresh.FencePlan = old.TemplateUID, old.Fence, old.FencePlan
+	fresh.TemplateUID, fresh.Fence, fresh.FencePlan, fresh.FenceTerm = old.TemplateUID, old.Fence, old.FencePlan, old.FenceTerm
 	fresh.AppliedToken, fresh.Generation = old.AppliedToken, old.Generation
 	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
 	return fresh

@@ -210,6 +210,18 @@ func TestLostJournal(t *testing.T) {
 	}
 }
 
+// TestALostLinkKeepsTheLeaderIn: the term that the pod knew may still heal it.
+func TestALostLinkKeepsTheLeaderIn(t *testing.T) {
+	l, d := layout{dir: t.TempDir()}, &disk{}
+	must(t, saveJournal(d, l, &journal{Current: newSetID("s0"), Fence: api.Token{LeaderEpoch: 3}, FenceTerm: "leader"}))
+	must(t, initialise(t.Context(), d, l, nil))
+	j, err := loadJournal(l)
+	must(t, err)
+	if c := checkEpoch(j, 3, "leader"); c != nil {
+		t.Errorf("the leader is refused: %v", c)
+	}
+}
+
 func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	must(t, os.WriteFile(path, []byte(content), 0o600))
