@@ -13,6 +13,7 @@ import (
 // serial is that of the certificate a client is shown.
 func (p *pod) serial(port int) string {
 	p.t.Helper()
+	p.awaitCurrent()
 	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})
 	must(p.t, err)
 	defer conn.Close()

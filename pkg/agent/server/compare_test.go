@@ -255,20 +255,20 @@ func TestP15OneOfManyCertificates(t *testing.T) {
 	}
 }
 
-// TestP15LargeMap: a map far larger than one answer may be is compared whole.
+// TestP15LargeMap: a map larger than one answer may be is compared whole.
 func TestP15LargeMap(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	rows := strings.Builder{}
-	for i := range 200_000 {
-		fmt.Fprintf(&rows, "host-%06d.example value-%d\n", i, i)
+	for i := range 20_000 {
+		fmt.Fprintf(&rows, "host-%06d.example %s-%d\n", i, strings.Repeat("v", maxAnswerBytes/15_000), i)
 	}
 	o := p.rich("large").with("maps/hosts.map", rows.String())
 	p.mustLoad(o)
 	if state := p.state(true); state.InvariantViolation != "" {
 		t.Errorf("a large map: %s", state.InvariantViolation)
 	}
-	p.byHand("set map maps/hosts.map host-199999.example x")
+	p.byHand("set map maps/hosts.map host-019999.example x")
 	if state := p.state(true); state.InvariantViolation != violationMaps {
 		t.Errorf("its last row changed: %q", state.InvariantViolation)
 	}

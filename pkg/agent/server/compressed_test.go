@@ -39,7 +39,7 @@ func TestCompressedParts(t *testing.T) {
 		{"an unknown encoding", "br", packed, http.StatusBadRequest, "unknown encoding"},
 		{"what is not compressed", api.EncodingS2, rows, http.StatusBadRequest, "corrupt"},
 		{"half of it", api.EncodingS2, packed[:len(packed)-4], http.StatusBadRequest, "corrupt"},
-		{"far more than declared", api.EncodingS2, pack(make([]byte, 1<<28)), http.StatusBadRequest, "declared as 14 bytes"},
+		{"far more than declared", api.EncodingS2, pack(make([]byte, 4*maxBlock)), http.StatusBadRequest, "declared as 14 bytes"},
 		{"the file", api.EncodingS2, packed, http.StatusOK, `"ok":true`},
 	}
 	files := p.listing()

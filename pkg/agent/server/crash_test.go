@@ -91,7 +91,9 @@ func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 
 func (p *pod) checkNoLeftovers(what string) {
 	p.t.Helper()
-	entries, err := os.ReadDir(p.layout.dir)
+	var entries []os.DirEntry
+	var err error
+	p.locked(func(*agent) { entries, err = os.ReadDir(p.layout.dir) }) // the watch may be writing the journal
 	must(p.t, err)
 	for _, entry := range entries {
 		switch entry.Name() {

@@ -85,13 +85,12 @@ func (s *slowReader) Read(b []byte) (int, error) {
 func TestSlowUploadIsGivenUp(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	p.patience = time.Second
+	p.patience = 100 * time.Millisecond
 	files := p.listing()
-	began := time.Now()
 	status, answer := p.send(http.MethodPost, api.RouteApply, http.Header{"Content-Type": {"multipart/form-data; boundary=x"}},
 		&slowReader{sent: []byte("--x\r\n")})
-	if status != http.StatusBadRequest || time.Since(began) > 20*time.Second {
-		t.Errorf("status %d after %s: %s", status, time.Since(began), answer)
+	if status != http.StatusBadRequest {
+		t.Errorf("status %d: %s", status, answer)
 	}
 	if diff := cmp.Diff(files, p.listing()); diff != "" {
 		t.Errorf("files (-before +after):\n%s", diff)

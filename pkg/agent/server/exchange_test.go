@@ -34,7 +34,7 @@ func TestFileOnly(t *testing.T) {
 			t.Errorf("exchange %d again: %s", i, repeat.Mode)
 		}
 	}
-	before := p.state(true)
+	before := p.withoutOld()
 	p.stop()
 	p.startAgent()
 	if diff := cmp.Diff(before, p.state(true)); diff != "" {

@@ -227,8 +227,8 @@ func TestPlantedLinks(t *testing.T) {
 	}
 	// The committed set's own files behind a link are not the committed set.
 	files := filepath.Join(p.layout.set(p.agent.journal.Current), setFiles)
-	must(t, os.Rename(files, filepath.Join(elsewhere, "moved")))
-	must(t, os.Symlink(filepath.Join(elsewhere, "moved"), files))
+	must(t, os.Rename(files, filepath.Join(p.dir, "moved")))
+	must(t, os.Symlink(filepath.Join(p.dir, "moved"), files))
 	if state := p.state(true); state.InvariantViolation != violationTree || state.Phase != api.PhaseDisowned {
 		t.Errorf("phase %s, violation %q", state.Phase, state.InvariantViolation)
 	}

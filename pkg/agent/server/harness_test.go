@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -82,7 +83,8 @@ func layPod(t *testing.T) *pod {
 func layPodOn(t *testing.T, prepare func(shared string)) *pod {
 	t.Helper()
 	haproxyBinary(t)
-	dir, err := os.MkdirTemp("", "hf")
+	// In memory unless TMPDIR is set: a sync on a disk waits for what other tests write.
+	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/dev/shm"), "hf")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,9 +106,13 @@ func layPodOn(t *testing.T, prepare func(shared string)) *pod {
 }
 
 // config answers every request with the given text, which tells outputs apart.
+// Its global section spares each load most of its cost: the system's authorities, and
+// tables for all files that a process may open.
 func (p *pod) config(answer string) string {
 	return fmt.Sprintf(`global
     default-path config
+    maxconn 500
+    httpclient.ssl.verify none
 defaults
     mode http
     timeout connect 1s
@@ -184,6 +190,15 @@ func (p *pod) state(verify bool) *api.State {
 	return state
 }
 
+// locked changes the agent between two of its steps.
+func (p *pod) locked(change func(a *agent)) {
+	p.t.Helper()
+	must(p.t, p.agent.lock.Acquire(p.t.Context(), 1))
+	defer p.agent.lock.Release(1)
+	change(p.agent)
+	p.agent.publish()
+}
+
 // withoutOld is the state once no worker of an earlier load is left.
 func (p *pod) withoutOld() *api.State {
 	p.t.Helper()
@@ -223,8 +238,31 @@ func (p *pod) mustLoad(o output) *api.Result {
 	return result
 }
 
+// awaitCurrent waits until the current worker alone accepts connections: the one before
+// does too, until it has come to its signal.
+func (p *pod) awaitCurrent() {
+	p.t.Helper()
+	master := p.layout.masterSocket()
+	eventually(p.t, "the stop of old workers", func() bool {
+		seen, _ := (&haproxy{master: master}).observe(p.t.Context())
+		return !slices.ContainsFunc(seen.Old, func(old oldWorker) bool {
+			ctx, cancel := context.WithTimeout(p.t.Context(), askTimeout)
+			defer cancel()
+			info, _ := identify(ctx, master, fmt.Sprintf("@!%d ", old.PID), old.PID)
+			return info.Stopping == 0
+		})
+	})
+}
+
 // served is what a client of the frontend gets.
 func (p *pod) served() string {
+	p.t.Helper()
+	p.awaitCurrent()
+	return p.servedNow()
+}
+
+// servedNow is served where the master or an old worker cannot be asked.
+func (p *pod) servedNow() string {
 	p.t.Helper()
 	// A kept connection would lead to the worker before.
 	fresh := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -272,11 +310,18 @@ func freePort(t *testing.T) int {
 	// port once: neither may take it between here and its use.
 	for range 100 {
 		port := 20000 + int(nextPort.Add(1))%12000
-		listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err == nil {
-			listener.Close()
+		// This name keeps the port from other processes that run these tests.
+		claim, err := net.Listen("unix", fmt.Sprint("@holdfast-test-port-", port))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { claim.Close() })
+		// A listener, though closed, would live on in a process that is just being forked.
+		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err != nil {
 			return port
 		}
+		conn.Close()
 	}
 	t.Fatal("no free port found")
 	return 0

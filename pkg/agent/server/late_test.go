@@ -24,7 +24,7 @@ func TestP67WhatWasRejectedIsNotServedLater(t *testing.T) {
 	second[api.ConfigPath] = strings.NewReplacer("global\n", "global\n    server-state-file "+pipe+"\n",
 		"defaults\n", "defaults\n    load-server-state-from-file global\n").Replace(second[api.ConfigPath]) + "backend b\n    server s 127.0.0.1:1\n"
 	request := p.request(second)
-	p.agent.haproxy.wait = 3 * time.Second
+	p.locked(func(a *agent) { a.haproxy.wait = 3 * time.Second })
 	ended := make(chan *api.Result, 1)
 	go func() {
 		result, err := p.client.Apply(p.t.Context(), p.target, request)
@@ -42,7 +42,7 @@ func TestP67WhatWasRejectedIsNotServedLater(t *testing.T) {
 	if result := <-ended; result == nil || result.OK || result.Error.Stage != api.StageUnresolved {
 		t.Fatalf("apply: %+v", result)
 	}
-	p.agent.haproxy.wait = waitLimit
+	p.locked(func(a *agent) { a.haproxy.wait = waitLimit })
 	before := metricOf(t, p.agent.metrics.reloads.WithLabelValues(string(api.OutcomeReload)))
 	must(t, held.Close())
 	eventually(t, "another reload", func() bool {

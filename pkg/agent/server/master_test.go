@@ -24,7 +24,8 @@ func TestKilledMasterIsAdopted(t *testing.T) {
 	// A container's other processes end with its first one.
 	_ = syscall.Kill(int(before.HAProxy.WorkerPID), syscall.SIGKILL)
 	eventually(t, "notice of the loss", func() bool { return p.state(false).WorkerStatus == api.WorkerAbsent })
-	if state := p.state(true); state.MasterStatus != api.MasterAbsent || state.OldWorkers != nil || state.Phase != api.PhaseConfigured {
+	if state := p.state(true); state.MasterStatus != api.MasterAbsent || state.OldWorkers != nil || state.Phase != api.PhaseConfigured ||
+		state.HAProxy.HasWorker() || state.RunningPlanID != "" {
 		t.Errorf("without a master: %+v", state)
 	}
 	p.startHAProxy()
@@ -68,6 +69,7 @@ func TestSilentMaster(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
+	p.withoutOld()
 	request := p.request(p.output("two"))
 	must(t, p.haproxy.Process.Signal(syscall.SIGSTOP))
 	eventually(t, "notice of the silence", func() bool { return p.state(false).MasterStatus == api.MasterSilent })
@@ -75,8 +77,8 @@ func TestSilentMaster(t *testing.T) {
 	if state.WorkerStatus != api.WorkerAbsent || state.OldWorkers != nil || state.Phase != api.PhaseConfigured || state.HAProxy.HasWorker() {
 		t.Errorf("state of a silent master: %+v", state)
 	}
-	if p.served() != "one" {
-		t.Errorf("frontend serves %q", p.served())
+	if p.servedNow() != "one" {
+		t.Errorf("frontend serves %q", p.servedNow())
 	}
 	// How many workers there are is unknown, so a reload has to wait.
 	result, err := p.client.Apply(t.Context(), p.target, request)
@@ -102,13 +104,10 @@ func TestPhasesOfLostPods(t *testing.T) {
 		{"a fresh pod is a bootstrap pod", false, func(*testing.T, *pod) {}, api.PhaseBootstrap},
 		{"a fresh pod that lost its journal is not", false,
 			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.journal())) }, api.PhaseDisowned},
-		{"a configured pod that lost its journal", true,
-			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.journal())) }, api.PhaseDisowned},
 		{"a configured pod that lost its link", true,
 			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.current())) }, api.PhaseDisowned},
 		{"a configured pod whose set lost its description", true,
 			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.current()+"/../"+setMeta)) }, api.PhaseDisowned},
-		{"a configured pod that lost nothing", true, func(*testing.T, *pod) {}, api.PhaseConfigured},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -50,6 +50,7 @@ func (a *authority) revocations(t *testing.T, number int64, serials ...int64) st
 
 // shown is the serial number of the certificate that answers for a name.
 func (p *pod) shown(port int, name string) (string, error) {
+	p.awaitCurrent()
 	config := &tls.Config{ServerName: name, InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}}
 	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), config)
 	if err != nil {

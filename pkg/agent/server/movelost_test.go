@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -27,7 +26,7 @@ func TestOperationsOnAKilledWorker(t *testing.T) {
 	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
 	p.mustMove(next, set)
-	before := p.state(true)
+	before := p.withoutOld()
 	p.stop()
 	p.startAgent()
 	if diff := cmp.Diff(before, p.state(true)); diff != "" {
@@ -52,7 +51,7 @@ func TestOperationsOnAKilledWorker(t *testing.T) {
 	if err != nil || !result.OK {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}
-	if state := p.state(true); state.InvariantViolation != "" || state.AppliedPlanID != request.Manifest.PlanID {
+	if state := p.settled(); state.InvariantViolation != "" || state.AppliedPlanID != request.Manifest.PlanID {
 		t.Errorf("afterwards: %+v", state)
 	}
 }
@@ -76,18 +75,14 @@ func TestP20KilledAtEveryOperation(t *testing.T) {
 		request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value}}
 		writeFile(t, doomed.armed, "")
 		_, err := p.client.Apply(t.Context(), p.target, request)
-		bound := 100 * time.Millisecond
-		if err != nil {
-			bound = waitLimit // it was killed, and ends soon
-		}
-		killed := doomed.wasKilled(t, bound)
+		killed := doomed.wasKilled(t, err)
 		rows := func() string {
 			rows, err := ask(t.Context(), p.layout.workerSocket(), "show map maps/hosts.map")
 			must(t, err)
 			return rows
 		}
 		changed := strings.HasSuffix(rows(), " k "+value+"\n\n")
-		after := p.startDoomed(-1)
+		p.startAgent()
 		state := p.state(true)
 		what := fmt.Sprintf("step %d (%s, apply: %v)", step, doomed.where(), err)
 		file, _ := os.ReadFile(filepath.Join(p.layout.current(), "maps/hosts.map"))
@@ -105,8 +100,7 @@ func TestP20KilledAtEveryOperation(t *testing.T) {
 				t.Fatalf("%s: the same output again ended as %s", what, result.Mode)
 			}
 		}
-		_ = after.command.Process.Kill()
-		<-after.ended
+		p.stop()
 		if !killed {
 			t.Logf("killed at one in %d of %d steps", stride, step-1)
 			break
@@ -186,7 +180,7 @@ func TestOperationsBesideALostFile(t *testing.T) {
 func TestOperationsAndPacing(t *testing.T) {
 	t.Parallel()
 	p := layPod(t)
-	p.pace = 5 * time.Second
+	p.pace = api.MaxReloadInterval
 	p.startHAProxy()
 	p.startAgent()
 	start := p.rich("start")
@@ -196,23 +190,13 @@ func TestOperationsAndPacing(t *testing.T) {
 	p.mustMove(next, set)
 	set.Value = "y"
 	last := start.edit(t, "maps/hosts.map", "two words", "y")
-	p.mustLoadWhenDue(p.rich("another"))
-	p.mustLoadWhenDue(start) // its reload has only just been
 	result := p.move(last, set, plan.Operation{Kind: plan.OpMapDelete, Path: "maps/hosts.map", Key: "not-there"})
 	if result.Mode != api.OutcomeScheduled || len(result.OpResults) != 2 || result.ReloadPendingAt == nil {
 		t.Fatalf("ended as %s: %+v", result.Mode, result)
 	}
-	if state := p.state(true); state.ReloadPendingAt != nil && state.InvariantViolation != violationMaps {
+	if state := p.state(true); state.InvariantViolation != violationMaps {
 		t.Errorf("in between: %+v", state)
 	}
-	eventually(t, "the reload", func() bool { return p.state(true).ReloadPendingAt == nil })
+	p.dueIn(0)
 	p.mustRun(last, "after the scheduled reload")
-}
-
-// mustLoadWhenDue applies an output whose reload may be put off, and waits for it.
-func (p *pod) mustLoadWhenDue(o output) {
-	p.t.Helper()
-	p.apply(o)
-	eventually(p.t, "the reload", func() bool { return p.state(true).ReloadPendingAt == nil })
-	p.mustRun(o, "when due")
 }

@@ -73,6 +73,15 @@ func (s session) close() {
 	s.other.Close()
 }
 
+// mustServe applies an output whose reload may have to wait for an old worker's end.
+func (p *pod) mustServe(outputOf func(answer string) output, answer string) {
+	p.t.Helper()
+	p.apply(outputOf(answer))
+	if state := p.settled(); p.served() != answer {
+		p.t.Fatalf("frontend serves %q, want %q: %+v", p.served(), answer, state.LastApply)
+	}
+}
+
 // TestP18OldWorkersAreBounded: with a session held in every worker, a reload at
 // the bound closes those of the oldest worker and of no other.
 func TestP18OldWorkersAreBounded(t *testing.T) {
@@ -84,14 +93,11 @@ func TestP18OldWorkersAreBounded(t *testing.T) {
 	p.startAgent()
 	var held []session
 	for i := range 8 {
-		p.mustLoad(l.output(fmt.Sprintf("round %d", i)))
+		p.mustServe(l.output, fmt.Sprintf("round %d", i))
 		held = append(held, l.hold())
 		want := &api.OldWorkers{Count: min(i, p.maxOld), Limit: p.maxOld}
 		// The first worker has no connection, and ends when it gets to it.
 		eventually(t, fmt.Sprintf("round %d: %+v", i, want), func() bool { return cmp.Equal(want, p.state(true).OldWorkers) })
-	}
-	if got := p.served(); got != "round 7" {
-		t.Errorf("frontend serves %q", got)
 	}
 	for i, conn := range held {
 		must(t, conn.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
@@ -104,6 +110,7 @@ func TestP18OldWorkersAreBounded(t *testing.T) {
 	if got := metricOf(t, p.agent.metrics.oldWorkersStop); got != 4 {
 		t.Errorf("stopped %v old workers, want 4", got)
 	}
+	p.locked(func(a *agent) { a.refreshes = 0 }) // so that the next one measures
 	eventually(t, "a report of memory", func() bool { return metricOf(t, p.agent.metrics.workersResident) > 1<<20 })
 	for _, conn := range held {
 		conn.close()
@@ -116,7 +123,7 @@ func TestP18OldWorkersAreBounded(t *testing.T) {
 func TestP18ReloadStorm(t *testing.T) {
 	t.Parallel()
 	p := layPod(t)
-	p.pace, p.maxOld = 500*time.Millisecond, 4
+	p.pace, p.maxOld = 200*time.Millisecond, 2
 	l := p.tunnels()
 	p.startHAProxy()
 	p.startAgent()
@@ -130,7 +137,6 @@ func TestP18ReloadStorm(t *testing.T) {
 		if old := p.state(false).OldWorkers; old != nil {
 			most = max(most, old.Count)
 		}
-		must(t, pause(t.Context(), 50*time.Millisecond))
 	}
 	state := p.settled()
 	allowed := int(time.Since(began)/p.pace) + 2
@@ -153,16 +159,17 @@ func TestP18AnOldWorkerThatDoesNotEnd(t *testing.T) {
 	p.startAgent()
 	l := p.tunnels()
 	stuck := p.mustLoad(l.output("one")).HAProxy.WorkerPID
+	p.withoutOld()
 	l.hold()
-	p.mustLoad(l.output("two"))
+	p.mustServe(l.output, "two")
 	must(t, syscall.Kill(int(stuck), syscall.SIGSTOP))
 	t.Cleanup(func() { _ = syscall.Kill(int(stuck), syscall.SIGCONT) })
 	scheduled := p.mustSchedule(l.output("three"))
 	if state := p.state(true); state.ReloadPendingAt == nil || state.ReloadPendingAt.After(time.Now()) || state.OldWorkers.Count != 1 {
 		t.Errorf("while it waits: %+v", state)
 	}
-	if p.served() != "two" {
-		t.Errorf("frontend serves %q while the reload waits", p.served())
+	if p.servedNow() != "two" {
+		t.Errorf("frontend serves %q while the reload waits", p.servedNow())
 	}
 	must(t, syscall.Kill(int(stuck), syscall.SIGCONT))
 	if state := p.settled(); state.RunningPlanID != scheduled.PlanID || p.served() != "three" {

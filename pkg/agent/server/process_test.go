@@ -96,20 +96,16 @@ func (p *pod) startDoomed(step int64) *doomed {
 	return d
 }
 
-// wasKilled waits for the end of the process, at the latest after the bound.
-func (d *doomed) wasKilled(t *testing.T, bound time.Duration) bool {
+// wasKilled reports that the process came to its step, after an apply that it has
+// finished or not. It has ended afterwards either way.
+func (d *doomed) wasKilled(t *testing.T, unfinished error) bool {
 	t.Helper()
-	select {
-	case <-d.ended:
-		if !strings.Contains(d.output.String(), "killed before:") {
-			t.Fatalf("the agent ended by itself:\n%s", d.output)
-		}
-		return true
-	case <-time.After(bound):
-		_ = d.command.Process.Kill()
-		<-d.ended
-		return false
+	_ = d.command.Process.Kill()
+	<-d.ended
+	if unfinished != nil && d.where() == "" {
+		t.Fatalf("the agent failed by itself: %v\n%s", unfinished, d.output)
 	}
+	return d.where() != ""
 }
 
 func (d *doomed) where() string {
@@ -167,7 +163,14 @@ func (p *pod) killAt(step int64) bool {
 	request := p.request(want)
 	writeFile(t, d.armed, "")
 	_, err := p.client.Apply(t.Context(), p.target, request)
-	killed := d.wasKilled(t, 4*p.pace+100*time.Millisecond)
+	eventually(t, "the end of the apply or the agent", func() bool {
+		var state *api.State
+		if err == nil {
+			state, err = p.client.State(t.Context(), p.target, client.StateOptions{})
+		}
+		return err != nil || state.ReloadPendingAt == nil
+	})
+	killed := d.wasKilled(t, err)
 	what := fmt.Sprintf("step %d (%s, apply: %v)", step, d.where(), err)
 
 	p.killHAProxy()
@@ -175,7 +178,7 @@ func (p *pod) killAt(step int64) bool {
 	eventually(t, "a start from disk after "+what, func() bool { got := p.served(); return got == before || got == next })
 	got := p.served()
 	p.checkModes(what)
-	after := p.startDoomed(-1)
+	p.startAgent()
 	state := p.settled()
 	if now := p.served(); now != got && now != next {
 		t.Fatalf("%s: served %q first and %q in the end", what, got, now)
@@ -191,8 +194,7 @@ func (p *pod) killAt(step int64) bool {
 		t.Fatalf("%s: serves %q beside a map of %q", what, got, content)
 	}
 	p.checkNoLeftovers(what)
-	_ = after.command.Process.Kill()
-	<-after.ended
+	p.stop()
 	return killed
 }
 

@@ -33,8 +33,8 @@ func TestP11SevenReloads(t *testing.T) {
 		warnings += fmt.Sprintf("backend b%d\n    timeout http-request 1s\n    http-request redirect location /\n    http-request set-header x%d y\n", i, i)
 	}
 	bigMap := strings.Builder{}
-	for i := range 4 << 20 / 32 {
-		fmt.Fprintf(&bigMap, "host-%012d.example value-x\n", i)
+	for i := range 4 << 20 / 256 {
+		fmt.Fprintf(&bigMap, "host-%012d.example %s\n", i, strings.Repeat("x", 229))
 	}
 	tests := []struct {
 		name    string
@@ -217,12 +217,12 @@ func TestUnresolvedReloadIsRolledBack(t *testing.T) {
 	first := p.mustLoad(p.output("one"))
 	request := p.request(p.output("two"))
 	p.killHAProxy()
-	p.agent.haproxy.wait = 300 * time.Millisecond
+	p.locked(func(a *agent) { a.haproxy.wait = time.Millisecond })
 	result, err := p.client.Apply(t.Context(), p.target, request)
 	if err != nil || result.OK || result.Error.Stage != api.StageUnresolved || !result.Rollback {
 		t.Fatalf("apply without HAProxy: %+v, %v", result, err)
 	}
-	p.agent.haproxy.wait = waitLimit // for the reload by which the worker is adopted
+	p.locked(func(a *agent) { a.haproxy.wait = waitLimit }) // for the reload by which the worker is adopted
 	p.startHAProxy()
 	eventually(t, "adoption", func() bool { return p.state(false).WorkerStatus == api.WorkerOwned })
 	if state := p.state(true); state.RunningPlanID != first.PlanID {

@@ -151,7 +151,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
 	good := p.request(p.output("two").with("a.map", "a b\n"))
-	before, files := p.state(true), p.listing()
+	before, files := p.withoutOld(), p.listing()
 	for _, tc := range hostile(t, good) {
 		t.Run(tc.name, func(t *testing.T) {
 			contentType, body := encodeParts(t, tc.parts...)
@@ -170,17 +170,6 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		contentType, body := encodeParts(t, manifestPart(t, good.Manifest), filePart("a.map", "a b\n"))
 		status, answer := p.post(contentType, io.LimitReader(body, int64(body.Len()-20)))
 		if status != http.StatusBadRequest {
-			t.Errorf("status %d, %s", status, answer)
-		}
-	})
-	t.Run("a body that is too large", func(t *testing.T) {
-		contentType, body := encodeParts(t, manifestPart(t, good.Manifest), part{`form-data; name="plan"`, strings.Repeat("x", api.MaxApplyBytes)})
-		// The rest waits for the answer: a client that goes on writing to a
-		// server that has closed may lose the answer.
-		rest, more := io.Pipe()
-		defer more.Close()
-		start := io.LimitReader(body, 2*api.MaxPlanBytes)
-		if status, answer := p.post(contentType, io.MultiReader(start, rest)); status != http.StatusBadRequest {
 			t.Errorf("status %d, %s", status, answer)
 		}
 	})

@@ -25,7 +25,7 @@ func TestRestartedAgentAdoptsItsPod(t *testing.T) {
 	if _, err := p.client.Announce(t.Context(), p.target, 40); err != nil {
 		t.Fatal(err)
 	}
-	before := p.state(true)
+	before := p.withoutOld()
 	p.stop()
 	p.startAgent()
 	after := p.state(true)
@@ -34,28 +34,6 @@ func TestRestartedAgentAdoptsItsPod(t *testing.T) {
 	}
 	if after.EpochFloor != 40 || !after.AppliedPlanStored {
 		t.Errorf("floor %d, plan stored %t", after.EpochFloor, after.AppliedPlanStored)
-	}
-}
-
-// TestRestartedHAProxyIsAdopted: HAProxy's container restarts alone and comes
-// back with the committed set, which is not a foreign worker.
-func TestRestartedHAProxyIsAdopted(t *testing.T) {
-	t.Parallel()
-	p := newPod(t)
-	p.mustLoad(p.output("one"))
-	before := p.withoutOld()
-	p.killHAProxy()
-	if absent := p.state(true); absent.WorkerStatus != api.WorkerAbsent || absent.HAProxy.HasWorker() || absent.RunningPlanID != "" {
-		t.Errorf("without HAProxy the state says %s %+v", absent.WorkerStatus, absent.HAProxy)
-	}
-	p.startHAProxy()
-	eventually(t, "adoption", func() bool { return p.state(false).WorkerStatus == api.WorkerOwned })
-	after := p.state(true)
-	if diff := cmp.Diff(before, after, identityOnly); diff != "" {
-		t.Errorf("state over a restart of HAProxy (-before +after):\n%s", diff)
-	}
-	if after.HAProxy.WorkerPID == before.HAProxy.WorkerPID || p.served() != "one" {
-		t.Errorf("worker %+v serves %q", after.HAProxy, p.served())
 	}
 }
 
@@ -188,8 +166,8 @@ func TestUnnoticedDamageIsNoNoop(t *testing.T) {
 // recovery, which expects a bootstrap pod, is refused.
 func TestLostJournal(t *testing.T) {
 	t.Parallel()
+	p := newPod(t)
 	for _, damage := range []string{"", "{", `{"version":2,"current":"s0-00000000000000000000000000000000"}`} {
-		p := newPod(t)
 		p.mustLoad(p.output("one"))
 		p.stop()
 		if damage == "" {

@@ -9,12 +9,12 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
 )
 
-// pacedPod loads "one" at once, so that whatever follows within the interval is
-// scheduled.
-func pacedPod(t *testing.T, pace time.Duration) *pod {
+// pacedPod loads "one" at once, so that whatever follows is scheduled, for longer than
+// a test takes.
+func pacedPod(t *testing.T) *pod {
 	t.Helper()
 	p := layPod(t)
-	p.pace = pace
+	p.pace = api.MaxReloadInterval
 	p.startHAProxy()
 	p.startAgent()
 	p.mustLoad(p.output("one"))
@@ -25,6 +25,18 @@ func (p *pod) settled() *api.State {
 	p.t.Helper()
 	eventually(p.t, "the end of the scheduled reload", func() bool { return p.state(false).ReloadPendingAt == nil })
 	return p.state(true)
+}
+
+// dueIn moves the scheduled reload, as a clock that jumps would, and waits for its end.
+func (p *pod) dueIn(left time.Duration) *api.State {
+	p.t.Helper()
+	p.locked(func(a *agent) {
+		moved := *a.journal.Scheduled
+		moved.Due = time.Now().Add(left)
+		a.journal.Scheduled = &moved
+	})
+	p.agent.wake <- struct{}{}
+	return p.settled()
 }
 
 // mustSchedule applies an output that has to wait.
@@ -41,7 +53,7 @@ func (p *pod) mustSchedule(o output) *api.Result {
 // newest of those that came is what the one reload at the end loads.
 func TestScheduledReload(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, 6*time.Second)
+	p := pacedPod(t)
 	first := p.state(true)
 	second := p.mustSchedule(p.output("two"))
 	want := api.Plans{
@@ -63,8 +75,10 @@ func TestScheduledReload(t *testing.T) {
 	if p.served() != "one" {
 		t.Errorf("frontend serves %q before the reload", p.served())
 	}
-	state = p.settled()
-	if early := time.Until(*third.ReloadPendingAt); early > 0 {
+	const soon = 3 * leastWait
+	due := time.Now().Add(soon)
+	state = p.dueIn(soon)
+	if early := due.Sub(state.LastApply.At); early > 0 {
 		t.Errorf("the reload came %s early", early)
 	}
 	if p.served() != "three" || state.RunningPlanID != third.PlanID || state.AppliedToken != third.AppliedToken {
@@ -82,7 +96,7 @@ func TestScheduledReload(t *testing.T) {
 // newer token, change nothing about what is scheduled.
 func TestScheduledReloadRepeats(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, 6*time.Second)
+	p := pacedPod(t)
 	request := p.request(p.output("two"))
 	first, err := p.client.Apply(t.Context(), p.target, request)
 	must(t, err)
@@ -95,7 +109,7 @@ func TestScheduledReloadRepeats(t *testing.T) {
 	if newer.AppliedToken == first.AppliedToken || !newer.ReloadPendingAt.Equal(*first.ReloadPendingAt) {
 		t.Errorf("the same output under a newer token: %+v", newer)
 	}
-	p.settled()
+	p.dueIn(0)
 	p.seq++ // not the newest request, so its token is behind by now
 	_, err = p.client.Apply(t.Context(), p.target, request)
 	wantConflict(t, err, api.ReasonStaleEpoch)
@@ -105,11 +119,11 @@ func TestScheduledReloadRepeats(t *testing.T) {
 // the refused one is left.
 func TestScheduledReloadFails(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, 6*time.Second)
+	p := pacedPod(t)
 	before := p.state(true)
 	bad := output{api.ConfigPath: p.output("two")[api.ConfigPath] + "    no-such-keyword\n"}
 	scheduled := p.mustSchedule(bad)
-	state := p.settled()
+	state := p.dueIn(0)
 	if diff := cmp.Diff(before.Plans, state.Plans); diff != "" || state.AppliedToken != before.AppliedToken || p.served() != "one" {
 		t.Errorf("after the refusal it serves %q (-before +after):\n%s", p.served(), diff)
 	}
@@ -124,7 +138,7 @@ func TestScheduledReloadFails(t *testing.T) {
 // nothing from an older one.
 func TestLaterTermCallsOffAScheduledReload(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, time.Minute)
+	p := pacedPod(t)
 	before := p.state(true)
 	p.mustSchedule(p.output("two"))
 	_, err := p.client.Announce(t.Context(), p.target, 9)
@@ -147,15 +161,9 @@ func TestLaterTermCallsOffAScheduledReload(t *testing.T) {
 // TestAClockThatIsSetBackPutsNoReloadOff: the reload comes sooner then, not later.
 func TestAClockThatIsSetBackPutsNoReloadOff(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, 6*time.Second)
+	p := pacedPod(t)
 	scheduled := p.mustSchedule(p.output("two"))
-	must(t, p.agent.lock.Acquire(t.Context(), 1))
-	later := *p.agent.journal.Scheduled
-	later.Due = later.Due.Add(10 * time.Minute)
-	p.agent.journal.Scheduled = &later
-	p.agent.publish()
-	p.agent.lock.Release(1)
-	if state := p.settled(); state.RunningPlanID != scheduled.PlanID || p.served() != "two" {
+	if state := p.dueIn(10 * time.Minute); state.RunningPlanID != scheduled.PlanID || p.served() != "two" {
 		t.Errorf("it serves %q: %+v", p.served(), state)
 	}
 }
@@ -185,7 +193,7 @@ func TestUntilDue(t *testing.T) {
 // restart of HAProxy before it starts with the set that is proven to run.
 func TestScheduledReloadOutlivesTheAgent(t *testing.T) {
 	t.Parallel()
-	p := pacedPod(t, 15*time.Second)
+	p := pacedPod(t)
 	scheduled := p.mustSchedule(p.output("two").with("a.map", "a b\n"))
 	p.stop()
 	p.killHAProxy()
@@ -194,7 +202,7 @@ func TestScheduledReloadOutlivesTheAgent(t *testing.T) {
 	if state := p.state(true); state.ReloadPendingAt == nil || state.AppliedPlanID != scheduled.PlanID || state.WorkerStatus != api.WorkerOwned || p.served() != "one" {
 		t.Errorf("after the restarts it serves %q: %+v", p.served(), state)
 	}
-	if state := p.settled(); state.RunningPlanID != scheduled.PlanID || p.served() != "two" {
+	if state := p.dueIn(0); state.RunningPlanID != scheduled.PlanID || p.served() != "two" {
 		t.Errorf("in the end it serves %q: %+v", p.served(), state)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ func sealed(kind string, headers map[string]string) func(*testing.T) (crypto.Sig
 	}
 }
 
+var sharedRSAKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+
 func keyShapes() []keyShape {
 	encode := func(t *testing.T, kind string, key crypto.Signer, raw []byte, err error) (crypto.Signer, *pem.Block) {
 		t.Helper()
@@ -55,7 +58,7 @@ func keyShapes() []keyShape {
 	}
 	rsaKey := func(t *testing.T) *rsa.PrivateKey {
 		t.Helper()
-		key, err := rsa.GenerateKey(rand.Reader, 2048)
+		key, err := sharedRSAKey()
 		must(t, err)
 		return key
 	}

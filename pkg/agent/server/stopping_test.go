@@ -17,6 +17,7 @@ func TestAnHAProxyThatEndsIsNotBroughtBackToLife(t *testing.T) {
 	p := newPod(t)
 	l := p.tunnels()
 	p.mustLoad(l.output("one"))
+	p.withoutOld()
 	open, next := l.hold(), p.request(l.output("two"))
 	must(t, p.haproxy.Process.Signal(syscall.SIGUSR1))
 	eventually(t, "HAProxy stops", func() bool {

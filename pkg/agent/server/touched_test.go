@@ -72,19 +72,18 @@ func TestP18bIdleConnectionsBlockNoReload(t *testing.T) {
 			with("x.pem", string(certificate)+string(key))
 	}
 	p.mustLoad(served("one"))
+	p.withoutOld()
 	client := &http.Client{Transport: &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // of this process
 	response, err := client.Get(fmt.Sprintf("https://127.0.0.1:%d/", p.tlsPort()))
 	must(t, err)
 	must(t, response.Body.Close())
 	p.mustLoad(served("two"))
-	p.apply(served("three"))
-	if p.settled(); p.served() != "three" {
-		t.Errorf("frontend serves %q", p.served())
-	}
+	p.mustServe(served, "three")
 }
 
 // TestAnAgentStartsOnAFullDisk, because the pod serves on.
 func TestAnAgentStartsOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	p := onTmpfs(t, 1<<20)
 	p.mustLoad(p.output("one"))
 	p.stop()
