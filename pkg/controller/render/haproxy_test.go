@@ -38,8 +38,8 @@ func layOut(t *testing.T, out *checkpoint.Output) string {
 	return dir
 }
 
-// checkWithHAProxy lets the real binary judge an output. It returns the directory.
-func checkWithHAProxy(t *testing.T, out *checkpoint.Output) string {
+// checkWithHAProxy lets the real binary judge an output.
+func checkWithHAProxy(t *testing.T, out *checkpoint.Output) {
 	t.Helper()
 	binary, dir := haproxy(t), layOut(t, out)
 	cmd := exec.CommandContext(t.Context(), binary, "-c", "-dr", "-f", filepath.Join(dir, out.ConfigurationPath))
@@ -49,5 +49,4 @@ func checkWithHAProxy(t *testing.T, out *checkpoint.Output) string {
 		t.Errorf("haproxy refuses the output: %v\n%s\n%s", err, answer, out.Configuration)
 	}
 	t.Logf("haproxy: %s", answer)
-	return dir
 }

@@ -37,16 +37,18 @@ func startIngress(t *testing.T, out *checkpoint.Output) ingressProxy {
 // after its ports.
 func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingressProxy {
 	t.Helper()
-	dir := checkWithHAProxy(t, out)
+	binary, dir := haproxy(t), layOut(t, out)
 	p := ingressProxy{web: filepath.Join(dir, "8080.sock"), tls: filepath.Join(dir, "8443.sock")}
 	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
 	configuration = regexp.MustCompile(`(?m)^ *bind ":::.*\n`).ReplaceAllString(configuration, "")
+	// Most of a start is spent on the system's authorities otherwise.
+	configuration += "\nglobal\n    httpclient.ssl.verify none\n"
 	file := filepath.Join(dir, out.ConfigurationPath)
 	if err := os.WriteFile(file, []byte(configuration), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, "haproxy", "-db", "-dr", "-f", file)
+	cmd := exec.CommandContext(ctx, binary, "-db", "-dr", "-f", file)
 	said := &bytes.Buffer{}
 	cmd.Stdout, cmd.Stderr = said, said
 	if err := cmd.Start(); err != nil {

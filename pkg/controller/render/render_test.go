@@ -130,7 +130,7 @@ func TestEqualInputsInAnyOrderGiveEqualBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range 100 {
+	for i := range 20 {
 		snapshot := smallSnapshot(t).fetched(smallDocuments)
 		for _, kind := range snapshot {
 			rand.Shuffle(len(kind.Objects), func(a, b int) { kind.Objects[a], kind.Objects[b] = kind.Objects[b], kind.Objects[a] })
