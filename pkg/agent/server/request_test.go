@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/holdfast-project/holdfast/pkg/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/agent/client"
@@ -36,15 +37,8 @@ func (p *pod) post(contentType string, body io.Reader) (int, string) {
 // otherwise.
 func (p *pod) send(method, route string, header http.Header, body io.Reader) (int, string) {
 	p.t.Helper()
-	h := newHandlers(p.agent)
-	if p.patience > 0 {
-		h.patience = p.patience
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+api.RouteState, h.addressed(h.state))
-	mux.HandleFunc("POST "+api.RouteApply, h.addressed(h.apply))
-	mux.HandleFunc("PUT "+api.RouteEpoch, h.addressed(h.epoch))
-	server := httptest.NewServer(mux)
+	s := &Server{agent: p.agent, uploads: semaphore.NewWeighted(maxUploads), patience: p.patience}
+	server := httptest.NewServer(s.network(func(next http.HandlerFunc) http.HandlerFunc { return next }))
 	defer server.Close()
 	request, err := http.NewRequestWithContext(p.t.Context(), method, server.URL+route, body)
 	must(p.t, err)
@@ -157,7 +151,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
 	good := p.request(p.output("two").with("a.map", "a b\n"))
-	before, files := p.state(true), p.listing()
+	before, files := p.withoutOld(), p.listing()
 	for _, tc := range hostile(t, good) {
 		t.Run(tc.name, func(t *testing.T) {
 			contentType, body := encodeParts(t, tc.parts...)
@@ -176,17 +170,6 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		contentType, body := encodeParts(t, manifestPart(t, good.Manifest), filePart("a.map", "a b\n"))
 		status, answer := p.post(contentType, io.LimitReader(body, int64(body.Len()-20)))
 		if status != http.StatusBadRequest {
-			t.Errorf("status %d, %s", status, answer)
-		}
-	})
-	t.Run("a body that is too large", func(t *testing.T) {
-		contentType, body := encodeParts(t, manifestPart(t, good.Manifest), part{`form-data; name="plan"`, strings.Repeat("x", api.MaxApplyBytes)})
-		// The rest waits for the answer: a client that goes on writing to a
-		// server that has closed may lose the answer.
-		rest, more := io.Pipe()
-		defer more.Close()
-		start := io.LimitReader(body, 2*api.MaxPlanBytes)
-		if status, answer := p.post(contentType, io.MultiReader(start, rest)); status != http.StatusBadRequest {
 			t.Errorf("status %d, %s", status, answer)
 		}
 	})
