@@ -41,15 +41,19 @@ demo-down: ## Stop the demo and delete everything it made: make demo-down [CONTE
 .PHONY: test
 test: ## Run every test that CI runs, and print how long each part took.
 	@MAKE='$(MAKE)' hack/test.sh 'build helm definitions etcd-tools' \
-		'test-unit tenants' test-integration 'conformance test-acceptance' 'test-install test-release test-cluster' test-sim
+		test-unit test-integration 'conformance test-acceptance' 'test-install test-release test-cluster' 'tenants test-sim'
 
 # What has no goroutines needs no race detector, which makes it ten times slower.
 SERIAL := /cmd/|/hack/|/pkg/(agent/api|apis|checkpoint|fencing|inspect|intern|inventory|logflags|plan|record|registry|selection)(/|$$)|/controller/ingress$$|/test/(alerts|arch|bench|certificates|docs|mutants|owncluster)$$
+
+# Linkers and unit tests end before their garbage matters.
+test-unit test-release: export GOGC := 400
 
 .PHONY: test-unit
 test-unit: ## Run the unit tests, those of what has goroutines with the race detector.
 	@echo "test: unit tests (the first build takes some minutes)"
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) $$($(GO) list ./... | grep -E '$(SERIAL)')
+	$(GO) test $(GOTESTFLAGS) -run '^TestRandomHistories' ./pkg/viewfeed -viewfeed.seeds 1000
 	@echo "test: unit tests with the race detector"
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race $(GOTESTFLAGS) $$($(GO) list ./... | grep -v -E '$(SERIAL)|/test/(integration|acceptance|conformance|aggregation|sim|tenants)|/pkg/agent/server|/generated/')
 	@echo "test: the agent against HAProxy, with the race detector"

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,6 +46,10 @@ func TestInstallationsOfEveryReleaseAreShownAsThePluginJudgesThem(t *testing.T) 
 	kube(t, "patch", "crd", "haproxycfgs.haproxy-haptic.org", "--type=json", "-p", secretFiles)
 	kube(t, "create", "namespace", hapticNamespace)
 	auditOnly(t)
+	// The exports share UIDs. The garbage collector would remember an owner that was gone
+	// between two of them, and delete what the next one has.
+	signalComponent(t, "kube-controller-manager", syscall.SIGSTOP)
+	defer signalComponent(t, "kube-controller-manager", syscall.SIGCONT)
 	exports, err := filepath.Glob("../../pkg/record/testdata/exports/*")
 	if err != nil || len(exports) < 10 {
 		t.Fatal(exports, err)

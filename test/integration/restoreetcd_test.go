@@ -174,13 +174,13 @@ func snapshot(t *testing.T, command string, restarted []string) (restore func())
 			t.Fatal(err)
 		}
 		for _, component := range restarted {
-			end(t, component) // and the cluster starts it again
+			signalComponent(t, component, syscall.SIGKILL) // and the cluster starts it again
 		}
 	}
 }
 
-// end kills a component of the cluster.
-func end(t *testing.T, component string) {
+// signalComponent signals a process of the control plane. One that ends is started again.
+func signalComponent(t *testing.T, component string, signal syscall.Signal) {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -191,7 +191,7 @@ func end(t *testing.T, component string) {
 		if strings.HasPrefix(string(line), "devcluster\x00component\x00"+component+"\x00"+os.Getenv("HOLDFAST_DEVCLUSTER")) {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			if err == nil {
-				err = syscall.Kill(pid, syscall.SIGKILL)
+				err = syscall.Kill(pid, signal)
 			}
 			if err != nil {
 				t.Fatal(err)

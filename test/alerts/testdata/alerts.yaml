@@ -361,12 +361,12 @@ tests:
   interval: 1m
   input_series:
   - series: holdfast_apiserver_serving_certificate_remaining_seconds{pod="a"}
-    values: 2592000x2880
+    values: 2592000x270
   - series: holdfast_apiserver_serving_certificate_remaining_seconds{pod="b"}
-    values: 691200-60x2880
+    values: 691200-480x270
   alert_rule_test:
-  - {eval_time: 24h, alertname: HAProxyRetainedViewCertificateExpires, exp_alerts: []}
-  - eval_time: 36h
+  - {eval_time: 3h, alertname: HAProxyRetainedViewCertificateExpires, exp_alerts: []}
+  - eval_time: 270m
     alertname: HAProxyRetainedViewCertificateExpires
     exp_alerts:
     - exp_labels: {severity: warning}
@@ -378,14 +378,14 @@ tests:
   interval: 1m
   input_series:
   - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="a"}
-    values: 2592000x2880
+    values: 2592000x270
   - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="b"}
-    values: 691200-60x2880
+    values: 691200-480x270
   - series: holdfast_controller_identity_remaining_seconds{namespace="edge",pod="c"}
-    values: 2592000x2880
+    values: 2592000x270
   alert_rule_test:
-  - {eval_time: 24h, alertname: HAProxyFleetIdentityExpires, exp_alerts: []}
-  - eval_time: 36h
+  - {eval_time: 3h, alertname: HAProxyFleetIdentityExpires, exp_alerts: []}
+  - eval_time: 270m
     alertname: HAProxyFleetIdentityExpires
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge, pod: b}
@@ -397,12 +397,12 @@ tests:
   interval: 1m
   input_series:
   - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="a"}
-    values: 2592000x2880
+    values: 2592000x270
   - series: holdfast_controller_identity_remaining_seconds{namespace="edge",pod="c"}
-    values: 691200-60x2880
+    values: 691200-480x270
   alert_rule_test:
-  - {eval_time: 24h, alertname: HAProxyFleetIdentityExpires, exp_alerts: []}
-  - eval_time: 36h
+  - {eval_time: 3h, alertname: HAProxyFleetIdentityExpires, exp_alerts: []}
+  - eval_time: 270m
     alertname: HAProxyFleetIdentityExpires
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge, pod: c}
