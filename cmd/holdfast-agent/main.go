@@ -148,6 +148,8 @@ func newDrain(config *server.Config) *cobra.Command {
 		Use:   "drain",
 		Short: "Wait until HAProxy has ended, for the preStop hook of the agent, which answers for it until then",
 		Args:  cobra.NoArgs,
+		// A hook that failed on a flag of an earlier manifest would end the agent before HAProxy.
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
 		RunE: func(command *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(command.Context(), bound+10*time.Second)
 			defer cancel()

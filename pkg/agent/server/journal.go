@@ -89,7 +89,16 @@ type goodSet struct {
 
 func decodeJournal(raw []byte) (*journal, error) {
 	var j journal
-	if err := decodeStrict(raw, &j); err != nil {
+	// The last result is read as clients read it, so that a member of another release
+	// does not cost the pod its fence.
+	stored := struct {
+		*journal
+		LastApply json.RawMessage `json:"last_apply"`
+	}{&j, []byte("null")}
+	if err := decodeStrict(raw, &stored); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(stored.LastApply, &j.LastApply); err != nil {
 		return nil, err
 	}
 	if j.Version != journalVersion {
