@@ -107,6 +107,9 @@ func (p *payload) readInnerAsWritten(raw []byte) bool {
 	if !begins || !ends || at == 0 || rest[0] != '{' || len(raw) > maxRetried {
 		return false
 	}
+	if _, err := plan.CheckSize(raw); err != nil { // bounds are those of the whole
+		return false
+	}
 	backends, unknown, err := plan.Read[map[string]BackendText](rest[at+len(between):])
 	if err != nil || unknown != "" {
 		return false

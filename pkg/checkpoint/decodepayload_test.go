@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/pkg/plan"
 )
 
 // FuzzCuttingTheInnerLayerChangesNothing: whatever is read by cutting is what the library
@@ -27,6 +29,8 @@ func FuzzCuttingTheInnerLayerChangesNothing(f *testing.F) {
 	} {
 		f.Add([]byte(strings.Replace(sound, change[0], change[1], 1)))
 	}
+	half := strings.Repeat(",", plan.MaxValues/2)
+	f.Add([]byte(strings.NewReplacer(`"x"`, `"`+half+`"`, `{}`, `{"name":"`+half+`"}`).Replace(sound)))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var cut, whole payload
 		if !cut.readInnerAsWritten(raw) {

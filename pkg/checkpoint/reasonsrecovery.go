@@ -144,6 +144,8 @@ const (
 	ReasonOtherUnreadable Reason = "OtherLeaseUnreadable"
 	// ReasonNoLeader: the leader-election Lease has no holder, or a dead one.
 	ReasonNoLeader Reason = "NoLeader"
+	// ReasonTermRefused: controllers run, and report that no term can begin.
+	ReasonTermRefused Reason = "TermRefused"
 	// ReasonOtherLeader: the leader did not write the record.
 	ReasonOtherLeader Reason = "OtherLeader"
 	// ReasonEpochUnknown: the epoch on the leader-election Lease cannot be read.

@@ -10,13 +10,14 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // reasonTermRefused is the reason of the event and the condition on what keeps terms
 // from beginning.
-const reasonTermRefused = "TermRefused"
+const reasonTermRefused = string(checkpoint.ReasonTermRefused)
 
 // session is the time during which the settings of terms stay the same. It does the
 // work of the template's terms, one after another, and keeps nothing from one to the

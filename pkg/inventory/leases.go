@@ -145,7 +145,7 @@ func (in *leadership) refusal() (why finding, refused bool) {
 	}
 	c := in.Template.Elected
 	leads := in.Leases.Expired.IsZero() && in.fenced().status == metav1.ConditionTrue
-	return isFalse(checkpoint.Reason(c.Reason), c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !leads
+	return isFalse(checkpoint.ReasonTermRefused, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !leads
 }
 
 // led is false where controllers had a leader and have none, or cannot get one: only a

@@ -15,7 +15,7 @@ import (
 // path of the first, or its start. What is read shares no memory with the text.
 // A text beyond a bound is a *BoundError.
 func Read[T any](text []byte) (value *T, unknown string, err error) {
-	objects, err := checkSize(text)
+	objects, err := CheckSize(text)
 	if err != nil {
 		return nil, "", err
 	}
@@ -38,9 +38,9 @@ func Read[T any](text []byte) (value *T, unknown string, err error) {
 	return value, unknown, nil
 }
 
-// checkSize refuses a text by its length and by what it can stand for, before any of
+// CheckSize refuses a text by its length and by what it can stand for, before any of
 // it is read. It counts the objects, or more.
-func checkSize(text []byte) (objects int, err error) {
+func CheckSize(text []byte) (objects int, err error) {
 	if len(text) > MaxJSON {
 		return 0, &BoundError{What: "bytes of JSON", Limit: MaxJSON}
 	}
