@@ -46,8 +46,8 @@ test: ## Run every test that CI runs, and print how long each part took.
 # What has no goroutines needs no race detector, which makes it ten times slower.
 SERIAL := /cmd/|/hack/|/pkg/(agent/api|apis|checkpoint|fencing|inspect|intern|inventory|logflags|plan|record|registry|selection)(/|$$)|/controller/ingress$$|/test/(alerts|arch|bench|certificates|docs|mutants|owncluster)$$
 
-# Linkers and unit tests end before their garbage matters.
-test-unit test-release: export GOGC := 400
+# Linkers, tests and control planes end before their garbage matters. Pods do not inherit it.
+test-unit test-release test-integration test-install test-acceptance: export GOGC := 400
 
 .PHONY: test-unit
 test-unit: ## Run the unit tests, those of what has goroutines with the race detector.
