@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-words='[Ff]olders?|[Nn]obody|[Ss]omebody|[Ww]hoever|[Tt]old|[Aa]new|[Ss]ightings?|[Rr]enounce|of the past|by guess|ways? back|took back'
+words='[Ff]olders?|[Nn]obody|[Ss]omebody|[Aa]nybody|[Ee]verybody|[Ww]hoever|[Tt]old|[Aa]new|[Ss]ightings?|[Rr]enounce|of the past|by guess|ways? back|took back'
 echo "lint: words of our own where Kubernetes, HAProxy or Go have one"
 if git grep -nwE "$words" -- ':!hack/lint.sh' ':!test/sim/leases.go'; then
 	echo "lint: name the actor, or say directory, again, reported, stale, rollback" >&2

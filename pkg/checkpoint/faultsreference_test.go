@@ -115,7 +115,7 @@ func referenceFaults() []fault {
 			state: Verified,
 		},
 		{
-			name: "more references than anybody applies",
+			name: "more references than an agent takes",
 			change: func(t *testing.T, f *fixture) {
 				for len(f.checkpoint.References.Lists) <= MaxFiles {
 					addReference(f, *f.reference(t, mapRow))

@@ -4,7 +4,7 @@ package checkpoint
 // entries.
 const MaxPointers = 16
 
-// minKept is how many pointers stay without anybody asking for them: the newest
+// minKept is how many pointers stay whatever intent and pods name: the newest
 // and its predecessor.
 const minKept = 2
 

@@ -27,7 +27,7 @@ func TestJudgePods(t *testing.T) {
 	}{
 		{name: "no pods"},
 		{
-			name: "the project's own, and a pod of anybody",
+			name: "the project's own, and an unrelated pod",
 			pods: []*corev1.Pod{
 				pod("holdfast-controller-1", corev1.PodRunning, labelName, "holdfast-controller"),
 				pod("other", corev1.PodRunning, labelName, "other", labelComponent, "controller", labelChart, "hapticity-1.0.0"),

@@ -147,7 +147,7 @@ func WithEpoch(lease *coordinationv1.Lease, epoch uint64, template fencing.Templ
 	})
 }
 
-// WithoutHolder is a copy of the leader-election Lease that anybody may take at
+// WithoutHolder is a copy of the leader-election Lease that any candidate may take at
 // once. Epoch and transitions stay, so that both keep counting.
 func WithoutHolder(lease *coordinationv1.Lease) *coordinationv1.Lease {
 	changed := lease.DeepCopy()

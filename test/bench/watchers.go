@@ -26,7 +26,7 @@ const (
 	changesFloor    = 0.95
 	watchersChanges = 20 * changesPerSecond
 	// watchersVictims are changed in turn, so that no object is changed twice
-	// before everybody has heard of the first time.
+	// before every watcher has heard of the first time.
 	watchersVictims = 250
 	// arriveLimit is how long after the last change its events may come.
 	arriveLimit = time.Minute

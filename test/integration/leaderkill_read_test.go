@@ -33,7 +33,7 @@ type findings struct {
 }
 
 // reading is a reader at work. It shares nothing with the controllers, which are
-// other processes, and no client with anybody.
+// other processes, and no client with them.
 type reading struct {
 	*killing
 	watching sync.WaitGroup

@@ -282,7 +282,7 @@ func (f *Fleet) log(ctx context.Context, r Report) {
 	case r.Scheduled:
 		logger.V(2).Info("Pod took the output and will load it")
 	case r.Rejected:
-		logger.Info("Pod rejected the output", "err", r.Entry.LastError)
+		logger.Error(errors.New(r.Entry.LastError), "Pod rejected the output")
 	default:
 		logger.Info("Could not serve pod, will try again", "err", r.Entry.LastError, "failures", r.Failures)
 	}

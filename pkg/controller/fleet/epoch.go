@@ -92,7 +92,7 @@ func (f *Fleet) raise(ctx context.Context, floor uint64) bool {
 			return term.Reclaim(ctx, floor)
 		})
 		if err != nil {
-			klog.FromContext(ctx).Info("Could not raise the epoch above floors of agents", "epoch", epoch, "floors", floors, "err", err)
+			klog.FromContext(ctx).Error(err, "Could not raise the epoch above floors of agents", "epoch", epoch, "floors", floors)
 			break
 		}
 		pods, _ := f.parts.Pods()

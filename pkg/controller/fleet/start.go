@@ -194,7 +194,11 @@ func (f *Fleet) explain(ctx context.Context, pod Pod, d *decision, err error) *s
 	}
 	refusal.Checksum = d.Checksum()
 	f.metrics.Starts.WithLabelValues(outcome).Inc()
-	logger.Info("Could not start a pod from a checkpoint", "reason", refusal.Reason, "err", refusal.Message)
+	if refusal.Quiet {
+		logger.Info("Skipped starting a pod from a checkpoint", "reason", refusal.Reason, "err", refusal.Message)
+	} else {
+		logger.Error(refusal, "Could not start a pod from a checkpoint")
+	}
 	return refusal
 }
 

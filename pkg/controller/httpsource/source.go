@@ -81,7 +81,7 @@ func (s *source) fetch(ctx context.Context) error {
 	logger := klog.FromContext(ctx)
 	switch {
 	case err != nil && news:
-		logger.Info("Could not fetch a document and will try again", "err", err)
+		logger.Error(err, "Could not fetch a document and will try again")
 	case outcome == outcomeChanged:
 		logger.V(2).Info("Fetched new content", "digest", content.Digest, "bytes", len(content.Text))
 	}

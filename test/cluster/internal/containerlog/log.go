@@ -16,7 +16,7 @@ const (
 	stampLayout  = "2006-01-02T15:04:05.000000000Z07:00"
 )
 
-// Log is written by one container start and read by anybody.
+// Log is written by one container start and read by any number of readers.
 type Log struct {
 	path string
 	done chan struct{}
