@@ -27,7 +27,7 @@ echo "generate: Helm chart"
 
 echo "generate: API reference"
 "$tools/crd-ref-docs" --log-level ERROR --config hack/apidocs/config.yaml --renderer markdown \
-	--source-path ./pkg/apis --output-path docs/api.md
+	--templates-dir hack/apidocs --source-path ./pkg/apis/haptic --output-path docs/api.md
 
 echo "generate: OpenAPI"
 "$tools/openapi-gen" --go-header-file "$header" \

@@ -1,9 +1,8 @@
-# What the API reference leaves out: lists are their items, and every object has a
-# kind.
+# The reference is of what people write. What controllers and the API server write is
+# described by kubectl explain.
 processor:
   ignoreTypes:
-  - "List$"
-  ignoreFields:
-  - "TypeMeta$"
+  - "(List|Status|References?)$"
+  - "HAProxy(Cfg|MapFile|GeneralFile|CRTListFile)"
 render:
   kubernetesVersion: "1.34"
