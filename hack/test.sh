@@ -7,6 +7,18 @@
 #   hack/test.sh 'TARGET...' 'TARGET...'...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# Clusters outlive a test that is interrupted. Those of this run have its mark.
+export HOLDFAST_TEST_RUN=$$
+delete_clusters() {
+	local file args
+	for file in $(grep -slzx "HOLDFAST_TEST_RUN=$$" /proc/[0-9]*/environ); do
+		mapfile -d '' args 2>/dev/null <"${file%environ}cmdline" || continue
+		[[ ${args[1]:-} == supervise ]] || continue
+		HOLDFAST_DEVCLUSTER=${args[2]} bin/devcluster down && rmdir "${args[2]%/*}" 2>/dev/null || true
+	done
+}
+trap delete_clusters EXIT
 trap 'exit 130' INT
 
 export logs=_output/test built=$1
