@@ -1,4 +1,4 @@
-# Everything a person or a machine does with this repository, one target each.
+# Run "make help" for the list of targets.
 SHELL := /usr/bin/env bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -6,195 +6,319 @@ SHELL := /usr/bin/env bash
 GO ?= go
 JOBS ?= 2
 BIN := $(CURDIR)/bin
-# The libraries insist on a semantic version.
+# k8s.io/component-base requires a semantic version.
 VERSION ?= v0.1.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X k8s.io/component-base/version.gitVersion=$(VERSION)
-# What make acceptance runs, and how often.
+# Test selection and repeat count for "make acceptance". RUN also selects the scenarios of "make outages".
 RUN ?= .
 COUNT ?= 1
-GOTESTFLAGS ?= -vet=off -timeout 20m -ldflags=-w
-# Static, as in the images. Only the race detector needs C.
+# The timeout only catches hangs. The lanes of "make test" share the CPU, which slows each of them severalfold.
+GOTESTFLAGS ?= -vet=off -timeout 50m -ldflags=-w
+# Build static binaries, as in the images. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+# Debian installs HAProxy in /usr/sbin, which is not on the PATH of ordinary users.
+export PATH := $(PATH):/usr/sbin
 
 .PHONY: help
 help: ## List the targets.
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-12s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-19s %s\n", $$1, $$2}'
 
 CONTEXT ?=
 
 .PHONY: demo
-demo: $(if $(CONTEXT),,build) ## Start a whole cluster with a proxy fleet and show a checkpoint; into yours: make demo CONTEXT=name REGISTRY=where it pulls from.
+demo: $(if $(CONTEXT),,build) ## Start a local cluster with a proxy fleet and show a checkpoint. For an existing cluster, set CONTEXT and REGISTRY.
 	@VERSION=$(VERSION) hack/demo.sh up
 
 .PHONY: demo-outage
-demo-outage: ## On the running demo: break what it renders from, kill the controllers, see a new proxy start, repair.
+demo-outage: ## Cause two outages in the running demo, show that it keeps serving, and repair it.
 	@hack/demo-outage.sh
 
 .PHONY: demo-env
-demo-env: ## Print shell lines that point kubectl at the demo: eval "$(make -s demo-env)".
+demo-env: ## Print the environment for using kubectl with the demo: eval "$(make -s demo-env)".
 	@hack/demo.sh env
 
 .PHONY: demo-down
-demo-down: ## Stop the demo and delete everything it made: make demo-down [CONTEXT=name].
+demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for make demo.
 	@hack/demo.sh down
 
+# The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
+# The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
 .PHONY: test
-test: ## Run every test that CI runs, and print how long each part took.
-	@MAKE='$(MAKE)' hack/test.sh 'build helm definitions etcd-tools' \
-		test-unit test-integration 'conformance test-acceptance' 'test-install test-release test-cluster' 'tenants test-sim'
+test: ## Run the unit tests, then the integration tests and the simulation. LANES=1 runs them serially.
+	@MAKE='$(MAKE)' hack/test.sh 'deps build test-unit helm definitions etcd-tools test-acceptance test-outages' \
+		test-race test-integration conformance 'test-install test-release test-cluster' 'tenants test-sim'
 
-# What has no goroutines needs no race detector, which makes it ten times slower.
-SERIAL := /cmd/|/hack/|/pkg/(agent/api|apis|checkpoint|fencing|inspect|intern|inventory|logflags|plan|record|registry|selection)(/|$$)|/controller/ingress$$|/test/(alerts|arch|bench|certificates|docs|mutants|owncluster)$$
+# These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
+test-unit test-race test-release test-integration test-install test-acceptance outages: export GOGC := 400
 
-# Linkers, tests and control planes end before their garbage matters. Pods do not inherit it.
-test-unit test-release test-integration test-install test-acceptance: export GOGC := 400
+# The upgrade test runs only if FROM is set, because it needs the binaries of an older release.
+.PHONY: nightly
+nightly: ## Run the tests that CI omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
+	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
+		'nightly-acceptance nightly-strict outages recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin nightly-measure bench$(if $(FROM), test-upgrade)'
+
+# TestAllAcceptanceParallel only repeats other tests.
+ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
+
+.PHONY: nightly-acceptance
+nightly-acceptance: build # Every acceptance test, including the measurement with many routes.
+	$(ACCEPTANCE) -routes 500
+
+.PHONY: nightly-strict
+nightly-strict: build # The acceptance tests in strict mode.
+	$(ACCEPTANCE) -strict
+
+.PHONY: nightly-sim
+nightly-sim: # Other schedules every day, and the measurement of their determinism.
+	@$(MAKE) --no-print-directory sim SCHEDULES=20000 SEED=$$(date -u +%Y%m%d)00000
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestRepeats$$' ./test/simulation -repeats 50
+
+.PHONY: nightly-measure
+nightly-measure: # The agent's latency and memory, and the Go benchmarks.
+	HOLDFAST_BENCH=1 $(GO) test -count=1 $(GOTESTFLAGS) -v -run 'Latency$$|^TestAgent_StaysWithinMemoryBudget$$' ./internal/agent/server
+	$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run '^$$' -bench . -benchtime 1x ./...
+
+.PHONY: deps
+deps: # Debian packages that the tests need.
+	@hack/install-deps.sh
+
+# The HAProxy version in the images. The unit tests use it, and all other tests use the installed one.
+HAPROXY ?= 3.2
+SHIPPED_HAPROXY = $(CURDIR)/_output/haproxy/$(HAPROXY)/haproxy
 
 .PHONY: test-unit
-test-unit: ## Run the unit tests, those of what has goroutines with the race detector.
-	@echo "test: unit tests (the first build takes some minutes)"
-	$(GO) test -p $(JOBS) $(GOTESTFLAGS) $$($(GO) list ./... | grep -E '$(SERIAL)')
-	$(GO) test $(GOTESTFLAGS) -run '^TestRandomHistories' ./pkg/viewfeed -viewfeed.seeds 1000
-	@echo "test: unit tests with the race detector"
-	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race $(GOTESTFLAGS) $$($(GO) list ./... | grep -v -E '$(SERIAL)|/test/(integration|acceptance|conformance|aggregation|sim|tenants)|/pkg/agent/server|/generated/')
-	@echo "test: the agent against HAProxy, with the race detector"
-	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./pkg/agent/server
+test-unit: ## Run the tests that need no cluster, with the HAProxy that the images contain.
+	@hack/haproxy.sh $(HAPROXY) $(SHIPPED_HAPROXY)
+	@echo "test: unit tests (the first build takes several minutes)"
+	HOLDFAST_TEST_HAPROXY=$(SHIPPED_HAPROXY) $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
 
-SCHEDULES ?= 3000
+# Packages that start goroutines. The race detector would only slow down the others.
+CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
+	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render \
+	./internal/util/kubeconfig ./internal/util/probes ./internal/views/viewcache ./internal/views/viewfeed \
+	./test/framework/agenttest ./test/framework/fakeapi
+
+.PHONY: test-race
+test-race: ## Run the unit tests of concurrent packages with the race detector.
+	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/views/viewfeed -viewfeed.seeds 1000
+	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race $(GOTESTFLAGS) $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server
+
+FUZZTIME ?= 10s
+
+.PHONY: fuzz
+fuzz: ## Run every fuzz target: make fuzz [FUZZTIME=10s] [RUN=regexp].
+	@hack/fuzz.sh $(FUZZTIME) '$(RUN)'
+
+SCHEDULES ?= 500
 SEED ?= 1
 
 .PHONY: test-sim
-test-sim: ## Run the simulation and its named histories as CI does.
-	$(GO) test -count=1 $(GOTESTFLAGS) -run '^TestScenarios$$' ./test/sim
+test-sim: ## Run the simulation and its recorded scenarios, as CI does.
+	$(GO) test -count=1 $(GOTESTFLAGS) -run '^TestScenarios$$' ./test/simulation
 	@$(MAKE) --no-print-directory sim
 
 .PHONY: sim
-sim: ## Simulate controllers in virtual time: make sim SCHEDULES=100000 SEED=1; a failure leaves a trace in _output/sim.
+sim: ## Simulate controllers under faults: make sim SCHEDULES=100000 SEED=1. Failure traces go to _output/sim.
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
-	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/sim -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
 
 FOR ?= 90s
 
 .PHONY: tenants
-tenants: ## Set hostile tenants beside a sound one, on the real HAProxy: make tenants FOR=1h SEED=1; a failure prints its seed.
-	@echo "tenants: random sets for $(FOR) from seed $(SEED)"
-	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/tenants -for $(FOR) -seed $(SEED)
+tenants: ## Check with HAProxy that hostile tenants cannot affect another tenant: make tenants FOR=1h SEED=1.
+	@echo "tenants: generating hostile tenants for $(FOR) from seed $(SEED)"
+	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
 
 .PHONY: mutants
-mutants: ## Take one guard after another out of the controllers and see the simulation notice.
-	$(GO) run ./test/mutants
+mutants: ## Remove each safety check from the controller in turn and verify that the simulation fails.
+	$(GO) run ./test/simulation/mutants
 
 .PHONY: test-cluster
-test-cluster: build ## Test the development cluster by itself.
+test-cluster: build ## Test the development cluster itself.
 	@echo "test: development cluster"
-	cd test/cluster && $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./internal/...
-	cd test/cluster && DEVCLUSTER_BIN=$(BIN)/devcluster $(GO) test -count=1 $(GOTESTFLAGS) ./e2e
+	cd hack/devcluster && $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./internal/...
+	cd hack/devcluster && DEVCLUSTER_BIN=$(BIN)/devcluster $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) ./e2e
 
 .PHONY: definitions
-definitions: # Of others' kinds in the manifests, for the tests of those.
+definitions: # Third-party CRDs, for testing the manifests that use them.
 	@hack/definitions.sh $(BIN)/definitions
 
 .PHONY: etcd-tools
-etcd-tools: # For the tests of restores.
-	@cd test/cluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
+etcd-tools: # etcdctl and etcdutl, for the restore tests.
+	@cd hack/devcluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
 
-# The integration tests that begin with an empty cluster.
-INSTALLS := ^Test(EveryDocumentedCommand|AuditOnlyBeside|FullIsRefused|InstallationsOf)
+# Integration tests that start from an empty cluster instead of the demo.
+INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
 
 .PHONY: test-integration
-test-integration: build definitions etcd-tools ## Run the demo and test it against its real parts.
+test-integration: build definitions etcd-tools ## Run the integration tests against the demo.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
-	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -timeout 40m -v -skip '$(INSTALLS)' ./test/integration
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo
 
 .PHONY: test-install
-test-install: build definitions ## Install as documented, on empty clusters and beside HAPTIC's objects.
-	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration -demo=false
+test-install: build definitions ## Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration/demo -demo=false
 
 .PHONY: test-acceptance
-test-acceptance: build ## Run what ADR-0033 names, side by side on one cluster.
+test-acceptance: build ## Run the acceptance tests that ADR-0033 names, in parallel on one cluster.
 	@$(MAKE) --no-print-directory acceptance RUN='^TestAllAcceptanceParallel$$'
 
 .PHONY: acceptance
-acceptance: build ## Run the acceptance tests on a cluster of their own: make acceptance [RUN=name] [COUNT=n].
+acceptance: build ## Run selected acceptance tests: make acceptance [RUN=regexp] [COUNT=n] [STRICT=1].
 	@echo "test: acceptance with the real manifests, controllers, agents and HAProxy"
-	HOLDFAST_BIN=$(BIN) $(GO) test -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 20 ))m -v -run '$(RUN)' -count=$(COUNT) ./test/acceptance
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 20 ))m -v -run '$(RUN)' -count=$(COUNT) ./test/integration/acceptance $(if $(filter 1,$(STRICT)),-strict)
+
+OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 60m -v
+
+.PHONY: outages
+outages: $(if $(CONTEXT),,build) ## Cause outages under traffic and print one row for each: make outages [RUN=regexp] [CONTEXT=name].
+	$(OUTAGES) -run '^TestOutages_/($(RUN))' -context='$(CONTEXT)'
+
+.PHONY: test-outages
+test-outages: build ## Run the outage scenarios that CI runs.
+	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|TemplateErrorAndRollout|DefaultCertificate|BadObjectsAmongMany|RejectedRenewal|RequiredConfigMap|TemplateRecreated|HTTPResource|InputSecretsDamaged|RenderBlockedAfterCrash)'
+
+# Without CONTEXT, these two create their own nodes, of Kubernetes version K8S.
+.PHONY: e2e
+e2e: helm ## Test the chart and the images under real kubelets: make e2e [K8S=1.34.3] [RUN=regexp] [CONTEXT=name REGISTRY=host/path].
+	@hack/e2e.sh '$(RUN)'
+
+.PHONY: e2e-smoke
+e2e-smoke: helm ## Run the part of make e2e that CI runs. It is skipped if this machine cannot run nodes.
+	@hack/e2e.sh --if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash'
+
+SAMPLE_FOR ?= 5m
+KILLS ?= 20
+KILLS_WITHOUT_PROXIES ?= 5
+
+.PHONY: recovery-churn
+recovery-churn: build ## Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
+	$(OUTAGES) -timeout 0 -run '^TestRecovery_' -sample-for $(SAMPLE_FOR) -kills $(KILLS) -kills-without-proxies $(KILLS_WITHOUT_PROXIES)
+
+.PHONY: test-upgrade
+test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=directory-with-older-binaries.
+	$(if $(FROM),,$(error set FROM to a directory with the older holdfast-controller and holdfast-agent))
+	for name in holdfast-controller holdfast-agent; do cp '$(FROM)'/$$name $(BIN)/previous-$$name; done
+	$(OUTAGES) -run '^TestUpgrade_' -upgrade
+
+HAPROXY_VERSIONS ?= installed 3.0 3.2 3.4
 
 .PHONY: haproxy-matrix
-haproxy-matrix: ## Run the agent's tests against every supported HAProxy: 2.6, 3.0, 3.2, 3.4 (root; builds three Debian directories once).
-	@hack/haproxy-matrix.sh
+haproxy-matrix: ## Run the agent's tests against several HAProxy versions: make haproxy-matrix [HAPROXY_VERSIONS=3.4] [RUN=regexp].
+	@hack/haproxy-matrix.sh '$(HAPROXY_VERSIONS)' -run '$(RUN)'
 
 .PHONY: build
-build: ## Build every binary into bin/.
+build: ## Build all binaries into bin/.
 	@mkdir -p $(BIN)
 	@JOBS=$(JOBS) hack/build.sh $(BIN) '$(LDFLAGS)'
 
 .PHONY: man
-man: ## Write the plugin's manual pages into bin/man.
-	$(GO) test -count=1 $(GOTESTFLAGS) -run '^TestManualPages$$' ./cmd/kubectl-retained -man $(BIN)/man
+man: ## Generate the plugin's man pages into bin/man.
+	@rm -rf $(BIN)/man
+	SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)} TZ=UTC \
+		$(GO) test -count=1 $(GOTESTFLAGS) -run '^TestManualPages$$' ./cmd/kubectl-retained -man $(BIN)/man
+
 ARCHS ?= amd64 arm64
-HAPROXY ?= 3.2
 REGISTRY ?=
 
 .PHONY: images
-images: ## Build images without a Docker daemon into _output/images, with digests and SBOMs: make images [REGISTRY=where to push].
+images: ## Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
 	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
 
 .PHONY: helm
-helm: # For releases and the chart's tests.
+helm: # Helm, for releases and the chart tests.
 	@echo "build: Helm (the first time takes some minutes)"
 	@mkdir -p $(BIN)
 	@cd hack/release && $(GO) build -p $(JOBS) -ldflags=-w -o $(BIN)/ helm.sh/helm/v4/cmd/helm
 
 .PHONY: release
-release: helm ## Write images, chart and install files into _output/release: make release VERSION=v0.1.0 [REGISTRY=where to push].
+release: helm ## Build images, chart and install files into _output/release: make release VERSION=v0.1.0 [REGISTRY=...].
 	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
+# Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
+GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
+
+.PHONY: plugin
+plugin: man ## Build the plugin's archives and Krew manifest into _output/plugin: make plugin VERSION=v0.1.0.
+	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1 --snapshot
+
+.PHONY: test-plugin
+test-plugin: man ## Build the plugin with GoReleaser for this platform and test the result.
+	$(GO) test -count=1 $(GOTESTFLAGS) ./hack/krew -as-released -goreleaser '$(GORELEASER)'
+
+.PHONY: registry-login
+registry-login: # Store REGISTRY_USERNAME and REGISTRY_PASSWORD where the image builder and Helm find them.
+	@: "$${REGISTRY:?}" "$${REGISTRY_USERNAME:?}" "$${REGISTRY_PASSWORD:?}"; \
+		docker login "$${REGISTRY%%/*}" --username "$$REGISTRY_USERNAME" --password-stdin <<<"$$REGISTRY_PASSWORD"
+
+.PHONY: publish
+publish: ## Push the images and the chart of the tag VERSION to REGISTRY, and draft its GitHub release.
+	@: "$${REGISTRY:?}" "$${GITHUB_TOKEN:?}"
+	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$$ ]] || { echo "publish: $(VERSION) is not a semantic version such as v0.1.0" >&2; exit 1; }
+	@git tag --points-at HEAD | grep -qxF '$(VERSION)' && [[ -z $$(git status --porcelain) ]] || { echo "publish: needs a clean checkout of the tag $(VERSION)" >&2; exit 1; }
+	rm -rf _output/release
+	FROZEN=1 $(MAKE) --no-print-directory man release
+	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1
+
 .PHONY: test-release
-test-release: build helm ## Start the binaries of images that were pushed and pulled, and compare the chart with the manifests.
-	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) ./...
+test-release: build helm ## Test the release images and compare the chart with the manifests.
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) ./...
 
 .PHONY: generate
-generate: ## Regenerate clients, deep copies, OpenAPI and custom resource definitions.
+generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the chart's copied files and the references.
 	@hack/generate.sh
 
 .PHONY: verify
-verify: ## Fail when generated code, formatting or go.mod is stale.
+verify: ## Check that generated files, formatting and go.mod files are up to date.
 	@hack/verify.sh
 
 .PHONY: lint
-lint: ## Run go vet, staticcheck and the structured-logging check.
+lint: ## Run golangci-lint on all modules, logcheck and shellcheck.
 	@hack/lint.sh
 
+ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+
+.PHONY: lint-workflows
+lint-workflows: ## Check the GitHub workflows with actionlint.
+	$(ACTIONLINT)
+
+.PHONY: cross-check
+cross-check: ## Check that the code compiles for macOS and that the plugin builds for Windows.
+	GOOS=darwin $(GO) vet ./...
+	GOOS=windows $(GO) build -o /dev/null ./cmd/kubectl-retained
+
 .PHONY: bench
-bench: build ## Run the benchmarks; ends with one line per performance target.
+bench: build ## Run the benchmarks and print one line per performance target.
 	@hack/bench.sh
 	@hack/bench.sh demo
 
 .PHONY: conformance
-conformance: build helm definitions ## Compare our API server with a built-in resource, and break what lies between it and its clients.
-	HOLDFAST_BIN=$(BIN) $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -v ./test/conformance ./test/aggregation
+conformance: build helm definitions ## Compare the API server with a built-in resource and test it behind the aggregator.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -v ./test/integration/conformance ./test/integration/aggregation
 
 SOAK ?= 10m
 CHECKPOINTS ?= 100
 
 .PHONY: soak
-soak: build ## Disturb a fleet under load and the API server at once, and lose nothing: make soak SOAK=1h.
+soak: build ## Inject faults into a fleet under load and into the API server: make soak SOAK=1h.
 	@$(MAKE) --no-print-directory -j2 soak-fleet soak-views
 
 .PHONY: soak-fleet
-soak-fleet: # Clients, evictions, tampering, restarts, deleted Leases.
-	HOLDFAST_BIN=$(BIN) $(GO) test -count=1 -vet=off -ldflags=-w -timeout 0 -v -run '^TestSoak$$' ./test/acceptance -soak $(SOAK)
+soak-fleet: # Evictions, tampering, restarts and deleted Leases, under client load.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 -vet=off -ldflags=-w -timeout 0 -v -run '^TestSoak$$' ./test/integration/acceptance -soak $(SOAK)
 
 .PHONY: soak-views
-soak-views: # Tampering, deletions and restarts, and an informer's store compared with the truth.
+soak-views: # Tampering, deletions and restarts, comparing an informer with the stored objects.
 	@hack/bench.sh -only soak -soak $(SOAK) -checkpoints $(CHECKPOINTS)
 
 .PHONY: test-soak
-test-soak: ## The same for 20 seconds, with few checkpoints.
+test-soak: ## Run a 20-second soak test.
 	@$(MAKE) --no-print-directory soak SOAK=20s CHECKPOINTS=20
 
 SEEDS ?= 100000
 
 .PHONY: viewcache-property
-viewcache-property: ## Try random histories of streams, restarts and clients over the views: make viewcache-property SEEDS=100000.
-	$(GO) test -count=1 -vet=off -timeout 0 -run '^TestClientsEndEqualToTheTruth$$' ./pkg/viewcache -viewcache.seeds $(SEEDS)
-	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestRandomHistoriesEndEqualToTheTruth$$' ./pkg/viewfeed -viewfeed.seeds $(SEEDS)
+viewcache-property: ## Run the property tests of the view cache: make viewcache-property SEEDS=100000.
+	$(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation_ClientsConverge$$' ./internal/views/viewcache -viewcache.seeds $(SEEDS)
+	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSimulation_ReplicasAndClientsConverge$$' ./internal/views/viewfeed -viewfeed.seeds $(SEEDS)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Run the benchmarks in a cluster of their own and delete it, whatever happens.
-# Arguments are passed on: hack/bench.sh -only lists,memory
-# hack/bench.sh demo measures how soon the demo serves new routes.
+# Runs the benchmarks in a temporary development cluster, which is always deleted afterwards.
+#
+#	hack/bench.sh -only lists,memory   # arguments go to test/bench
+#	hack/bench.sh demo                 # measures how quickly the demo serves new routes
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,7 +18,7 @@ for b in devcluster holdfast-apiserver; do
 	}
 done
 
-# A short path: sockets of the cluster lie below it.
+# Keep the path short: the cluster creates Unix sockets below it.
 work=$(mktemp -d /tmp/hfbench.XXXXXX)
 readonly work
 export HOLDFAST_DEVCLUSTER=$work/c
@@ -38,7 +39,8 @@ go build -o "$work/bench" ./test/bench
 say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
 	set -- -only routes
-	# Only HAProxy 3.4 takes new backends at run time: hack/haproxy.sh experimental bin/haproxy
+	# Only HAProxy 3.4 adds backends at run time. Install it with: hack/haproxy.sh experimental
+	# bin/haproxy
 	[[ ! -x $bin/haproxy || $("$bin/haproxy" -v) != *" 3.4"* ]] || set -- -only routes,apps
 	hack/demo.sh up >"$work/up.log" || {
 		cat "$work/up.log" >&2
@@ -52,10 +54,10 @@ else
 	"$cluster" kubectl apply --server-side -k manifests/base/crd >/dev/null
 	"$cluster" kubectl wait --for=condition=Established --timeout=60s crd --all >/dev/null
 	"$cluster" kubectl apply --server-side -k test/bench/manifests >/dev/null
-	"$cluster" kubectl apply --server-side -f pkg/issuer/apiservice.yaml >/dev/null
+	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null
 fi
-# Inside the cluster's network, where nothing stands between client and servers.
-# In the background, because a trap waits for the end of what runs in front.
+# Run inside the cluster's network namespace, so that no port forwarding distorts the results. Run
+# in the background, because bash delays traps until a foreground command exits.
 "$cluster" exec -- "$work/bench" "$@" &
 running=$!
 wait "$running"

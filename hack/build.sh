@@ -1,19 +1,22 @@
 #!/usr/bin/env bash
-# Builds every binary into a directory, and says how long that will still take: with an
-# empty cache it compiles Kubernetes.
-#   hack/build.sh DIRECTORY LINKER-FLAGS
+# Builds all binaries into a directory and reports progress. With an empty build cache this
+# compiles Kubernetes, which takes about ten minutes.
+#
+#	hack/build.sh DIRECTORY LINKER-FLAGS
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly bin=$1 ldflags=$2 jobs=${JOBS:-2}
-# Compiler and linker end before their garbage matters: a tenth of the time went into collecting it.
+# The compiler and linker are short-lived. Disabling garbage collection saves about 10% of the
+# build time.
 export GOGC=off GOMEMLIMIT=2GiB
 
-# stale are the packages below a directory that are not in the cache.
+# stale lists the packages that are not in the build cache.
 stale() { (cd "$1" && go list -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$2"); }
 build() { (cd "$1" && go build -v -p "$jobs" -ldflags "$3" -o "$4" "$2") 2>&1; }
 
-# progress counts the packages that go build names, and passes on what else it says.
+# progress turns the package names that `go build -v` prints into progress lines and passes other
+# output through.
 progress() {
 	local total=$1 n=0 next=20 line left
 	while IFS= read -r line; do
@@ -27,12 +30,12 @@ progress() {
 	done
 }
 
-# Both download what they need, side by side.
-total=$({ stale test/cluster . & stale . ./cmd/... && wait $!; } | sort -u | wc -l)
-echo "build: $total packages have to be compiled"
+# Listing packages downloads their modules, so list both modules in parallel.
+total=$({ stale hack/devcluster . & stale . ./cmd/... && wait $!; } | sort -u | wc -l)
+echo "build: $total packages to compile"
 SECONDS=0
 {
 	build . ./cmd/... "$ldflags" "$bin/"
-	build test/cluster . "$(cat test/cluster/ldflags)" "$bin/devcluster"
+	build hack/devcluster . "$(cat hack/devcluster/ldflags)" "$bin/devcluster"
 } | progress "$total"
 ln -sf devcluster "$bin/kubectl"

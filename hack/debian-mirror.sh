@@ -1,11 +1,16 @@
 #!/usr/bin/env bash
-# Prints below which URL a mirror of Debian has debian/ and debian-security/: that of
-# DEBIAN_MIRROR, or the one that this machine uses.
+# Prints the base URL of a Debian mirror that serves debian/ and debian-security/. It uses
+# DEBIAN_MIRROR if set, and otherwise the mirror that apt is configured with. On other systems, such
+# as GitHub's Ubuntu runners, it uses the mirror of Debian's container image.
 set -euo pipefail
 
+# shellcheck disable=SC2016 # apt-get expands $(REPO_URI)
 mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 2>/dev/null | sed -n 's|/debian/$||p' | head -1)} || true
+if [[ -z $mirror ]] && command -v docker >/dev/null; then
+	mirror=$(docker run --rm debian:13-slim sed -n 's|^URIs: \(.*\)/debian$|\1|p' /etc/apt/sources.list.d/debian.sources) || true
+fi
 if [[ -z $mirror ]]; then
-	echo "debian-mirror: this machine uses no mirror of Debian; name one in DEBIAN_MIRROR" >&2
+	echo "debian-mirror: apt has no Debian mirror configured; set DEBIAN_MIRROR" >&2
 	exit 1
 fi
 echo "$mirror"

@@ -1,17 +1,19 @@
 #!/usr/bin/env bash
-# Copies the definitions of others' kinds in our manifests from their modules:
-# hack/definitions.sh DIRECTORY
+# Copies the third-party CRDs that the manifests use (cert-manager, Prometheus operator) out of
+# their Go modules.
+#
+#	hack/definitions.sh DIRECTORY
 set -euo pipefail
 
 readonly target=$1
 
-# get MODULE SUM FILE... takes files out of a module.
+# get MODULE SUM FILE... downloads a module, verifies its checksum and copies the files.
 get() {
 	local module=$1 sum=$2 marker found dir got file
 	shift 2
 	marker=$target/.${module//\//_}-$#
 	[[ -e $marker ]] && return
-	# Outside of any module, so that it becomes no module's dependency.
+	# Download outside the repository, so that go.mod does not change.
 	found=$(cd / && GO111MODULE=on GOFLAGS=-modcacherw go mod download -json "$module") || {
 		echo "definitions: cannot download $module: $found" >&2
 		exit 1

@@ -1,78 +1,76 @@
 #!/usr/bin/env bash
-# The demo's second act, on the running demo: nothing can be rendered, both
-# controllers die, and a new proxy starts from the checkpoint all the same. Then
-# everything is repaired. It may be run again and again.
+# Causes two outages in the running demo, and repairs each of them.
+#
+# Act 1: the template has a typo and both controllers die. The new leader renders with the last
+# known good template, so an application rollout and a new proxy both work.
+#
+# Act 2: the block list, which the demo does not retain, is unreachable and both controllers die.
+# The new leader cannot render anything, so it starts a new proxy from the checkpoint.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly cluster=$PWD/bin/devcluster
-readonly fleet=edge web=web template=edge source=blocklist host=shop.example
+readonly fleet=edge web=web template=edge host=shop.example
 readonly controllers=app.kubernetes.io/name=holdfast-controller
 readonly proxies=app.kubernetes.io/name=holdfast-proxy
-# What a step may take before it is a failure. The longest, a new leader after a
-# sudden death, takes about 20 s here.
+readonly correct='timeout server 60s' typo='timeout sever 60s'
+# The timeout for each step, in seconds. The slowest step, a leader election after a crash, takes
+# about 20 s.
 readonly limit=90
 readonly began=${EPOCHREALTIME/[.,]/}
-# Set on the way: when the controllers died, the new proxy, what the summary
-# says, and whether there is something to repair.
-killed=0 added='' ready_after='' repaired_after='' broken=''
+killed_at=0 new_proxy='' needs_repair=''
 
-# elapsed is the time since the start, or since the given moment, in seconds.
+now() { echo "${EPOCHREALTIME/[.,]/}"; }
+# elapsed prints the seconds since the given result of now.
 elapsed() {
-	local us=$((${EPOCHREALTIME/[.,]/} - ${1:-$began}))
+	local us=$(($(now) - $1))
 	printf '%d.%d' $((us / 1000000)) $((us / 100000 % 10))
 }
-say() { printf '%6s s  %s\n' "$(elapsed)" "$*"; }
+say() { printf '%6s s  %s\n' "$(elapsed "$began")" "$*"; }
 die() {
 	printf 'demo-outage: %s\n' "$*" >&2
 	exit 1
 }
 kube() { "$cluster" kubectl "$@"; }
-run() {
-	printf '\n$ kubectl %s\n' "$*"
-	kube "$@"
+
+# show_status ignores the plugin's exit code, which is not 0 during an outage.
+show_status() {
+	printf '\n$ kubectl retained status -n %s\n' "$fleet"
+	PATH=$PWD/bin:$PATH kube retained status -n "$fleet" || true
 	echo
 }
 
-# status shows the plugin's screen. Its exit code is an answer, and no failure.
-status() {
-	PATH=$PWD/bin:$PATH run retained status -n "$fleet" || true
-}
-
-# await WHAT CHECK... polls until the check succeeds.
+# await DESCRIPTION COMMAND... repeats the command until it succeeds.
 await() {
 	local what=$1 deadline=$((SECONDS + limit))
 	shift
 	until "$@"; do
-		((SECONDS < deadline)) || die "$what: not within $limit s; more: $cluster kubectl -n $fleet get pods,events"
+		((SECONDS < deadline)) || die "timed out waiting for $what; for details run: $cluster kubectl -n $fleet get pods,events"
 		sleep 0.2
 	done
 }
 
-# Questions to the cluster. An answer that cannot be had is an empty one: the
-# next poll asks again, and await has the last word.
+# These queries print nothing if the request fails, because await retries them.
 field() { kube -n "$fleet" get "$1" "$2" -o "jsonpath=$3" 2>/dev/null || true; }
 condition() { field haproxytemplateconfig "$template" "{.status.conditions[?(@.type==\"$1\")].$2}"; }
-pods() { kube -n "$fleet" get pods -l "$1" -o "jsonpath={range .items[*]}{.metadata.name}{\"\\n\"}{end}" 2>/dev/null || true; }
-ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == "$2/$2" && $(pods "$3" | wc -l) == "$2" ]]; }
-pod_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
-intent() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
-validated() { [[ $(condition Validated status) == "$1" ]]; }
-current() { [[ $(condition HTTPResourcesCurrent status) == "$1" ]]; }
-source_gone() {
+pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}' 2>/dev/null || true; }
+
+condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
+intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
+pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
+pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
+two_are_ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == 2/2 ]] && pod_count_is "$2" 2; }
+blocklist_is_stopped() {
 	local left
-	left=$(kube -n "$web" get pods -l "app=$source" -o name) && [[ -z $left ]]
+	left=$(kube -n "$web" get pods -l app=blocklist -o name) && [[ -z $left ]]
 }
 
-# leader is the living pod that holds the Lease, if there is one.
-leader() {
-	local holder
-	holder=$(field lease "$template-leader" '{.spec.holderIdentity}')
-	pods "$controllers" | grep -Fx "${holder%%_*}" || true
-}
+lease_holder() { field lease "$template-leader" '{.spec.holderIdentity}' | cut -d_ -f1; }
+# leader prints the holder of the Lease if its pod exists.
+leader() { pods "$controllers" | grep -Fx "$(lease_holder)" || true; }
 has_leader() { [[ -n $(leader) ]]; }
 
-# gauge is what the leader itself shows.
+# gauge prints the leader's metric that is 1 while a checkpoint is in use.
 gauge() {
 	local ip
 	ip=$(field pod "$(leader)" '{.status.podIP}')
@@ -80,124 +78,169 @@ gauge() {
 }
 gauge_is() { [[ $(gauge) == "haptic_retained_config_active $1" ]]; }
 
-# active_event is the newest event that says so and is not of an earlier run.
-active_event() {
-	kube -n "$fleet" get events --field-selector "reason=RetainedConfigActive" --sort-by=.lastTimestamp \
-		-o "jsonpath={range .items[*]}{.lastTimestamp} {.message}{\"\\n\"}{end}" |
+# recovery_event prints the newest RetainedConfigActive event since the given time.
+recovery_event() {
+	kube -n "$fleet" get events --field-selector reason=RetainedConfigActive --sort-by=.lastTimestamp \
+		-o 'jsonpath={range .items[*]}{.lastTimestamp} {.message}{"\n"}{end}' |
 		awk -v since="$1" '$1 >= since' | tail -1 | cut -d' ' -f2-
 }
-has_event() { [[ -n $(active_event "$1") ]]; }
+has_recovery_event() { [[ -n $(recovery_event "$1") ]]; }
 
-# served asks a proxy for a host, as a client would.
-served() {
+# request sends an HTTPS request through the given proxy.
+request() {
 	local ip
 	ip=$(field pod "$1" '{.status.podIP}')
 	kube -n "$web" get secret web-tls -o jsonpath='{.data.ca\.crt}' | base64 -d |
 		"$cluster" exec -- curl -sS --fail --max-time 5 --cacert /dev/stdin --resolve "$host:8443:$ip" "https://$host:8443/"
 }
 
-# as_it_was is what the demo is left in, and what this begins with.
-as_it_was() { ready proxy 2 "$proxies" && ready holdfast-controller 2 "$controllers" && gauge_is 0 && intent Recoverable True && intent Active False; }
-
-# restore repairs what an end in the middle of it would leave.
-restore() {
-	[[ -n $broken ]] || return 0
-	say "this ended early, repairing: the source is started again, and there are two proxies"
-	kube -n "$web" scale "deployment/$source" --replicas=1 >/dev/null || true
-	kube -n "$fleet" scale deployment/proxy --replicas=2 >/dev/null || true
+# show_traffic sends one request through every proxy.
+show_traffic() {
+	local proxy response
+	for proxy in $(pods "$proxies"); do
+		response=$(request "$proxy") || die "$proxy does not serve $host"
+		say "https://$host/ through $proxy: $response"
+	done
 }
 
-check_start() {
-	[[ -x $cluster ]] && "$cluster" status >/dev/null 2>&1 || die "no demo is running: make demo"
-	[[ $(kube -n "$web" get deployment "$source" -o 'jsonpath={.status.readyReplicas}' 2>/dev/null) == 1 ]] ||
-		die "the source $web/$source does not run: make demo starts what is missing"
-	say "the demo as it should be: two proxies, two controllers, a checkpoint that would be used"
-	await "the demo is not as make demo leaves it" as_it_was
+# served_without PODS succeeds if every proxy responds from a pod that is not in the list.
+served_without() {
+	local proxy response
+	for proxy in $(pods "$proxies"); do
+		response=$(request "$proxy" 2>/dev/null) && ! grep -qF "$1" <<<"$response" || return 1
+	done
 }
 
-break_source() {
-	say "breaking the critical document: its server, $web/$source, is scaled to zero"
-	kube -n "$web" scale "deployment/$source" --replicas=0 >/dev/null
-	await "the source's pod did not end" source_gone
-	await "the leader did not notice that the document is gone" current False
-	say "the leader has noticed: $(condition HTTPResourcesCurrent message)"
-	validated True || die "rendering failed although both controllers hold what they fetched"
-	say "both controllers hold what they fetched, so they go on rendering; only new ones cannot"
+is_healthy() {
+	two_are_ready proxy "$proxies" && two_are_ready holdfast-controller "$controllers" &&
+		condition_is Validated True && gauge_is 0 && intent_is Recoverable True && intent_is Active False
+}
+
+# edit_template OLD NEW replaces text in the template. It fails if it conflicts with a status update.
+edit_template() {
+	kube -n "$fleet" get haproxytemplateconfig "$template" -o json | sed "s/$1/$2/" | kube replace -f - >/dev/null 2>&1
+}
+scale() { kube -n "$1" scale "deployment/$2" --replicas="$3" >/dev/null; }
+
+repair_on_exit() {
+	[[ -n $needs_repair ]] || return 0
+	say "stopped early; restoring the template, the block list and the number of proxies"
+	scale "$web" blocklist 1 || true
+	scale "$fleet" proxy 2 || true
+	await "the template to be restored" edit_template "$typo" "$correct"
 }
 
 kill_controllers() {
-	local names dead holder
-	mapfile -t names < <(pods "$controllers")
-	((${#names[@]} == 2)) || die "there are ${#names[@]} controllers to kill, want two"
-	dead=$(leader)
-	say "killing both controllers at once and without grace, the leader $dead among them"
-	killed=${EPOCHREALTIME/[.,]/}
-	kube -n "$fleet" delete pod "${names[@]}" --grace-period=0 --force >/dev/null 2>&1 || die "the controllers could not be deleted"
-	has_leader && die "a living controller leads right after all were killed"
-	holder=$(field lease "$template-leader" '{.spec.holderIdentity}')
-	[[ ${holder%%_*} == "$dead" ]] || die "the leader had time to give the Lease back, so this was no sudden death"
-	say "no controller leads: the Lease still names the dead $dead and must run out"
-	status
+	local old_leader
+	old_leader=$(leader)
+	say "killing both controllers"
+	killed_at=$(now)
+	kube -n "$fleet" delete pods -l "$controllers" --grace-period=0 --force >/dev/null 2>&1 || die "cannot delete the controllers"
+	[[ $(lease_holder) == "$old_leader" ]] || die "the leader released its Lease, so this was not a crash"
+	say "there is no leader until the Lease of $old_leader expires"
 }
 
-# start_proxy scales to three, sees the new one wait, and then start.
-start_proxy() {
-	local before since=$1
+await_leader() {
+	await "a new leader" has_leader
+	say "$(leader) is the new leader, $(elapsed "$killed_at") s after the kill"
+}
+
+# add_proxy scales the proxies to three and sets new_proxy.
+add_proxy() {
+	local before
 	before=$(pods "$proxies")
-	say "scaling the proxies from two to three"
-	kube -n "$fleet" scale deployment/proxy --replicas=3 >/dev/null
-	await "there is no third proxy" has_third
-	added=$(pods "$proxies" | grep -Fxv "$before")
-	run -n "$fleet" get pods -l "$proxies"
-	await "no controller came to lead" has_leader
-	say "a new controller leads: $(leader), $(elapsed "$killed") s after the kill"
-	await "the new leader renders, though it never fetched the document" validated False
+	say "adding a third proxy"
+	scale "$fleet" proxy 3
+	await "the third proxy to be created" pod_count_is "$proxies" 3
+	new_proxy=$(pods "$proxies" | grep -Fxv "$before")
+}
+
+await_new_proxy() {
+	await "$new_proxy to become Ready" pod_is_ready "$new_proxy"
+	say "the new proxy $new_proxy is Ready, $(elapsed "$killed_at") s after the kill"
+}
+
+# finish_act waits for a repair to take effect, and removes the third proxy.
+finish_act() {
+	local repaired_at
+	repaired_at=$(now)
+	await "the template to be valid" condition_is Validated True
+	await "the fallback to end" condition_is UsingLastKnownGood False
+	await "the checkpoint to be out of use" gauge_is 0
+	say "back to normal, $(elapsed "$repaired_at") s after the repair"
+	scale "$fleet" proxy 2
+	await "the demo to be healthy" is_healthy
+}
+
+act_one() {
+	local old_pods
+	printf '\nAct 1: a typo in the template\n\n'
+	say "changing \"$correct\" to \"$typo\""
+	await "the template to be updated" edit_template "$correct" "$typo"
+	await "the typo to be reported" condition_is Validated False
+	say "the template is rejected: $(condition Validated message)"
+	await "the fallback to be reported" condition_is UsingLastKnownGood True
+	say "$(condition UsingLastKnownGood message)"
+	kill_controllers
+	show_traffic
+	await_leader
+
+	say "rolling out the application"
+	old_pods=$(pods app=shop "$web")
+	kube -n "$web" rollout restart deployment/shop >/dev/null
+	add_proxy
+	kube -n "$web" rollout status deployment/shop --timeout="${limit}s" >/dev/null
+	await_new_proxy
+	await "the application's new pods to be served" served_without "$old_pods"
+	say "all three proxies serve the application's new pods"
+	show_traffic
+	show_status
+
+	say "correcting the typo"
+	await "the template to be updated" edit_template "$typo" "$correct"
+	finish_act
+}
+
+act_two() {
+	local since
+	printf '\nAct 2: nothing can be rendered\n\n'
+	since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
+	say "stopping the server of the block list, which is critical and has retain: false"
+	scale "$web" blocklist 0
+	await "the block list's server to stop" blocklist_is_stopped
+	await "the failed fetch to be reported" condition_is HTTPResourcesCurrent False
+	say "the leader reports: $(condition HTTPResourcesCurrent message)"
+	condition_is Validated True || die "rendering failed although the leader has the block list in memory"
+	say "only the running controllers still have the block list"
+	kill_controllers
+	add_proxy
+	await_leader
+	await "the render failure to be reported" condition_is Validated False
 	say "it cannot render: $(condition Validated message)"
-	await "no event says that the checkpoint is in use" has_event "$since"
-	say "event RetainedConfigActive: $(active_event "$since")"
-	await "the new proxy $added did not become Ready from the checkpoint" pod_ready "$added"
-	ready_after=$(elapsed "$killed")
-	say "the new proxy $added is Ready, $ready_after s after the kill"
-}
-has_third() { [[ $(pods "$proxies" | wc -l) == 3 ]]; }
+	await "the event RetainedConfigActive" has_recovery_event "$since"
+	say "event RetainedConfigActive: $(recovery_event "$since")"
+	await_new_proxy
+	await "the gauge to report the checkpoint" gauge_is 1
+	say "the leader's metrics: $(gauge)"
+	await "the DeploymentIntent to report the checkpoint" intent_is Active True
+	show_traffic
+	show_status
 
-show_outage() {
-	await "the gauge does not say that a checkpoint is in use" gauge_is 1
-	say "gauge of the leader: $(gauge)"
-	await "the view does not say that a checkpoint is in use" intent Active True
-	status
-	local answer
-	answer=$(served "$added") || die "the new proxy $added does not serve $host"
-	say "curl https://$host:8443/ through the new proxy: $answer"
+	say "starting the server of the block list"
+	scale "$web" blocklist 1
+	finish_act
 }
 
-repair() {
-	local at=${EPOCHREALTIME/[.,]/}
-	say "repairing the source"
-	kube -n "$web" scale "deployment/$source" --replicas=1 >/dev/null
-	await "rendering did not come back" validated True
-	await "the gauge did not go back" gauge_is 0
-	await "the view did not go back" intent Active False
-	repaired_after=$(elapsed "$at")
-	say "the leader renders again, $repaired_after s after the repair; gauge: $(gauge)"
-	say "scaling the proxies back to two"
-	kube -n "$fleet" scale deployment/proxy --replicas=2 >/dev/null
-	await "the demo did not become as it was" as_it_was
-	broken=''
-	status
-}
+"$cluster" status >/dev/null 2>&1 || die "the demo is not running: run make demo"
+[[ $(kube -n "$web" get deployment blocklist -o 'jsonpath={.status.readyReplicas}' 2>/dev/null) == 1 ]] ||
+	die "the block list's server is not running: run make demo"
+await "the demo to be healthy" is_healthy
 
-trap restore EXIT
+trap repair_on_exit EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-check_start
-# Events have whole seconds, and one of an earlier run may be of this very second.
-sleep 1
-since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
-broken=yes
-break_source
-kill_controllers
-start_proxy "$since"
-show_outage
-repair
-say "done: the new proxy was Ready $ready_after s after the kill, everything back $repaired_after s after the repair; the demo is as it was"
+needs_repair=yes
+act_one
+act_two
+needs_repair=''
+say "done; the demo is healthy again"

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The demo: a control plane, the controller, the API server and a proxy fleet
-# on this machine, ending with one checkpoint shown by kubectl. With CONTEXT, one of
-# your kubeconfig, all but the control plane goes into that cluster, which pulls the
-# images from REGISTRY.
+# Runs the demo: a control plane, the controllers, the API server and a proxy fleet on this
+# machine. It ends by showing a checkpoint with kubectl.
+#
+# If CONTEXT names a kubeconfig context, the demo is installed in that cluster instead, and its
+# images are pushed to REGISTRY.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,7 +18,7 @@ if [[ -n $context ]]; then
 else
 	readonly kubectl=("$cluster" kubectl)
 fi
-images='' # what sed makes of their names in the manifests
+images='' # sed script that replaces the image names in the manifests
 
 say() { printf 'demo: %s\n' "$*"; }
 die() {
@@ -25,7 +26,7 @@ die() {
 	exit 1
 }
 kube() { "${kubectl[@]}" "$@"; }
-# apply applies a directory of manifests.
+# apply applies a kustomize directory.
 apply() { kube kustomize "$1" | sed -E "$images" | kube apply --server-side --force-conflicts "${@:2}" -f - >/dev/null; }
 
 require() {
@@ -36,8 +37,8 @@ require() {
 	done
 }
 
-# claim marks the cluster of the context, for demo-down. It refuses where there is something
-# of the same name, which would be changed now and deleted then.
+# claim labels the target cluster as holding the demo, which demo-down checks. It fails if the
+# cluster already has objects that the demo would overwrite and later delete.
 claim() {
 	claimed && return
 	local taken
@@ -47,7 +48,7 @@ claim() {
 }
 claimed() { [[ -n $(kube get namespace -l "$mark" -o name) ]]; }
 
-# push builds images for the nodes of the cluster, pushes them, and has manifests name them.
+# push builds and pushes images for the architectures of the cluster's nodes, and sets $images.
 push() {
 	local image name
 	ARCHS=$(kube get nodes -o jsonpath='{range .items[*]}{.status.nodeInfo.architecture}{"\n"}{end}' | sort -u | xargs) \
@@ -58,13 +59,13 @@ push() {
 	done <_output/demo/digests.txt
 }
 
-# certificate issues the certificate of the two hosts once; a second run keeps it.
+# certificate creates the TLS certificate for the demo hosts, unless it exists.
 certificate() {
 	if kube -n "$web" get secret web-tls >/dev/null 2>&1; then
-		say "the certificate of the two hosts is there already"
+		say "the TLS certificate for the demo hosts already exists"
 		return
 	fi
-	say "issuing a certificate for the two hosts"
+	say "creating a TLS certificate for the demo hosts"
 	local dir sans
 	dir=$(mktemp -d)
 	# shellcheck disable=SC2064
@@ -78,29 +79,29 @@ certificate() {
 }
 
 install() {
-	say "applying custom resource definitions"
+	say "applying CRDs"
 	apply manifests/base/crd
 	kube wait --for=condition=Established --timeout=30s crd --all >/dev/null
-	# First what the template reads, so that the first output is a complete one.
+	# Apply the template's inputs first, so that the first output is complete.
 	say "applying two web applications with their Ingresses"
 	apply manifests/overlays/demo/web
 	certificate
 	rollout "$web" shop
 	rollout "$web" blog
 	if [[ -n $context ]]; then
-		say "applying what docs/install.md has for a cluster without HAPTIC"
+		say "installing Holdfast in full mode"
 		apply manifests/overlays/full
 		apply manifests/examples -n "$fleet"
 		return
 	fi
-	say "applying the list of denied addresses"
+	say "applying the server for the IP block list"
 	apply manifests/overlays/demo/blocklist
 	rollout "$web" blocklist
-	say "applying the issuer of certificates, API server, controllers and proxies"
+	say "applying the certificate issuers, API server, controllers and proxies"
 	apply manifests/overlays/demo
 }
 
-# rollout waits for a Deployment, and shows what is known of it if it does not come.
+# rollout waits for a Deployment. If it does not become ready, it prints pods, events and logs.
 rollout() {
 	local namespace=$1 deployment=$2
 	if kube -n "$namespace" rollout status "deployment/$deployment" --timeout=180s >/dev/null; then
@@ -111,7 +112,7 @@ rollout() {
 		kube -n "$namespace" get events --field-selector type=Warning --sort-by=.lastTimestamp | tail -5
 		kube -n "$namespace" logs "deployment/$deployment" --all-containers --tail=5
 	} >&2 || true
-	die "$deployment did not become ready; more: ${kubectl[*]} -n $namespace describe pods"
+	die "$deployment did not become ready; for details run: ${kubectl[*]} -n $namespace describe pods"
 }
 
 wait_ready() {
@@ -121,19 +122,20 @@ wait_ready() {
 	rollout "$system" holdfast-apiserver
 	rollout "$fleet" holdfast-controller
 	rollout "$fleet" proxy
-	kube wait --for=create --timeout=60s "apiservice/$api" >/dev/null || die "the issuer did not create the API service"
-	kube wait --for=condition=Available --timeout=60s "apiservice/$api" >/dev/null || die "the API service did not become available"
-	say "waiting for a checkpoint that verifies and would be used"
+	kube wait --for=create --timeout=60s "apiservice/$api" >/dev/null || die "the issuer did not create the APIService"
+	kube wait --for=condition=Available --timeout=60s "apiservice/$api" >/dev/null || die "the APIService did not become available"
+	say "waiting for a recoverable checkpoint"
 	local deadline=$((SECONDS + 60))
-	until [[ $(kube -n "$fleet" get retainedcheckpoints -o jsonpath='{.items[*].status.conditions[?(@.type=="Recoverable")].status}') == *True* ]]; do
-		((SECONDS < deadline)) || die "no recoverable checkpoint after a minute: ${kubectl[*]} -n $fleet get rckpt -o wide"
+	until [[ -n $(kube -n "$fleet" get retainedcheckpoints --field-selector status.state=Recoverable -o name) ]]; do
+		((SECONDS < deadline)) || die "no recoverable checkpoint after a minute: ${kubectl[*]} -n $fleet get rckpt"
 		sleep 0.5
 	done
 }
 
-# routes_of_newest names the object that stores the newest checkpoint's map of routes.
+# routes_of_newest prints the name of the HAProxyMapFile that holds the newest checkpoint's
+# routes.
 routes_of_newest() {
-	kube -n "$fleet" get retainedcheckpoints -o jsonpath='{.items[?(@.status.position=="Newest")].status.artifacts[?(@.name=="maps/prefix.map")].object.name}'
+	kube -n "$fleet" get retainedcheckpoints -o jsonpath='{.items[?(@.status.position=="Newest")].status.storedFiles[?(@.name=="maps/prefix.map")].object.name}'
 }
 
 show() {
@@ -146,11 +148,11 @@ show() {
 	if [[ -n $context ]]; then
 		cat <<-TEXT
 
-			Ask a proxy:
+			Send a request through a proxy:
 			  ${kubectl[*]} -n $fleet port-forward service/proxy 8443:443 &
 			  curl --insecure --connect-to ::127.0.0.1:8443 https://${hosts[0]}:8443/
 
-			Delete everything again: make demo-down CONTEXT=$context
+			Delete the demo: make demo-down CONTEXT=$context
 		TEXT
 		return
 	fi
@@ -164,8 +166,8 @@ show() {
 
 Look around:
   eval "\$(make -s demo-env)"           # this demo's kubectl and KUBECONFIG
-  kubectl get rckpt -A -o wide
-  kubectl retained verify -n $fleet        # the same verdicts, without the API server
+  kubectl describe rckpt -n $fleet
+  kubectl retained verify -n $fleet        # verify the checkpoints without the API server
   kubectl explain retainedcheckpoints.status --api-version=retained.haproxy-haptic.org/v1alpha1
 
 Three things to try:
@@ -176,14 +178,14 @@ Three things to try:
   3. Delete the leader, and see the other controller take over without a reload:
        kubectl -n $fleet delete pod \$(kubectl -n $fleet get lease edge-leader -o jsonpath='{.spec.holderIdentity}' | cut -d_ -f1)
 
-Second act, while nothing can be rendered: make demo-outage
+See it survive an outage: make demo-outage
 Stop and delete everything: make demo-down
 TEXT
 }
 
 up() {
 	if [[ -n $context ]]; then
-		[[ -n ${REGISTRY:-} ]] || die "REGISTRY is missing, from which the cluster pulls images: make demo CONTEXT=$context REGISTRY=registry.example/you"
+		[[ -n ${REGISTRY:-} ]] || die "set REGISTRY to a registry that the cluster can pull from: make demo CONTEXT=$context REGISTRY=registry.example/you"
 		claim
 		push
 	else
@@ -197,14 +199,14 @@ up() {
 
 down() {
 	if [[ -z $context ]]; then
-		if [[ -x $cluster ]]; then "$cluster" down; else say "nothing was built, so nothing runs"; fi
+		if [[ -x $cluster ]]; then "$cluster" down; else say "the demo is not running"; fi
 		return
 	fi
 	if ! claimed; then
 		say "there is no demo in the cluster of context $context"
 		return
 	fi
-	# As docs/install.md has it, and what marks the demo last.
+	# Delete in the order of docs/install.md. The namespace with the demo's label goes last.
 	kube delete --ignore-not-found apiservice "$api"
 	kube delete --ignore-not-found namespace "$fleet"
 	kube delete --ignore-not-found -k manifests/overlays/full
@@ -217,7 +219,8 @@ up) up ;;
 env)
 	[[ -x $cluster ]] || die "bin/devcluster is missing: run make demo"
 	"$cluster" env
-	# Our kubectl lies here too, and beside it the plugin that kubectl finds by PATH.
+	# bin/ holds kubectl and the plugin, which kubectl finds through PATH.
+	# shellcheck disable=SC2016 # the caller's shell expands $PATH
 	printf 'export PATH="%s":"$PATH"\n' "$bin"
 	;;
 down) down ;;

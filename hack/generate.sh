@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Regenerates everything under generated/, the zz_generated files, the custom
-# resource definitions and the API reference. Generators are pinned in hack/tools.
+# Regenerates generated/, the zz_generated files, the CRDs, parts of the chart and the API
+# reference. The generators are pinned in hack/tools.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,26 +17,27 @@ mkdir -p "$tools"
 echo "generate: deep copies"
 "$tools/deepcopy-gen" --go-header-file "$header" --output-file zz_generated.deepcopy.go "$stored" "$views"
 
-echo "generate: custom resource definitions"
+echo "generate: CRDs"
 rm -rf manifests/base/crd/*_*.yaml
 "$tools/controller-gen" crd paths=./pkg/apis/haptic/... output:crd:dir=manifests/base/crd
 
 echo "generate: Helm chart"
-(cd hack/release && go build -o "$tools/chart" ./chart)
-"$tools/chart" manifests charts/holdfast/templates/manifests
+hack/generate-chart.sh
 
 echo "generate: API reference"
 "$tools/crd-ref-docs" --log-level ERROR --config hack/apidocs/config.yaml --renderer markdown \
 	--templates-dir hack/apidocs --source-path ./pkg/apis/haptic --output-path docs/api.md
 
 echo "generate: OpenAPI"
+# Without --readonly-pkg, a run as root overwrites files in the Go module cache.
+upstream=(k8s.io/apimachinery/pkg/{apis/meta/v1,runtime,version})
 "$tools/openapi-gen" --go-header-file "$header" \
 	--output-dir generated/openapi --output-pkg "$module/generated/openapi" \
 	--output-file zz_generated.openapi.go \
 	--output-model-name-file zz_generated.model_name.go \
 	--report-filename hack/api-violations.txt \
-	"$stored" "$views" \
-	k8s.io/apimachinery/pkg/apis/meta/v1 k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/version
+	"${upstream[@]/#/--readonly-pkg=}" \
+	"$stored" "$views" "${upstream[@]}"
 
 echo "generate: clientset, listers, informers"
 rm -rf generated/clientset generated/listers generated/informers

@@ -1,36 +1,55 @@
 #!/usr/bin/env bash
-# Pins HAProxy and the packages that it needs to run, as Debian has them today:
-#   hack/haproxy-lock.sh 3.2
-# writes hack/release/haproxy-3.2.lock. apt checks the signature.
+# Pins the current Debian packages of HAProxy and its runtime libraries. apt verifies the
+# archive's signature.
+#
+#	hack/haproxy-lock.sh 3.2   # writes hack/release/haproxy-3.2.lock
+#
+# Builds run this script when the mirror no longer has a pinned package. Set FROZEN=1 to make them
+# fail instead, so that a release contains only the packages that its commit pins.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly version=${1:?a version of HAProxy, such as 3.2} lock=hack/release/haproxy-$1.lock
 case $version in
 3.0) suite=trixie ;;
-3.2) suite=forky ;;
+3.2 | 3.4) suite=forky ;;
 *)
-	echo "haproxy-lock: no suite of Debian is known for HAProxy $version; there are 3.0 and 3.2" >&2
+	echo "haproxy-lock: HAProxy $version is not supported; use 3.0, 3.2 or 3.4" >&2
 	exit 2
 	;;
 esac
+if [[ -n ${FROZEN:-} ]]; then
+	echo "haproxy-lock: $lock is out of date; run hack/haproxy-lock.sh $version and commit the result" >&2
+	exit 1
+fi
+readonly keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+if [[ ! -f $keyring ]]; then
+	echo "haproxy-lock: cannot update $lock without the package debian-archive-keyring" >&2
+	exit 1
+fi
 mirror=$(hack/debian-mirror.sh)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-keys='signed-by=/usr/share/keyrings/debian-archive-keyring.gpg'
+keys=signed-by=$keyring
 cat >"$dir/sources.list" <<LIST
 deb [$keys] $mirror/debian $suite main
 deb [$keys] $mirror/debian-security $suite-security main
 LIST
+touch "$dir/preferences"
+if [[ $version == 3.4 ]]; then
+	# Only experimental has 3.4. It is not a complete suite, so the libraries come from testing.
+	echo "deb [$keys] $mirror/debian experimental main" >>"$dir/sources.list"
+	printf 'Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n' >"$dir/preferences"
+fi
 
 for arch in amd64 arm64; do
 	mkdir -p "$dir/$arch/lists/partial" "$dir/$arch/archives/partial"
 	touch "$dir/$arch/status"
 	options=(-o Dir::Etc::sourcelist="$dir/sources.list" -o Dir::Etc::sourceparts=/dev/null -o Dir::State::lists="$dir/$arch/lists"
-		-o Dir::State::status="$dir/$arch/status" -o Dir::Cache="$dir/$arch" -o APT::Architecture=$arch -o APT::Architectures=$arch
-		-o APT::Sandbox::User=root -o Acquire::Languages=none -o Acquire::Check-Valid-Until=false)
+		-o Dir::State::status="$dir/$arch/status" -o Dir::Cache="$dir/$arch" -o APT::Architecture="$arch" -o APT::Architectures="$arch"
+		-o Dir::Etc::preferences="$dir/preferences" -o APT::Sandbox::User=root -o Acquire::Languages=none -o Acquire::Check-Valid-Until=false)
 	apt-get "${options[@]}" update >&2
-	# HAProxy's libraries and theirs. What else it depends on is for services of a machine.
+	# Follow library dependencies only. The others are needed to run HAProxy as a system service.
 	packages=$(apt-cache "${options[@]}" depends --recurse --important haproxy | awk '
 		/^[^ ]/ { from = $1 }
 		/Depends: / && $NF ~ /^(lib|gcc-|zlib)/ && !/gconv/ { to[from] = to[from] " " $NF }

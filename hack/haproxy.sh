@@ -1,61 +1,59 @@
 #!/usr/bin/env bash
-# Puts the HAProxy of another Debian suite at a path, ready to run on this machine:
-#   hack/haproxy.sh trixie|forky|experimental FILE
-# These are 3.0, 3.2 and 3.4. With bin/haproxy as FILE, everything in the development
-# cluster runs that version until the file is deleted.
+# Installs HAProxy from the packages that the images contain, so that it runs on this machine.
 #
-# Each suite lives in a directory that debootstrap makes once (root; about 230 MiB):
-#   HAPROXY_DIR  where they are kept
+#	hack/haproxy.sh 3.0|3.2|3.4 FILE
+#
+# hack/release/haproxy-VERSION.lock pins the packages. Their libraries go to FILE.root. If FILE is
+# bin/haproxy, the development cluster uses that version until you delete the file.
 set -euo pipefail
 
-readonly suite=${1:?a suite} file=${2:?a file}
-readonly cache=${HAPROXY_DIR:-/var/cache/holdfast}
-readonly dir=$cache/haproxy-$suite
+file=$(realpath -m "${2:?usage: hack/haproxy.sh VERSION FILE}")
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+readonly file version=$1 lock=hack/release/haproxy-$1.lock root=$file.root cache=_output/debs
 
-say() { echo "haproxy: $*" >&2; }
-
-for tool in debootstrap patchelf; do
-	command -v $tool >/dev/null || {
-		say "$tool is not installed (apt-get install $tool)"
-		exit 1
-	}
-done
-
-# build makes the directory. The last word of debootstrap names the script: older ones
-# have none for a suite that came after them.
-build() {
-	if [[ $suite != experimental ]]; then
-		debootstrap --variant=minbase --include=haproxy "$suite" "$1" "" sid
-		return
-	fi
-	# No whole system: a few packages on top of testing.
-	cp -a "$cache/haproxy-forky" "$1"
-	sed 's/ forky / experimental /' "$1/etc/apt/sources.list" >"$1/etc/apt/sources.list.d/experimental.list"
-	cp /etc/resolv.conf "$1/etc/resolv.conf"
-	# A mirror of these suites that lags behind is as good.
-	chroot "$1" apt-get -o Acquire::Check-Valid-Until=false update
-	DEBIAN_FRONTEND=noninteractive chroot "$1" apt-get install -y --no-install-recommends -t experimental haproxy
+fail() {
+	echo "haproxy: $*" >&2
+	exit 1
 }
 
-if [[ ! -x $dir/usr/sbin/haproxy ]]; then
-	[[ $suite != experimental ]] || "$0" forky /dev/null
-	say "building $dir, once"
-	# Under another name first: a directory that was given up half-way is no system.
-	rm -rf "$dir.part"
-	mkdir -p "$cache"
-	(set -e; build "$dir.part") >"$dir.log" 2>&1 &
-	wait $! || { # not in a condition itself, where -e would not hold
-		tail -5 "$dir.log" >&2
-		exit 1
-	}
-	mv "$dir.part" "$dir"
+[[ -f $lock ]] || fail "HAProxy $version is not supported; use 3.0, 3.2 or 3.4"
+if [[ -x $file ]] && cmp -s "$lock" "$root/lock"; then
+	exit 0
 fi
+for tool in curl dpkg patchelf; do
+	command -v $tool >/dev/null || fail "$tool is not installed; run hack/install-deps.sh"
+done
+arch=$(dpkg --print-architecture)
+grep -q "^$arch " "$lock" || fail "$lock has no packages for $arch"
 
-[[ $file != /dev/null ]] || exit 0
-# With its own loader and libraries, wherever it is started.
-patched=$(mktemp "$file.XXXX")
-cp "$dir/usr/sbin/haproxy" "$patched"
-patchelf --force-rpath --set-interpreter "$dir"/lib64/ld-linux-*.so.* \
-	--set-rpath "$(printf '%s:' "$dir"/lib/*-linux-gnu "$dir"/usr/lib/*-linux-gnu)" "$patched"
-chmod 755 "$patched"
-mv "$patched" "$file"
+matches() { [[ -f $1 ]] && sha256sum --check --status <<<"$2  $1"; }
+
+# unpack downloads, verifies and extracts the packages. It returns 1 if the mirror lacks one.
+unpack() {
+	local sum path deb status mirror=''
+	rm -rf "$file" "$root"
+	mkdir -p "$root" "$cache"
+	while read -r _ _ _ sum path; do
+		deb=$cache/${path##*/}
+		if ! matches "$deb" "$sum"; then
+			mirror=${mirror:-$(hack/debian-mirror.sh)} || exit 1
+			status=$(curl -sSL --retry 3 -o "$deb" -w '%{http_code}' "$mirror/$path") || fail "cannot download $path"
+			[[ $status != 404 ]] || return 1
+			matches "$deb" "$sum" || fail "$path does not have SHA-256 $sum (HTTP status $status)"
+		fi
+		dpkg -x "$deb" "$root" || fail "cannot extract $deb"
+	done < <(grep "^$arch " "$lock" | grep -vE ' (base-files|ca-certificates) ')
+}
+
+unpack || {
+	# Mirrors keep only the newest version of a package.
+	hack/haproxy-lock.sh "$version" >&2
+	echo "haproxy: updated the pinned packages; commit $lock" >&2
+	unpack || fail "the mirror lacks a package that its index lists"
+}
+
+# Point the binary at its own loader and libraries.
+libraries=$(echo "$root"/usr/lib/*-linux-gnu)
+patchelf --force-rpath --set-rpath "$libraries" --set-interpreter "$libraries"/ld-linux-*.so.* "$root/usr/sbin/haproxy"
+mv "$root/usr/sbin/haproxy" "$file"
+cp "$lock" "$root/lock"

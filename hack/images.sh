@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
-# Builds images of every binary without a Docker daemon:
-#   hack/images.sh v0.1.0 DIRECTORY
-# The directory gets layout (an OCI layout), digests.txt and sbom.
+# Builds the container images without a Docker daemon.
 #
-#   ARCHS          for which architectures; amd64 and arm64
-#   HAPROXY        which HAProxy controllers and proxies run; see hack/release/haproxy-*.lock
-#   REGISTRY       where to push; nothing is pushed without it
-#   DEBIAN_MIRROR  see hack/debian-mirror.sh
-#   UNRELEASED=1   builds as "make build" does and so finds most of it compiled
+#	hack/images.sh v0.1.0 DIRECTORY
+#
+# The directory receives an OCI layout (layout/), digests.txt and SBOMs (sbom/).
+#
+#	ARCHS          architectures to build (default: amd64 arm64)
+#	HAPROXY        HAProxy version; see hack/release/haproxy-*.lock
+#	REGISTRY       registry to push to (default: do not push)
+#	DEBIAN_MIRROR  see hack/debian-mirror.sh
+#	UNRELEASED=1   reuse the build cache of "make build"; the result is not reproducible
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -19,7 +21,7 @@ binaries=$(mktemp -d)
 trap 'rm -rf "$binaries"' EXIT
 mirror=$(hack/debian-mirror.sh)
 
-# Without paths and build IDs of this machine.
+# Omit local paths and build IDs, so that the build is reproducible.
 flags=(-trimpath -buildvcs=false)
 [[ -z ${UNRELEASED:-} ]] || flags=(-buildvcs=false)
 
@@ -44,8 +46,8 @@ images() {
 }
 images || {
 	(($? == 3)) || exit 1
-	# Mirrors keep only the newest packages of a suite.
+	# Exit code 3: a pinned package is gone, because mirrors keep only the newest version.
 	hack/haproxy-lock.sh "$haproxy" >&2
-	echo "images: pinned the packages of today; commit hack/release/haproxy-$haproxy.lock" >&2
+	echo "images: updated the pinned packages; commit hack/release/haproxy-$haproxy.lock" >&2
 	images
 }

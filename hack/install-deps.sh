@@ -1,23 +1,27 @@
 #!/usr/bin/env bash
-# Installs the distribution packages that the demo and the tests use, if they
-# are missing; with "demo", what that needs. Anything else the project builds from its
-# own modules.
+# Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
+# it installs only what the demo needs. All other tools are built from Go modules.
 set -euo pipefail
 
 readonly only=${1:-}
 
 # command:package
 needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl)
+[[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq patchelf:patchelf)
 missing=()
 for pair in "${needed[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || [[ -x /usr/sbin/${pair%%:*} ]] || missing+=("${pair##*:}")
 done
+# hack/haproxy-lock.sh verifies Debian's archive with these keys, which Ubuntu does not install.
+if [[ $only != demo && ! -f /usr/share/keyrings/debian-archive-keyring.gpg ]] && command -v apt-get >/dev/null 2>&1; then
+	missing+=(debian-archive-keyring)
+fi
 if ! command -v go >/dev/null 2>&1; then
 	echo "install: go is missing: install Go 1.26 or later and put it in PATH" >&2
 	exit 1
 fi
-# The tests of the alerts want promtool, which comes in one package with a server
-# that nothing here needs. They are skipped without it.
+# The alert tests need promtool. Debian ships it in the package of the Prometheus server, so
+# extract only that binary. Outside CI the tests are skipped without it.
 get_promtool() {
 	[[ $only != demo ]] || return 0
 	command -v promtool >/dev/null 2>&1 && return
@@ -28,7 +32,7 @@ get_promtool() {
 		echo "install: promtool"
 		"${sudo[@]}" install -m 0755 "$dir/usr/bin/promtool" /usr/local/bin/promtool || true
 	else
-		echo "install: promtool could not be installed, so the tests of the alerts are skipped" >&2
+		echo "install: promtool could not be installed, so the alert tests cannot run" >&2
 	fi
 	rm -rf "$dir"
 }
@@ -42,7 +46,7 @@ if ((${#missing[@]} == 0)); then
 	exit 0
 fi
 if ((EUID != 0 && ${#sudo[@]} == 0)); then
-	echo "install: missing ${missing[*]}, and neither root nor sudo is there to install them" >&2
+	echo "install: missing ${missing[*]}, and installing them requires root or sudo" >&2
 	exit 1
 fi
 if ! command -v apt-get >/dev/null 2>&1; then
@@ -51,6 +55,6 @@ if ! command -v apt-get >/dev/null 2>&1; then
 fi
 echo "install: ${missing[*]}"
 "${sudo[@]}" apt-get update -qq
-# HAProxy's package starts a service of its own, which nothing here needs.
+# RUNLEVEL=1 keeps the haproxy package from starting its system service.
 "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 get_promtool

@@ -1,17 +1,25 @@
 #!/usr/bin/env bash
-# Writes install-audit.yaml and install-full.yaml, for kubectl apply, out of a chart:
-#   hack/install-files.sh CHART DIRECTORY
+# Renders install-audit.yaml, install-full.yaml and install-ingress.yaml from the chart, for use
+# with kubectl apply. The last one has the template with its IngressClass and RBAC. It is separate
+# because the template needs the CRDs in install-full.yaml.
+#
+#	hack/install-files.sh CHART DIRECTORY
 set -euo pipefail
 
 readonly chart=$1 out=$2
-readonly helm=$(dirname "${BASH_SOURCE[0]}")/../bin/helm
+helm=$(dirname "${BASH_SOURCE[0]}")/../bin/helm
 
-# install MODE NAMESPACE writes the objects, with the one that Helm makes by itself.
+render() {
+	"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks "$@"
+}
+
+# install MODE renders one mode. It adds the release namespace, which Helm would create itself.
 install() {
 	{
 		printf 'apiVersion: v1\nkind: Namespace\nmetadata:\n  name: holdfast-system\n'
-		"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks --set "mode=$1,namespaces={$2}"
+		render --set "mode=$1,ingress.enabled=false"
 	} >"$out/install-$1.yaml"
 }
-install audit haptic
-install full edge
+install audit
+install full
+render --set mode=full --show-only 'templates/ingress/*' >"$out/install-ingress.yaml"

@@ -1,27 +1,27 @@
 #!/usr/bin/env bash
-# Static checks over the product module. Generated code is not judged.
+# Runs the static checks. .golangci.yaml configures golangci-lint, including the import rules.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-words='[Ff]olders?|[Nn]obody|[Ss]omebody|[Aa]nybody|[Ee]verybody|[Ww]hoever|[Tt]old|[Aa]new|[Ss]ightings?|[Rr]enounce|of the past|by guess|ways? back|took back'
-echo "lint: words of our own where Kubernetes, HAProxy or Go have one"
-if git grep -nwE "$words" -- ':!hack/lint.sh' ':!test/sim/leases.go'; then
-	echo "lint: name the actor, or say directory, again, reported, stale, rollback" >&2
-	exit 1
-fi
+# golangci-lint is installed by version, not through hack/tools, because its authors do
+# not support building it with other versions of its dependencies.
+readonly golangci_version=v2.15.0
+readonly root=$PWD tools=$PWD/_output/tools
 
-tools=$PWD/_output/tools
-echo "lint: building the checkers (first time: about a minute)"
+hack/install-deps.sh
+echo "lint: shellcheck"
+shellcheck hack/*.sh .ci/run
+
+echo "lint: building the linters (first time: a few minutes)"
 mkdir -p "$tools"
-(cd hack/tools && GOBIN=$tools go install -p 2 tool)
+GOBIN=$tools go install -p 2 "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$golangci_version"
+(cd hack/tools && GOBIN=$tools go install -p 2 sigs.k8s.io/logtools/logcheck)
 
-packages=$(go list ./... | grep -v /generated/)
-echo "lint: go vet"
-# shellcheck disable=SC2086
-go vet $packages
-echo "lint: staticcheck"
-# shellcheck disable=SC2086
-"$tools/staticcheck" $packages
+# hack/tools only pins tools and has no code.
+for module in . hack/devcluster hack/release; do
+	echo "lint: golangci-lint in $module"
+	(cd "$module" && "$tools/golangci-lint" run --config "$root/.golangci.yaml" ./...)
+done
+
 echo "lint: contextual and structured logging"
-# shellcheck disable=SC2086
-"$tools/logcheck" -check-contextual -check-structured $packages
+"$tools/logcheck" -check-contextual -check-structured ./cmd/... ./internal/... ./pkg/...

@@ -1,24 +1,30 @@
 #!/usr/bin/env bash
-# Writes what a release consists of, beside the plugin's archives (hack/release-plugin.sh):
-#   hack/release.sh v0.1.0 DIRECTORY
-# images and their digests, the chart, and install-audit.yaml and install-full.yaml, all
-# naming the images by digest. With REGISTRY images and chart are pushed there.
+# Builds a release: the images, the Helm chart and the install-*.yaml files. The
+# chart and the install files reference the images by digest. If REGISTRY is set, the images and
+# the chart are pushed to it. GoReleaser builds the kubectl plugin.
+#
+#	hack/release.sh v0.1.0 DIRECTORY
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory} helm=$PWD/bin/helm
 hack/images.sh "$version" "$out/images"
 
-# The chart of this release names its images.
+# Write the image digests into a copy of the chart.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp -r charts/holdfast "$work/"
 values=$work/holdfast/values.yaml
-[[ -z ${REGISTRY:-} ]] || sed -i "s|^registry: .*|registry: $REGISTRY|" "$values"
+[[ -z ${REGISTRY:-} ]] || sed -i "s|^imageRegistry: .*|imageRegistry: $REGISTRY|" "$values"
 while IFS= read -r image; do
 	image=${image#"${REGISTRY:+$REGISTRY/}"}
-	name=${image%%:*}
-	sed -i -E "/^images:/,\$ s|^(  ${name#holdfast-}: ).*|\1$image|" "$values"
+	name=${image%%:*} tag=${image%@*}
+	tag=${tag#*:}
+	sed -i -E "/^ +repository: (holdfast-)?${name#holdfast-}\$/,/^ +digest:/ {
+		s|^( +repository: ).*|\1$name|
+		s|^( +tag: ).*|\1\"$tag\"|
+		s|^( +digest: ).*|\1${image#*@}|
+	}" "$values"
 done <"$out/images/digests.txt"
 "$helm" package "$work/holdfast" --version "${version#v}" --app-version "$version" --destination "$out"
 

@@ -1,22 +1,24 @@
 #!/usr/bin/env bash
-# Makes targets, and ends with the result and the time of each. An argument is a lane:
-# its targets are made one after another. The first lane builds what all need, and its
-# failure ends the run. The others run side by side, since tests on a cluster mostly
-# wait; LANES=1 is for a machine with little memory. A target's output is printed when
-# it ends, and grows in _output/test until then.
-#   hack/test.sh 'TARGET...' 'TARGET...'...
+# Runs make targets and prints the result and duration of each.
+#
+#	hack/test.sh 'FIRST-TARGET...' 'TARGET...'...
+#
+# The first targets run alone, in order, and a failure stops the run. Every other
+# argument is a lane of targets that run in order. Lanes run in parallel, because
+# cluster tests mostly wait. Set LANES=1 on a machine with little memory. A target's
+# output is written to _output/test and printed when the target ends.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Clusters outlive a test that is interrupted. Those of this run have its mark.
+# An interrupted test leaves its cluster running. This variable identifies the clusters of this run.
 export HOLDFAST_TEST_RUN=$$
 delete_clusters() {
 	local file args
-	for file in $(grep -slzx "HOLDFAST_TEST_RUN=$$" /proc/[0-9]*/environ); do
+	while read -r file; do
 		mapfile -d '' args 2>/dev/null <"${file%environ}cmdline" || continue
 		[[ ${args[1]:-} == supervise ]] || continue
-		HOLDFAST_DEVCLUSTER=${args[2]} bin/devcluster down && rmdir "${args[2]%/*}" 2>/dev/null || true
-	done
+		{ HOLDFAST_DEVCLUSTER=${args[2]} bin/devcluster down && rmdir "${args[2]%/*}" 2>/dev/null; } || true
+	done < <(grep -slzx "HOLDFAST_TEST_RUN=$$" /proc/[0-9]*/environ)
 }
 trap delete_clusters EXIT
 trap 'exit 130' INT
@@ -30,7 +32,7 @@ record() { printf 'test: %-18s %5d s  %s\n' "$@" >>"$logs/results"; }
 lane() {
 	local target began result
 	for target; do
-		echo "test: $target began; its output is in $logs/$target.log"
+		echo "test: $target started; output in $logs/$target.log"
 		began=$SECONDS result=ok
 		# shellcheck disable=SC2046,SC2086 # one option for each word
 		"${MAKE:-make}" --no-print-directory $(printf -- '--assume-old=%s ' $built) "$target" >"$logs/$target.log" 2>&1 || result=FAILED
@@ -40,10 +42,12 @@ lane() {
 }
 export -f lane record
 
-# shellcheck disable=SC2086 # one target for each word
-"${MAKE:-make}" --no-print-directory $built
-record build $SECONDS ok
-# Unlike background jobs of a script, those of xargs end at an interrupt.
+for target in $built; do
+	began=$SECONDS
+	"${MAKE:-make}" --no-print-directory "$target"
+	record "$target" $((SECONDS - began)) ok
+done
+# xargs is used because its children stop on Ctrl-C, unlike a script's background jobs.
 printf '%s\n' "$@" | xargs -L 1 -P "${LANES:-0}" bash -c 'lane "$@"' lane
 record all $SECONDS ""
 cat "$logs/results"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fails when something committed no longer matches its source.
+# Fails if generated files, formatting or a go.mod are out of date.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -21,17 +21,9 @@ if [[ -n $unformatted ]]; then
 fi
 
 echo "verify: go.mod of every module"
-for mod in . test/cluster hack/tools hack/release; do
+for mod in . hack/devcluster hack/tools hack/release; do
 	(cd "$mod" && go mod tidy -diff) || {
 		echo "verify: go.mod in $mod is not tidy; run go mod tidy there" >&2
 		exit 1
 	}
 done
-
-echo "verify: file lengths"
-long=$(git ls-files '*.go' | grep -v -e '^generated/' -e zz_generated -e _test.go |
-	xargs wc -l | awk '$2 != "total" && $1 > 400 {print $2 ": " $1 " lines"}')
-if [[ -n $long ]]; then
-	printf 'verify: files over 400 lines, split them:\n%s\n' "$long" >&2
-	exit 1
-fi

@@ -1,8 +1,8 @@
 apiVersion: v2
 name: holdfast
-description: Shows what HAPTIC retains of HAProxy's configurations, or keeps a whole HAProxy fleet replaceable.
+description: Runs an HAProxy fleet that survives configuration outages, or audits the checkpoints of a HAPTIC installation.
 type: application
 version: 0.1.0
 appVersion: v0.1.0
-kubeVersion: ">=1.34.0-0"
+kubeVersion: ">=1.30.0-0"
 home: https://github.com/holdfast-project/holdfast

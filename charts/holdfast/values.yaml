@@ -1,29 +1,375 @@
-# audit: the API server alone, beside an installation of HAPTIC, which it only reads.
-# full: also custom resource definitions, controllers and proxies, on a cluster without HAPTIC.
+# `audit` installs only the API server, which reads the objects of a HAPTIC installation. `full`
+# also installs the CRDs and a fleet that serves Ingresses, in a cluster without HAPTIC.
 mode: audit
 
-# Where HAPTIC's templates are, by default haptic; in mode full, where a fleet is made, by
-# default edge.
+# In audit mode, the namespaces of HAPTIC's templates (default `[haptic]`). In full mode, the
+# namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
-# issuer: our own. cert-manager: its Certificates, where it is installed.
+# Who issues the internal certificates: `issuer` (holdfast-issuer) or `cert-manager`.
 certificates: issuer
 
-# PodMonitors and alerts for the Prometheus operator, and a dashboard for Grafana.
-monitoring: false
+# A prefix for every image repository.
+imageRegistry: ""
 
-replicas:
-  # With two, one is active and the other takes over: the default in mode full. Else 1.
-  apiserver: null
-  controller: 2
-  # Null where an autoscaler has the say.
-  proxy: 2
+global:
+  # Pull secrets of all pods. They must exist in the release namespace and in every fleet namespace.
+  imagePullSecrets: []
 
-# Put before each image.
-registry: ""
-images:
-  apiserver: holdfast-apiserver
-  issuer: holdfast-issuer
-  controller: holdfast-controller
-  agent: holdfast-agent
-  haproxy: haproxy:3.2
+ingress:
+  # In full mode, install the template that serves Ingresses, with its IngressClass and RBAC. If
+  # false, proxies stay NotReady until you create a template named `edge`.
+  enabled: true
+  # The IngressClass of the first fleet. Each further entry of `namespaces` gets
+  # `<className>-<namespace>`.
+  className: holdfast
+  # Make the first fleet's class the cluster's default IngressClass.
+  defaultClass: false
+  # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
+  # `listenAddresses` or `ingress.defaultCertificate`. See `files/ingress.yaml`.
+  extraContext: {}
+  # Fields that are merged into the template's `spec`, such as `templateSnippets`.
+  spec: {}
+
+proxy:
+  # The number of proxies in each fleet. Set it to null if you bring your own autoscaler.
+  replicaCount: 2
+  autoscaling:
+    # Scale the proxies with a HorizontalPodAutoscaler instead of `replicaCount`.
+    enabled: false
+    # The minimum number of proxies.
+    minReplicas: 2
+    # The maximum number of proxies.
+    maxReplicas: 10
+    # The target CPU usage of the HAProxy container, relative to its request.
+    targetCPUUtilizationPercentage: 80
+    # The autoscaler's scaling behavior.
+    behavior: {}
+  service:
+    # The type of the Service. Use `LoadBalancer` or `NodePort` for traffic from outside the
+    # cluster.
+    type: ClusterIP
+    # Annotations of the Service, for example for a cloud load balancer.
+    annotations: {}
+    # Additional labels of the Service.
+    labels: {}
+    # `Local` preserves the client's address. It requires the type `LoadBalancer` or `NodePort`.
+    externalTrafficPolicy: ""
+    # The load balancer implementation.
+    loadBalancerClass: ""
+    # CIDRs that may connect to the load balancer.
+    loadBalancerSourceRanges: []
+    # Fixed node ports, with the keys `http` and `https`.
+    nodePorts: {}
+  # Require a PROXY protocol header on the HTTP and HTTPS ports. Anyone who can connect to them can
+  # then claim any client address. Requires `ingress.enabled`.
+  proxyProtocol: false
+  # The connection limit of each proxy, of which 210 are reserved for probes and metrics. Raise the
+  # memory limit with it. Requires `ingress.enabled`.
+  maxConnections: 5000
+  # Log every request to HAProxy's standard output. Requires `ingress.enabled`.
+  accessLog: true
+  # How long a terminating proxy keeps accepting connections, so that load balancers can remove it.
+  preStopSleepSeconds: 35
+  # The preStop sleep plus the time that open connections get to finish.
+  terminationGracePeriodSeconds: 60
+  # How long a proxy stays on a node that is unreachable. Null leaves it to
+  # `tolerations` or the cluster's default.
+  nodeFailureTolerationSeconds: 2
+  # The image of HAProxy, which must have the version that is in the controller's image. A release
+  # sets `tag` and `digest`. Clear `digest` when you change `tag`.
+  image:
+    repository: haproxy
+    tag: "3.2"
+    digest: ""
+    pullPolicy: ""
+  # Resource requests and limits.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+  # The container's security context.
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: {drop: [ALL]}
+  # Additional command-line arguments.
+  extraArgs: []
+  # Additional environment variables. An entry replaces the chart's variable of the same name.
+  extraEnv: []
+  # Pull secrets, in addition to `global.imagePullSecrets`.
+  imagePullSecrets: []
+  # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    fsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  # The PriorityClass of the pods.
+  priorityClassName: holdfast-fleet
+  # Node labels that the pods require.
+  nodeSelector: {}
+  # Tolerations of the pods.
+  tolerations: []
+  # Affinity of the pods. The default prefers different zones.
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: holdfast-proxy}
+  # Topology spread constraints. `labelSelector` defaults to these pods. Every node must have the
+  # labels of all constraints.
+  topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    matchLabelKeys: [pod-template-hash]
+  # Additional labels of the pods.
+  podLabels: {}
+  # Annotations of the pods.
+  podAnnotations: {}
+  # Additional labels of the Deployment.
+  deploymentLabels: {}
+  # Annotations of the Deployment.
+  deploymentAnnotations: {}
+  agent:
+    # The image of the agent and the init container. A release sets `tag` and `digest`. Clear
+    # `digest` when you change `tag`.
+    image:
+      repository: holdfast-agent
+      tag: ""
+      digest: ""
+      pullPolicy: ""
+    # Resource requests and limits.
+    resources:
+      requests: {cpu: 20m, memory: 64Mi}
+      limits: {memory: 512Mi}
+    # The container's security context.
+    containerSecurityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: {drop: [ALL]}
+    # Additional command-line arguments.
+    extraArgs: []
+    # Additional environment variables. An entry replaces the chart's variable of the same name.
+    extraEnv: []
+
+controller:
+  # The number of controllers in each fleet.
+  replicaCount: 2
+  # The image of the controller. A release sets `tag` and `digest`. Clear `digest` when you change
+  # `tag`.
+  image:
+    repository: holdfast-controller
+    tag: ""
+    digest: ""
+    pullPolicy: ""
+  # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 1Gi}
+  # The container's security context.
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: {drop: [ALL]}
+  # Additional command-line arguments. For example, `--allow-unsafe-directives`.
+  extraArgs: []
+  # Additional environment variables. An entry replaces the chart's variable of the same name.
+  extraEnv: []
+  # Pull secrets, in addition to `global.imagePullSecrets`.
+  imagePullSecrets: []
+  # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    fsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  # The PriorityClass of the pods.
+  priorityClassName: holdfast-fleet
+  # Node labels that the pods require.
+  nodeSelector: {}
+  # Tolerations of the pods.
+  tolerations: []
+  # Affinity of the pods. The default prefers different zones.
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: holdfast-controller}
+  # Topology spread constraints. `labelSelector` defaults to these pods. Every node must have the
+  # labels of all constraints.
+  topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    matchLabelKeys: [pod-template-hash]
+  # Additional labels of the pods.
+  podLabels: {}
+  # Annotations of the pods.
+  podAnnotations: {}
+  # Additional labels of the Deployment.
+  deploymentLabels: {}
+  # Annotations of the Deployment.
+  deploymentAnnotations: {}
+
+apiserver:
+  # Install the API server and everything else that exists once per cluster. Set it to false to add
+  # a fleet to an existing installation.
+  enabled: true
+  # The namespace of the existing API server, if `apiserver.enabled` is false.
+  existingNamespace: holdfast-system
+  # Additional namespaces to serve: those of the releases that set `apiserver.enabled` to false.
+  extraNamespaces: []
+  # One replica is active and the others are standbys. The default is 2 in full mode and 1 in audit
+  # mode.
+  replicaCount: null
+  # The port that the control plane connects to. Most firewalls allow the default, because it is the
+  # kubelet's port.
+  containerPort: 10250
+  # Use the node's network, for a control plane that cannot reach pod addresses. Requires another
+  # `containerPort`.
+  hostNetwork: false
+  # Allow the API server to read Secrets in the served namespaces. If false, certificates and the
+  # checkpoints that contain them are reported as Unknown.
+  secretAccess: true
+  # Write the API server's audit log to its standard output. It does not record reads of the stored
+  # objects. See `docs/auditing.md`.
+  auditLog: false
+  # The image of the API server. A release sets `tag` and `digest`. Clear `digest` when you change
+  # `tag`.
+  image:
+    repository: holdfast-apiserver
+    tag: ""
+    digest: ""
+    pullPolicy: ""
+  # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  # The container's security context.
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: {drop: [ALL]}
+  # Additional command-line arguments.
+  extraArgs: []
+  # Additional environment variables. An entry replaces the chart's variable of the same name.
+  extraEnv: []
+  # Pull secrets, in addition to `global.imagePullSecrets`.
+  imagePullSecrets: []
+  # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    fsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  # The PriorityClass of the pods.
+  priorityClassName: holdfast-apiserver
+  # Node labels that the pods require.
+  nodeSelector: {}
+  # Tolerations of the pods.
+  tolerations: []
+  # Affinity of the pods. The default prefers different zones.
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: holdfast-apiserver}
+  # Topology spread constraints. `labelSelector` defaults to these pods. Every node must have the
+  # labels of all constraints.
+  topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    matchLabelKeys: [pod-template-hash]
+  # Additional labels of the pods.
+  podLabels: {}
+  # Annotations of the pods.
+  podAnnotations: {}
+  # Additional labels of the Deployment.
+  deploymentLabels: {}
+  # Annotations of the Deployment.
+  deploymentAnnotations: {}
+
+issuer:
+  # The image of the issuers, and of the Jobs that register and unregister the APIService. A release
+  # sets `tag` and `digest`. Clear `digest` when you change `tag`.
+  image:
+    repository: holdfast-issuer
+    tag: ""
+    digest: ""
+    pullPolicy: ""
+  # Resource requests and limits.
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 128Mi}
+  # The container's security context.
+  containerSecurityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: {drop: [ALL]}
+  # Additional command-line arguments.
+  extraArgs: []
+  # Additional environment variables. An entry replaces the chart's variable of the same name.
+  extraEnv: []
+  # Pull secrets, in addition to `global.imagePullSecrets`.
+  imagePullSecrets: []
+  # The pod's security context. On OpenShift, set `runAsUser` to null.
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile: {type: RuntimeDefault}
+  # The PriorityClass of the pods.
+  priorityClassName: ""
+  # Node labels that the pods require.
+  nodeSelector: {}
+  # Tolerations of the pods.
+  tolerations: []
+  # Affinity of the pods.
+  affinity: {}
+  # Topology spread constraints. `labelSelector` defaults to these pods. Every node must have the
+  # labels of all constraints.
+  topologySpreadConstraints: []
+  # Additional labels of the pods.
+  podLabels: {}
+  # Annotations of the pods.
+  podAnnotations: {}
+  # Additional labels of the Deployment.
+  deploymentLabels: {}
+  # Annotations of the Deployment.
+  deploymentAnnotations: {}
+
+networkPolicy:
+  # Install NetworkPolicies. By default, full mode has them for all pods and audit mode only for the
+  # issuer.
+  enabled: null
+  # The peers that may read HAProxy's metrics, which list every backend. An empty list allows none.
+  metricsFrom:
+  - namespaceSelector: {}
+    podSelector:
+      matchLabels: {app.kubernetes.io/name: prometheus}
+  # The peers that may connect to the proxies' HTTP and HTTPS ports. An empty list allows all.
+  trafficFrom: []
+  # The API server's egress rules. The default allows kube-apiserver's common ports and DNS.
+  apiserverEgress:
+  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  - ports: [{port: 53, protocol: UDP}, {port: 53}]
+
+monitoring:
+  # Install PodMonitors and alert rules for the Prometheus operator, and a Grafana dashboard. They
+  # cover all fleets, so they are installed with the API server.
+  enabled: false
+  # Labels of the PodMonitors and the PrometheusRule, for example `release: kube-prometheus-stack`.
+  additionalLabels: {}
+  # Labels by which Grafana's sidecar finds the dashboard.
+  dashboardLabels:
+    grafana_dashboard: "1"

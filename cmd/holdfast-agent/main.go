@@ -1,5 +1,5 @@
-// Command holdfast-agent runs beside HAProxy in a proxy pod. It owns the pod's
-// file tree and reloads, and answers the controller.
+// Command holdfast-agent runs next to HAProxy in a proxy pod. It manages HAProxy's files and
+// reloads on behalf of the controller.
 package main
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/server"
-	"github.com/holdfast-project/holdfast/pkg/logflags"
-	"github.com/holdfast-project/holdfast/pkg/probes"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/server"
+	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
 func main() {
@@ -33,20 +33,20 @@ func main() {
 	}
 }
 
-// newCommand is the command with its subcommands; run is the default.
+// newCommand returns the root command. Without a subcommand, it behaves like "run".
 func newCommand() *cobra.Command {
 	config := &server.Config{Version: version.Get().GitVersion, Registry: probes.NewRegistry()}
 	run := newRun(config)
 	root := &cobra.Command{
 		Use:   "holdfast-agent",
-		Short: "Own HAProxy's files and reloads in a proxy pod",
-		Long: "holdfast-agent applies outputs of holdfast-controller to the HAProxy in its pod and proves\n" +
-			"what runs there. HAProxy starts from the same directory, as\n\n" +
+		Short: "Manage HAProxy's files and reloads in a proxy pod",
+		Long: "holdfast-agent applies configurations from holdfast-controller to the HAProxy in its pod and\n" +
+			"verifies what HAProxy is running. Start HAProxy from the same directory:\n\n" +
 			"  haproxy -W -dr -S DIR/run/master.sock,level,admin -f DIR/current/haproxy.cfg -f DIR/nonce.cfg\n\n" +
-			"and as the same user: keys are readable by their owner alone.",
-		Example: "  # init container: lay out the bootstrap configuration\n" +
+			"HAProxy must run as the same user as the agent, because only the owner can read private keys.",
+		Example: "  # init container: write the bootstrap configuration\n" +
 			"  holdfast-agent init\n\n" +
-			"  # container beside HAProxy\n" +
+			"  # container next to HAProxy\n" +
 			"  POD_IP=10.244.0.7 POD_NAME=edge-0 POD_UID=... holdfast-agent run -v=2\n\n" +
 			"  # preStop hook\n" +
 			"  holdfast-agent drain --bound=5m",
@@ -66,7 +66,7 @@ func newCommand() *cobra.Command {
 func newRun(config *server.Config) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "run",
-		Short: "Serve the agent until a signal ends it (the default)",
+		Short: "Run the agent (default command)",
 		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			agent, err := server.New(*config)
@@ -84,7 +84,7 @@ func newInit(config *server.Config) *cobra.Command {
 	var bootstrap string
 	command := &cobra.Command{
 		Use:   "init",
-		Short: "Lay out the bootstrap set, unless a set is current already",
+		Short: "Write the bootstrap configuration, unless the directory already has a configuration",
 		Example: "  holdfast-agent init --dir=/var/lib/holdfast\n" +
 			"  holdfast-agent init --bootstrap=/etc/holdfast/bootstrap.cfg",
 		Args: cobra.NoArgs,
@@ -96,28 +96,28 @@ func newInit(config *server.Config) *cobra.Command {
 					return fmt.Errorf("reading the bootstrap configuration: %w", err)
 				}
 			}
-			return server.Initialise(command.Context(), config.Dir, content)
+			return server.Initialize(command.Context(), config.Dir, content)
 		},
 	}
 	command.Flags().StringVar(&bootstrap, "bootstrap", "",
-		"file with the configuration to start from; built in: /healthz 200 and /ready 503 on ${POD_IP}:8404")
+		"HAProxy configuration file to start with; the built-in default serves /healthz (200) and /ready (503) on ${POD_IP}:8404")
 	return command
 }
 
 func newAlive(config *server.Config) *cobra.Command {
 	return &cobra.Command{
 		Use:   "alive",
-		Short: "Succeed if the agent answers, for probes",
+		Short: "Check that the agent responds (for liveness probes)",
 		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			_, err := ask(command.Context(), config.Dir, api.RouteHealth) // the kubelet ends it in time
+			_, err := getLocal(command.Context(), config.Dir, api.RouteHealth) // The kubelet enforces the probe timeout.
 			return err
 		},
 	}
 }
 
-// ask gets a route of the agent's local socket, which other pods cannot reach.
-func ask(ctx context.Context, dir, route string) ([]byte, error) {
+// getLocal sends a GET request to the agent's Unix socket, which other pods cannot reach.
+func getLocal(ctx context.Context, dir, route string) ([]byte, error) {
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var dialer net.Dialer
 		return dialer.DialContext(ctx, "unix", filepath.Join(dir, "run", "agent.sock"))
@@ -129,38 +129,39 @@ func ask(ctx context.Context, dir, route string) ([]byte, error) {
 	}
 	response, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("asking the agent: %w", err)
+		return nil, fmt.Errorf("connecting to the agent: %w", err)
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, 64<<10))
+	body, err := io.ReadAll(io.LimitReader(response.Body, 64<<10))
 	if err != nil {
-		return nil, fmt.Errorf("reading the agent's answer: %w", err)
+		return nil, fmt.Errorf("reading the agent's response: %w", err)
 	}
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the agent refused: %s", answer)
+		return nil, fmt.Errorf("agent returned an error: %s", body)
 	}
-	return answer, nil
+	return body, nil
 }
 
 func newDrain(config *server.Config) *cobra.Command {
 	var bound time.Duration
 	command := &cobra.Command{
 		Use:   "drain",
-		Short: "Wait until HAProxy has ended, for the preStop hook of the agent, which answers for it until then",
+		Short: "Wait until HAProxy has exited (for the agent's preStop hook, so that the agent outlives HAProxy)",
 		Args:  cobra.NoArgs,
-		// A hook that failed on a flag of an earlier manifest would end the agent before HAProxy.
+		// Ignore unknown flags from older manifests. If the hook failed, the agent would stop
+		// before HAProxy.
 		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
 		RunE: func(command *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(command.Context(), bound+10*time.Second)
 			defer cancel()
-			answer, err := ask(ctx, config.Dir, api.RouteDrain+"?"+url.Values{"bound": {bound.String()}}.Encode())
+			body, err := getLocal(ctx, config.Dir, api.RouteDrain+"?"+url.Values{"bound": {bound.String()}}.Encode())
 			if err != nil {
 				return err
 			}
-			_, err = command.OutOrStdout().Write(answer)
+			_, err = command.OutOrStdout().Write(body)
 			return err
 		},
 	}
-	command.Flags().DurationVar(&bound, "bound", 10*time.Second, "longest wait, at most 5m")
+	command.Flags().DurationVar(&bound, "bound", 10*time.Second, "maximum time to wait, at most 5m")
 	return command
 }

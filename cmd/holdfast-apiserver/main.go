@@ -1,5 +1,5 @@
-// Command holdfast-apiserver serves what is retained, and whether it would
-// work, as an aggregated Kubernetes API.
+// Command holdfast-apiserver is an aggregated Kubernetes API server. It serves read-only views of
+// the retained checkpoints and reports whether they can be recovered.
 package main
 
 import (
@@ -14,17 +14,16 @@ import (
 	_ "k8s.io/component-base/metrics/prometheus/restclient" // client metrics
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/pkg/apiserver"
+	"github.com/holdfast-project/holdfast/internal/apiserver"
 )
 
-// collectAt is how much the heap may grow before it is collected, in percent. The
-// process mostly holds views, which live long, and its promise is a small one;
-// GOGC in the environment says otherwise.
-const collectAt = 25
+// defaultGCPercent applies unless GOGC is set. The heap consists mostly of long-lived views, so a
+// low value saves memory at little CPU cost.
+const defaultGCPercent = 25
 
 func main() {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(collectAt)
+		debug.SetGCPercent(defaultGCPercent)
 	}
 	os.Exit(cli.Run(newCommand()))
 }
@@ -34,7 +33,7 @@ func newCommand() *cobra.Command {
 	logging := logsapi.NewLoggingConfiguration()
 	cmd := &cobra.Command{
 		Use:          "holdfast-apiserver",
-		Short:        "Serves retained checkpoints and deployment intents as an aggregated Kubernetes API",
+		Short:        "Serve retained checkpoints and deployment intents as an aggregated Kubernetes API",
 		Version:      version.Get().GitVersion,
 		Args:         cobra.NoArgs,
 		SilenceUsage: true,

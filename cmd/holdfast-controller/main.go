@@ -1,5 +1,5 @@
-// Command holdfast-controller renders the configuration of an HAProxy fleet,
-// brings it to the proxy pods and keeps what they acknowledged.
+// Command holdfast-controller renders the configuration of an HAProxy fleet, deploys it to the
+// proxy pods, and stores acknowledged configurations as checkpoints.
 package main
 
 import (
@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
+	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/pkg/controller"
-	"github.com/holdfast-project/holdfast/pkg/logflags"
-	"github.com/holdfast-project/holdfast/pkg/probes"
 )
 
 func main() {
@@ -30,12 +30,12 @@ func newCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "holdfast-controller",
 		Short: "Render, deploy and retain the configuration of an HAProxy fleet",
-		Long: "holdfast-controller serves one HAProxyTemplateConfig: it renders the template over the resources\n" +
-			"it watches, lets HAProxy check the output, brings it to every proxy pod's agent, and stores what\n" +
-			"the pods acknowledged. Run two or more; one leads.",
-		Example: "  # in a pod, with the downward API's POD_NAME, POD_NAMESPACE and POD_IP\n" +
+		Long: "holdfast-controller reconciles one HAProxyTemplateConfig. It renders the template from the watched\n" +
+			"resources, validates the output with HAProxy, deploys it to the agent in every proxy pod, and stores\n" +
+			"acknowledged outputs as checkpoints. Run two or more replicas; they elect a leader.",
+		Example: "  # Run in a pod, with POD_NAME, POD_NAMESPACE and POD_IP set by the downward API\n" +
 			"  holdfast-controller --template=edge -v=2\n\n" +
-			"  # from a workstation, against one namespace\n" +
+			"  # Run from a workstation against one namespace\n" +
 			"  holdfast-controller --kubeconfig=$HOME/.kube/config --namespace=edge --template=edge \\\n" +
 			"    --agent-cert-dir=./controller-tls --health-address=127.0.0.1:8081",
 		Args:              cobra.NoArgs,

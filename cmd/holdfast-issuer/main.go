@@ -1,5 +1,4 @@
-// Command holdfast-issuer keeps the certificates of an installation that has no
-// cert-manager.
+// Command holdfast-issuer manages TLS certificates for installations without cert-manager.
 package main
 
 import (
@@ -11,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/pkg/issuer"
-	"github.com/holdfast-project/holdfast/pkg/logflags"
-	"github.com/holdfast-project/holdfast/pkg/probes"
+	"github.com/holdfast-project/holdfast/internal/issuer"
+	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
 func main() {
@@ -29,14 +28,14 @@ func newCommand() *cobra.Command {
 	var options issuer.Options
 	command := &cobra.Command{
 		Use:   "holdfast-issuer",
-		Short: "Keep the certificates of API server, controllers and agents",
-		Long: "holdfast-issuer keeps an authority and the certificates that it issues in Secrets that are there\n" +
-			"already, and the APIService of the API server, which it creates once that answers. Certificates\n" +
-			"are renewed a month before they end.",
-		Example: "  # the serving certificate of the API server, and its APIService\n" +
+		Short: "Manage TLS certificates for the API server, controllers and agents",
+		Long: "holdfast-issuer maintains a CA and the certificates that it issues in existing Secrets.\n" +
+			"Certificates are renewed 30 days before they expire. With --api-service, it also creates the\n" +
+			"APIService once the API server is available.",
+		Example: "  # Maintain the API server's serving certificate and APIService\n" +
 			"  holdfast-issuer --namespace=holdfast-system --authority=holdfast-apiserver-ca \\\n" +
 			"    --server=holdfast-apiserver-serving=holdfast-apiserver.holdfast-system.svc --api-service\n\n" +
-			"  # the identities of one fleet\n" +
+			"  # Maintain the mTLS certificates of one fleet\n" +
 			"  holdfast-issuer --namespace=edge --authority=holdfast-fleet-ca \\\n" +
 			"    --client=holdfast-controller-identity=controller.holdfast.internal \\\n" +
 			"    --server=holdfast-agent-identity=agent.holdfast.internal",
@@ -56,31 +55,31 @@ func newCommand() *cobra.Command {
 
 func newRegisterCommand() *cobra.Command {
 	var (
-		place              issuer.Place
+		cluster            issuer.ClusterOptions
 		bundle, injectFrom string
 	)
 	command := &cobra.Command{
 		Use:   "register",
-		Short: "Create the APIService once the API server answers, where others keep its certificate",
+		Short: "Create the APIService and wait until it is Available (for externally managed certificates)",
 		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			return issuer.Register(command.Context(), place, bundle, injectFrom)
+			return issuer.Register(command.Context(), cluster, bundle, injectFrom)
 		},
 	}
-	place.AddFlags(command.Flags(), os.Getenv)
-	command.Flags().StringVar(&bundle, "bundle", "/etc/holdfast/serving/ca.crt", "file with whom the aggregator is to trust")
-	command.Flags().StringVar(&injectFrom, "inject-ca-from", "", "Certificate from which cert-manager is to keep the caBundle, as NAMESPACE/NAME")
+	cluster.AddFlags(command.Flags(), os.Getenv)
+	command.Flags().StringVar(&bundle, "bundle", "/etc/holdfast/serving/ca.crt", "path to the CA bundle that the aggregator uses to verify the API server")
+	command.Flags().StringVar(&injectFrom, "inject-ca-from", "", "cert-manager Certificate to inject the caBundle from, as NAMESPACE/NAME")
 	return command
 }
 
 func newUnregisterCommand() *cobra.Command {
-	var place issuer.Place
+	var cluster issuer.ClusterOptions
 	command := &cobra.Command{
 		Use:   "unregister",
-		Short: "Delete the APIService, before anything else is uninstalled",
+		Short: "Delete the APIService (the first step of uninstalling)",
 		Args:  cobra.NoArgs,
-		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Unregister(command.Context(), place) },
+		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Unregister(command.Context(), cluster) },
 	}
-	place.AddFlags(command.Flags(), os.Getenv)
+	cluster.AddFlags(command.Flags(), os.Getenv)
 	return command
 }

@@ -8,69 +8,70 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/logflags"
 )
 
-const checkHelp = `Does the aggregated API answer you? It is asked whether it is installed,
-reachable, permits you to list checkpoints, and shows the current ones. What is
-missing is one line each, with what to do. You need no right for that.
+const checkHelp = `Check that the aggregated API is installed, reachable and up to date, that it
+serves the namespace, and that you have permission to list checkpoints. Each
+problem is printed on one line with a suggested fix. This command requires no
+RBAC permissions.
 
 Exit codes:
-  0  it answers
-  1  something is missing
-  3  wrong usage, or a cluster that cannot be asked`
+  0  all checks passed
+  1  at least one check failed
+  3  invalid usage, or the cluster cannot be queried`
 
-const checkExamples = `  # After an installation, for a minute at most
+const checkExamples = `  # Wait up to a minute for a new installation to become ready
   %[1]s check -A --wait=1m
 
-  # Why does kubectl get retainedcheckpoints fail?
+  # Find out why kubectl get retainedcheckpoints fails
   %[1]s check -n edge`
 
-func newCheckCommand(s *source) *cobra.Command {
-	var limit time.Duration
+func newCheckCommand(o *options) *cobra.Command {
+	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:     "check",
-		Short:   "Does the aggregated API answer, and if not, what is missing",
+		Short:   "Check that the aggregated API is installed and usable",
 		Long:    checkHelp,
 		Example: checkExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := untilInterrupted(cmd.Context())
+			ctx, stop := signalContext(cmd.Context())
 			defer stop()
-			if err := s.check(ctx); err != nil {
+			if err := o.validate(ctx); err != nil {
 				return err
 			}
-			cluster, err := s.cluster()
+			cluster, err := o.cluster()
 			if err != nil {
 				return err
 			}
-			waiting, ended := context.WithTimeout(ctx, limit)
-			defer ended()
+			waitCtx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
 			for printed := ""; ; {
-				missing, err := cluster.Check(ctx)
+				problems, err := cluster.Check(ctx)
 				if err != nil {
 					return err
 				}
 				text := "the aggregated API is installed, reachable, permitted and current"
-				if *s.code = min(len(missing), 1); *s.code > 0 {
-					text = strings.Join(missing, "\n")
+				if *o.exitCode = min(len(problems), 1); *o.exitCode > 0 {
+					text = strings.Join(problems, "\n")
 				}
 				if text != printed {
-					if _, err := io.WriteString(s.Out, text+"\n"); err != nil {
+					if _, err := io.WriteString(o.Out, text+"\n"); err != nil {
 						return err
 					}
 				}
-				if printed = text; *s.code == 0 || !pause(waiting) {
+				if printed = text; *o.exitCode == 0 || !waitForNextPoll(waitCtx) {
 					return nil
 				}
 			}
 		},
 	}
 	flags := cmd.Flags()
-	flags.DurationVar(&limit, "wait", 0, "Ask again until nothing is missing, for five minutes or as long as is said.")
+	flags.DurationVar(&timeout, "wait", 0, "Retry until all checks pass or this timeout expires. Without a value, the timeout is 5m.")
 	flags.Lookup("wait").NoOptDefVal = "5m"
-	flags.BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "Ask for all namespaces.")
-	s.config.AddFlags(flags)
+	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Check access to all namespaces.")
+	o.config.AddFlags(flags)
 	logflags.Add(flags, "v")
 	return cmd
 }

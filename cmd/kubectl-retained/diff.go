@@ -5,53 +5,53 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/inspect"
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const diffHelp = `How do two checkpoints differ? Configuration and files as a unified diff; of
-certificates and bundles of authorities only that they changed.
+const diffHelp = `Show a unified diff of the configuration and files of two checkpoints. For
+certificates and CA bundles, only the fact that they changed is shown.
 
-A checkpoint is named by its name or the beginning of its checksum, and one that
-is damaged is refused. Needs the role retained-config-reader.
+Specify each checkpoint by its name, its stored name or a prefix of its
+checksum. Damaged checkpoints are rejected. Requires the retained-config-reader
+role.
 
-Coloured on a terminal, unless NO_COLOR is set; for a pager that shows colours,
-say --color=always. Elsewhere the output is a patch as it is.
+Output to a terminal is colored unless NO_COLOR is set. Use --color=always with
+a pager. Redirected output is a plain patch.
 
 Exit codes:
-  0  nothing differs
-  1  something does
-  3  wrong usage, or a checkpoint that cannot be read or verified`
+  0  the checkpoints are identical
+  1  the checkpoints differ
+  3  invalid usage, or a checkpoint cannot be read or verified`
 
-const diffExamples = `  # What would a recovery undo? The newest against the one before
+const diffExamples = `  # Compare two checkpoints by checksum prefix
   %[1]s diff -n edge 4e61de13 c37ac098
 
-  # From an export, with a pager that shows colours
+  # Read from a file and show the colored diff in a pager
   %[1]s diff -f edge.yaml 4e61de13 c37ac098 --color=always | less -R`
 
-const configHelp = `The configuration of a checkpoint, or another file of it by its path, after
-everything about the checkpoint was verified. Certificates and bundles of
-authorities are never shown.
+const configHelp = `Verify a checkpoint and print its HAProxy configuration, or the file selected
+with --path. Certificates, private keys and CA bundles are never printed.
 
-Reads the stored objects, or asks the aggregated API for those who may not read
-them and have the role retained-config-reader.`
+The command reads the stored objects. If you cannot read them, it uses the
+aggregated API instead, which requires the retained-config-reader role.`
 
-const configExamples = `  # The configuration
+const configExamples = `  # Print the HAProxy configuration
   %[1]s config -n edge 4e61de13
 
-  # A map
+  # Print a map file
   %[1]s config -n edge 4e61de13 --path maps/hosts.map`
 
-func newDiffCommand(s *source) *cobra.Command {
+func newDiffCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "diff FROM TO [-f FILE|DIR|-]...",
-		Short:   "Show how two checkpoints differ",
+		Short:   "Show the differences between two checkpoints",
 		Long:    diffHelp,
 		Example: diffExamples,
 		Args:    cobra.ExactArgs(2),
 
-		ValidArgsFunction: s.checkpoints(2),
+		ValidArgsFunction: o.completeCheckpoints(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Contents)
+			report, err := o.readContents(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -63,43 +63,43 @@ func newDiffCommand(s *source) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := inspect.Diff(from, to)
+			text := cli.Diff(from, to)
 			if text != "" {
-				*s.code = 1
+				*o.exitCode = 1
 			}
-			_, err = io.WriteString(s.Out, s.colour.apply(text, s.Out))
+			_, err = io.WriteString(o.Out, o.color.formatDiff(text, o.Out))
 			return err
 		},
 	}
-	s.colour.addFlag(cmd)
-	s.addFlags(cmd, "Look in")
+	o.color.addFlag(cmd)
+	o.addFlags(cmd, "Search")
 	return cmd
 }
 
-func newConfigCommand(s *source) *cobra.Command {
+func newConfigCommand(o *options) *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:     "config CHECKPOINT [-f FILE|DIR|-]...",
-		Short:   "Print a checkpoint's configuration, or another file of it",
+		Short:   "Print a checkpoint's configuration or one of its files",
 		Long:    configHelp,
 		Example: configExamples,
 		Args:    cobra.ExactArgs(1),
 
-		ValidArgsFunction: s.checkpoints(1),
+		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Configurations)
+			report, err := o.readContents(cmd.Context())
 			if err != nil {
 				return err
 			}
-			text, err := report.Text(cmd.Context(), args[0], path)
+			text, err := report.FileContent(cmd.Context(), args[0], path)
 			if err != nil {
 				return err
 			}
-			_, err = s.Out.Write(text)
+			_, err = o.Out.Write(text)
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&path, "path", "", "Path of a file in place of the configuration.")
-	s.addFlags(cmd, "Look in")
+	cmd.Flags().StringVar(&path, "path", "", "Print the file at this path instead of the configuration.")
+	o.addFlags(cmd, "Search")
 	return cmd
 }

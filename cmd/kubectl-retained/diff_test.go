@@ -5,44 +5,44 @@ import (
 	"testing"
 )
 
-func TestDiffAndConfigOfAnExport(t *testing.T) {
-	sound := exports + "sound.yaml"
+func TestDiffAndConfig_FromFile(t *testing.T) {
+	healthy := testdataDir + "healthy.yaml"
 	tests := []struct {
-		name string
-		args []string
-		code int
-		says string
+		name     string
+		args     []string
+		code     int
+		wantText string
 	}{
-		{"two that differ", []string{"diff", "-f", sound, checksumsOf(t)[0], checksumsOf(t)[1]}, 1, "+shop.example app"},
-		{"one and itself", []string{"diff", "-f", sound, checksumsOf(t)[0], checksumsOf(t)[0]}, 0, ""},
-		{"one that is not there", []string{"diff", "-f", sound, "none", checksumsOf(t)[0]}, exitUnusable, "found none"},
-		{"a configuration", []string{"config", "-f", sound, checksumsOf(t)[0]}, 0, "backend app"},
-		{"a map", []string{"config", "-f", sound, checksumsOf(t)[1], "--path", "/etc/haproxy/maps/hosts.map"}, 0, "shop.example app"},
-		{"a file that is not there", []string{"config", "-f", sound, checksumsOf(t)[1], "--path", "x"}, exitUnusable, "has no file x"},
+		{"diff of different checkpoints", []string{"diff", "-f", healthy, checkpointNames(t)[0], checkpointNames(t)[1]}, 1, "+shop.example app"},
+		{"diff of a checkpoint with itself", []string{"diff", "-f", healthy, checkpointNames(t)[0], checkpointNames(t)[0]}, 0, ""},
+		{"diff of an unknown checkpoint", []string{"diff", "-f", healthy, "none", checkpointNames(t)[0]}, exitError, "none matches"},
+		{"config prints the configuration", []string{"config", "-f", healthy, checkpointNames(t)[0]}, 0, "backend app"},
+		{"config prints a map", []string{"config", "-f", healthy, checkpointNames(t)[1], "--path", "/etc/haproxy/maps/hosts.map"}, 0, "shop.example app"},
+		{"config of an unknown path", []string{"config", "-f", healthy, checkpointNames(t)[1], "--path", "x"}, exitError, "has no file x"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			code, out, errOut := called(t, "", append([]string{"kubectl-retained"}, tc.args...)...)
-			if code != tc.code || !strings.Contains(out+errOut, tc.says) {
-				t.Errorf("exit code %d, want %d, and %q in:\n%s%s", code, tc.code, tc.says, out, errOut)
+			code, out, errOut := runPlugin(t, "", append([]string{"kubectl-retained"}, tc.args...)...)
+			if code != tc.code || !strings.Contains(out+errOut, tc.wantText) {
+				t.Errorf("exit code %d, want %d, and %q in:\n%s%s", code, tc.code, tc.wantText, out, errOut)
 			}
 			if strings.Contains(out+errOut, "PRIVATE KEY") {
-				t.Error("a key is shown")
+				t.Error("output contains a private key")
 			}
 		})
 	}
 }
 
-// checksumsOf are those of the export's checkpoints, the older one first.
-func checksumsOf(t *testing.T) []string {
+// checkpointNames returns the names of the two checkpoints in the test data, oldest first.
+func checkpointNames(t *testing.T) []string {
 	t.Helper()
-	_, out, _ := called(t, "", "kubectl-retained", "list", "-f", exports+"sound.yaml", "-o", "name")
+	_, out, _ := runPlugin(t, "", "kubectl-retained", "list", "-f", testdataDir+"healthy.yaml", "-o", "name")
 	var names []string
 	for name := range strings.FieldsSeq(out) {
 		names = append(names, name[strings.Index(name, "/")+1:])
 	}
 	if len(names) != 2 {
-		t.Fatalf("the export has checkpoints %v", names)
+		t.Fatalf("got checkpoints %v, want two", names)
 	}
 	return names
 }

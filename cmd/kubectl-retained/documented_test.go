@@ -17,11 +17,11 @@ import (
 	"github.com/holdfast-project/holdfast/test/docs"
 )
 
-// TestEveryDocumentedCommandRuns: each "kubectl retained" of the documents and of the
-// examples in help texts, over a cluster that holds the sound export, or over the
-// files it names. An exit code of 3 says that it is no command.
-func TestEveryDocumentedCommandRuns(t *testing.T) {
-	server := exportServer(t)
+// The test runs every "kubectl retained" command from the documentation and the help examples,
+// against a fake cluster or the files that the command names. Exit code 3 means that the
+// documented command is invalid.
+func TestDocumentedCommands_Run(t *testing.T) {
+	server := startFakeCluster(t)
 	kubeconfig := filepath.Join(t.TempDir(), "config")
 	contexts := "apiVersion: v1\nkind: Config\ncontexts: [{name: production, context: {cluster: c, user: u}}]\n" +
 		"clusters: [{name: c, cluster: {server: " + server + "}}]\nusers: [{name: u, user: {}}]\n"
@@ -41,22 +41,22 @@ func TestEveryDocumentedCommandRuns(t *testing.T) {
 	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), &code).Commands() {
 		texts["help of "+cmd.Name()] = cmd.Example
 	}
-	sound, names := read(t, exports+"sound.yaml"), checksumsOf(t)
-	// This cluster has no aggregated API to wait for.
+	healthy, names := read(t, testdataDir+"healthy.yaml"), checkpointNames(t)
+	// Drop --wait, because the fake cluster has no aggregated API to wait for.
 	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "")
 	run := map[string]bool{}
 	for where, text := range texts {
 		t.Run(where, func(t *testing.T) {
 			t.Chdir(t.TempDir())
-			layOut(t, sound)
+			writeExampleFiles(t, healthy)
 			for _, command := range pluginCommands(text) {
 				args := append([]string{"kubectl-retained"}, strings.Fields(known.Replace(command))...)
 				if !slices.Contains(args, "-f") && args[1] != "completion" {
 					args = append(args, "--server", server)
 				}
 				run[args[1]] = true
-				exit, out, errOut := called(t, sound, args...)
-				if exit == exitUnusable || out == "" && args[1] != "diff" {
+				exit, out, errOut := runPlugin(t, healthy, args...)
+				if exit == exitError || out == "" && args[1] != "diff" {
 					t.Errorf("kubectl retained %s: exit code %d\n%s%s", command, exit, out, errOut)
 				}
 			}
@@ -64,26 +64,26 @@ func TestEveryDocumentedCommandRuns(t *testing.T) {
 	}
 	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), &code).Commands() {
 		if !run[cmd.Name()] {
-			t.Errorf("%s is documented nowhere", cmd.Name())
+			t.Errorf("command %s has no documented example", cmd.Name())
 		}
 	}
 }
 
-// layOut writes the files that documents speak of.
-func layOut(t *testing.T, sound string) {
+// writeExampleFiles creates the files that the documented commands refer to.
+func writeExampleFiles(t *testing.T, healthy string) {
 	t.Helper()
 	if err := os.MkdirAll("backup/edge", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"edge.yaml": sound, "backup/edge/all.yaml": sound, "secrets.yaml": sound} {
+	for name, text := range map[string]string{"edge.yaml": healthy, "backup/edge/all.yaml": healthy, "secrets.yaml": healthy} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// pluginCommands are the arguments of each "kubectl retained", without what a shell
-// would take for itself.
+// pluginCommands extracts the arguments of each "kubectl retained" command, without shell
+// comments, pipes and redirections.
 func pluginCommands(text string) []string {
 	var found []string
 	for line := range strings.Lines(text) {
@@ -101,14 +101,14 @@ func pluginCommands(text string) []string {
 	return found
 }
 
-// exportServer is a cluster that holds the sound export in whatever namespace is
-// asked for, and no aggregated API.
-func exportServer(t *testing.T) string {
+// startFakeCluster serves the healthy test data in every namespace and returns the server's URL.
+// Its aggregated API is unavailable.
+func startFakeCluster(t *testing.T) string {
 	t.Helper()
 	var list struct {
 		Items []map[string]any `json:"items"`
 	}
-	if err := yaml.Unmarshal([]byte(read(t, exports+"sound.yaml")), &list); err != nil {
+	if err := yaml.Unmarshal([]byte(read(t, testdataDir+"healthy.yaml")), &list); err != nil {
 		t.Fatal(err)
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -124,7 +124,7 @@ func exportServer(t *testing.T) string {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		if err := json.NewEncoder(w).Encode(map[string]any{"kind": "List", "apiVersion": "v1", "items": items}); err != nil {
-			t.Errorf("answering: %v", err)
+			t.Errorf("writing response: %v", err)
 		}
 	}))
 	t.Cleanup(server.Close)

@@ -7,89 +7,112 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/controller/gate"
-	"github.com/holdfast-project/holdfast/pkg/inspect"
-	"github.com/holdfast-project/holdfast/pkg/selection"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
-const drillHelp = `Would this HAProxy take what is retained?
+const drillHelp = `Validate a checkpoint with a local HAProxy binary.
 
-Ask before you change the image of proxies or controllers: a recovery is refused
-if the new HAProxy refuses the checkpoint. Warnings are shown too, since they
-say what the next version will refuse. Whether pods would start now is for
-status to say.
+Run this before you change the proxy or controller image: recovery is not
+possible if the new HAProxy rejects the checkpoint. Warnings are printed too,
+because they often become errors in the next HAProxy version. To find out
+whether replacement pods would start now, use the status command.
 
-Without CHECKPOINT it checks the output that each template's fleet is to run.
-The checkpoint, keys included, is laid out in a directory that only you can
-read, and removed before the answer is printed.
+Without CHECKPOINT, the intended checkpoint of each template is validated. The
+checkpoint, including its private keys, is written to a temporary directory that
+only you can read. The directory is removed before the result is printed.
+If you cannot read Secrets, a generated certificate stands in for the real ones.
+
+A checkpoint that would make HAProxy run code, such as Lua, or open other files
+on this machine is not validated unless you pass --allow-unsafe-directives.
 
 Exit codes:
-  0  HAProxy accepts it
-  1  HAProxy refuses it
-  2  that is not known: the binary gave no answer
-  3  wrong usage, or a checkpoint that cannot be read or verified`
+  0  HAProxy accepts the checkpoint
+  1  HAProxy rejects the checkpoint
+  2  unknown: the HAProxy binary did not produce a result, or it accepts the
+     checkpoint with stand-in certificates
+  3  invalid usage, or a checkpoint cannot be read or verified`
 
-const drillExamples = `  # Would the HAProxy of a new image take it? Run this in the image
+const drillExamples = `  # Validate with the haproxy on PATH, for example inside a new image
   %[1]s drill -n edge
 
-  # Another binary, and an export in place of the cluster
+  # Validate checkpoints from a file with a specific binary
   %[1]s drill -f edge.yaml --haproxy /usr/local/sbin/haproxy`
 
-// outcomeCodes are the exit codes of checks. They are documented in the help.
-var outcomeCodes = map[gate.Outcome]int{gate.Valid: 0, gate.Refused: 1, gate.Unknown: 2}
+// drillExitCodes maps HAProxy's validation result to an exit code. Keep it in sync with drillHelp.
+var drillExitCodes = map[haproxycheck.Validity]int{haproxycheck.Valid: 0, haproxycheck.Refused: 1, haproxycheck.Unknown: 2}
 
-// origin is how templates of HAPTIC name the directory of the pod's files, which are
-// elsewhere here.
-var origin = regexp.MustCompile(`(?m)^(\s*default-path\s+)origin\s+\S+`)
+// defaultPathOrigin matches the directive with which HAPTIC templates set the pod's file
+// directory. The drill rewrites it, because it puts the files in a temporary directory.
+var defaultPathOrigin = regexp.MustCompile(`(?m)^(\s*default-path\s+)origin\s+\S+`)
 
-func newDrillCommand(s *source) *cobra.Command {
+func newDrillCommand(o *options) *cobra.Command {
 	var haproxy string
+	var allowUnsafe bool
 	cmd := &cobra.Command{
 		Use:     "drill [CHECKPOINT] [-f FILE|DIR|-]...",
-		Short:   "Ask whether a HAProxy binary takes what is retained",
+		Short:   "Validate a checkpoint with a local HAProxy binary",
 		Long:    drillHelp,
 		Example: drillExamples,
 		Args:    cobra.MaximumNArgs(1),
 
-		ValidArgsFunction: s.checkpoints(1),
+		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Verify)
+			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}
-			// A signal must leave nothing behind: the directory holds keys.
-			ctx, stop := untilInterrupted(cmd.Context())
+			// Handle signals so that the temporary directory, which contains private keys, is
+			// always removed.
+			ctx, stop := signalContext(cmd.Context())
 			defer stop()
 			if len(args) == 0 {
-				if args, err = report.Intended(); err != nil {
+				if args, err = report.IntendedCheckpoints(); err != nil {
 					return err
 				}
 			}
-			for _, which := range args {
-				restored, err := report.Restore(ctx, which)
+			for _, ref := range args {
+				restored, err := report.Restore(ctx, ref)
 				if err != nil {
 					return err
 				}
-				restored.Output.Configuration = origin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
-				verdict, err := gate.New(haproxy, "").Check(ctx, restored.Output, gate.Rehearsal)
+				standIns, err := restored.SubstituteCertificates()
 				if err != nil {
 					return err
 				}
-				*s.code = max(*s.code, outcomeCodes[verdict.Outcome])
-				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.Called, verdict.Outcome, verdict.Version)
-				for _, said := range append([]string{verdict.Message}, verdict.Warnings...) {
-					if said != "" {
-						text += "  " + said + "\n"
+				restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
+				checker := haproxycheck.New(haproxy, "")
+				checker.AllowUnsafe = allowUnsafe
+				verdict, err := checker.Check(ctx, restored.Output, haproxycheck.Rehearsal)
+				if err != nil {
+					return err
+				}
+				if verdict.Unsafe {
+					verdict.Outcome = haproxycheck.Unknown // HAProxy has not seen the checkpoint
+				}
+				if standIns > 0 {
+					verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
+					if verdict.Outcome == haproxycheck.Valid {
+						verdict.Outcome, verdict.Message = haproxycheck.Unknown, "HAProxy accepts the configuration, but the real certificates were not validated."
 					}
 				}
-				if _, err := io.WriteString(s.Out, selection.Redact(restored.Output, text)); err != nil {
+				*o.exitCode = max(*o.exitCode, drillExitCodes[verdict.Outcome])
+				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.DisplayName, verdict.Outcome, verdict.Version)
+				for _, line := range append([]string{verdict.Message}, verdict.Warnings...) {
+					if line != "" {
+						text += "  " + line + "\n"
+					}
+				}
+				if _, err := io.WriteString(o.Out, selection.Redact(restored.Output, text)); err != nil {
 					return err
 				}
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&haproxy, "haproxy", "haproxy", "HAProxy binary that is asked.")
-	s.addFlags(cmd, "Check")
+	cmd.Flags().StringVar(&haproxy, "haproxy", "haproxy", "Name or path of the HAProxy binary.")
+	cmd.Flags().BoolVar(&allowUnsafe, haproxycheck.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
+	o.addFlags(cmd, "Check")
 	return cmd
 }

@@ -7,28 +7,27 @@ import (
 	"testing"
 )
 
-// TestADrillLeavesNoKeysBehind: the directory of the check is gone with the answer,
-// which is HAProxy's own.
-func TestADrillLeavesNoKeysBehind(t *testing.T) {
+// The drill reports HAProxy's result and always removes its temporary directory.
+func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	tests := []struct {
 		name, haproxy string
 		code          int
-		says          string
+		wantText      string
 	}{
-		{"no binary", "/nonexistent/haproxy", 2, ": unknown for HAProxy"},
-		{"a binary that refuses", script(t, "exit 1"), 1, ": refused for HAProxy 9.9"},
-		{"a binary that warns", script(t, "echo '[WARNING]  (1) : config : old keyword' >&2"), 0, "old keyword"},
-		{"a binary that looks at what it is given", script(t, `
+		{"binary is missing", "/nonexistent/haproxy", 2, ": unknown for HAProxy"},
+		{"HAProxy rejects the configuration", fakeHAProxy(t, "exit 1"), 1, ": refused for HAProxy 9.9"},
+		{"HAProxy prints a warning", fakeHAProxy(t, "echo '[WARNING]  (1) : config : old keyword' >&2"), 0, "old keyword"},
+		{"files are only accessible to the owner", fakeHAProxy(t, `
 			for file; do :; done
-			test "$(stat -c %a "$(dirname "$file")")" = 700 && test "$(stat -c %a "$file")" = 600`), 0, ": valid for HAProxy 9.9"},
+			ls -ld "$(dirname "$file")" | grep -q '^drwx------' && ls -l "$file" | grep -q '^-rw-------'`), 0, ": valid for HAProxy 9.9"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			code, out, errOut := called(t, "", "kubectl-retained", "drill", "-f", exports+"sound.yaml", "--haproxy", tc.haproxy)
-			if code != tc.code || !strings.Contains(out, tc.says) {
-				t.Errorf("exit code %d, want %d, and %q in:\n%s%s", code, tc.code, tc.says, out, errOut)
+			code, out, errOut := runPlugin(t, "", "kubectl-retained", "drill", "-f", testdataDir+"healthy.yaml", "--haproxy", tc.haproxy)
+			if code != tc.code || !strings.Contains(out, tc.wantText) {
+				t.Errorf("exit code %d, want %d, and %q in:\n%s%s", code, tc.code, tc.wantText, out, errOut)
 			}
 			if left, _ := os.ReadDir(dir); len(left) > 0 {
 				t.Errorf("the drill left %v behind", left)
@@ -37,9 +36,9 @@ func TestADrillLeavesNoKeysBehind(t *testing.T) {
 	}
 }
 
-// script makes a stand-in for HAProxy that answers -v and then does what body
-// says.
-func script(t *testing.T, body string) string {
+// fakeHAProxy writes a shell script that prints a version for -v and runs body otherwise. It
+// returns the script's path.
+func fakeHAProxy(t *testing.T, body string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "haproxy")
 	text := "#!/bin/sh\nPATH=/usr/bin:/bin\nif [ \"$1\" = -v ]; then echo HAProxy version 9.9; exit 0; fi\n" + body + "\n"

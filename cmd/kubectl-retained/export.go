@@ -7,73 +7,74 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/pkg/inspect"
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const exportHelp = `Write a checkpoint with its evidence into a directory, or into an archive if its
-name ends in .tar: the stored objects, the configuration and files as they were
-on the proxies, and a manifest with digests, the verdict, and what was left out.
+const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar.
+The export contains the stored objects, the configuration and files as the
+proxies had them, and a manifest that records the verification result and lists
+everything that was left out.
 
-The directory can be verified again, anywhere: verify -f DIRECTORY. A damaged
-checkpoint is exported too, without the files that do not verify.
+You can verify an export without a cluster by running verify -f DIRECTORY. A
+damaged checkpoint can be exported too, but its damaged files are not extracted.
 
-Certificates, keys and bundles of authorities are left out unless --with-secrets
-is given, which needs the right to read those Secrets. All files are for you
-alone, since a configuration may hold passwords. Nothing is overwritten, and
-nothing is there before all of it is.
+Certificates, private keys and CA bundles are only included with --with-secrets,
+which requires permission to read those Secrets. Only you can read the exported
+files, because a configuration can contain passwords. Existing files are never
+overwritten, and an interrupted export leaves nothing behind.
 
 Exit codes:
-  0  exported, and it verifies
-  1  exported, and it is damaged
-  2  exported, and not all of it could be judged
-  3  not exported`
+  0  exported, and the checkpoint is verified
+  1  exported, but the checkpoint is damaged
+  2  exported, but verification was incomplete
+  3  the export failed`
 
-const exportExamples = `  # Evidence for a ticket, by the beginning of the checksum
+const exportExamples = `  # Create an archive without private keys, for example for a support ticket
   %[1]s export 4e61de13 -n edge -o checkpoint.tar
 
-  # With keys, to keep apart from the cluster
+  # Include private keys, to keep a copy outside the cluster
   %[1]s export 4e61de13 -n edge --with-secrets -o checkpoint
 
-  # Verify it again without a cluster
+  # Verify the export without a cluster
   %[1]s verify -f checkpoint`
 
-func newExportCommand(s *source) *cobra.Command {
-	settings := inspect.ExportSettings{Version: "kubectl-retained " + version.Get().GitVersion}
+func newExportCommand(o *options) *cobra.Command {
+	settings := cli.ExportSettings{Version: "kubectl-retained " + version.Get().GitVersion}
 	var to string
 	cmd := &cobra.Command{
 		Use:     "export CHECKPOINT -o DIR|FILE.tar [-f FILE|DIR|-]...",
-		Short:   "Write a checkpoint with its evidence into a directory or archive",
+		Short:   "Export a checkpoint to a directory or tar archive",
 		Long:    exportHelp,
 		Example: exportExamples,
 		Args:    cobra.ExactArgs(1),
 
-		ValidArgsFunction: s.checkpoints(1),
+		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {
-				return errors.New("give a directory or an archive with -o")
+				return errors.New("-o is required: specify a directory or a .tar file")
 			}
-			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Verify)
+			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}
-			// Writing is interrupted too, so that no half of it stays.
-			ctx, stop := untilInterrupted(cmd.Context())
+			// Handle signals so that an interrupted export is cleaned up.
+			ctx, stop := signalContext(cmd.Context())
 			defer stop()
 			settings.Checkpoint, settings.Now = args[0], time.Now()
-			export, err := inspect.NewExport(report, settings)
+			export, err := cli.NewExport(report, settings)
 			if err != nil {
 				return err
 			}
 			if err := export.Write(ctx, to); err != nil {
 				return err
 			}
-			*s.code = int(export.Outcome())
-			return export.PrintSummary(s.Out, s.ErrOut, to)
+			*o.exitCode = int(export.Result())
+			return export.PrintSummary(o.Out, o.ErrOut, to)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&to, "output", "o", "", "Directory, or archive if it ends in .tar. There must be nothing of that name.")
-	flags.BoolVar(&settings.Secrets, "with-secrets", false, "Take in certificates, keys and bundles of authorities.")
-	s.addFlags(cmd, "Look in")
+	flags.StringVarP(&to, "output", "o", "", "Directory to create, or archive if the name ends in .tar. The path must not exist.")
+	flags.BoolVar(&settings.Secrets, "with-secrets", false, "Include certificates, private keys and CA bundles.")
+	o.addFlags(cmd, "Search")
 	return cmd
 }

@@ -6,70 +6,74 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/inspect"
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const historyHelp = `What each fleet was given to run, newest first: since when, the output's
-checksum, how many routes and backends it had, the epoch of the leader, and what
-became of it. The last 50 outputs are kept; those that differ only in endpoints
-share a line.
+const historyHelp = `Show the outputs that were deployed to each fleet, newest first. Each line has
+the start time, the checksum, the number of routes and backends, the leader's
+epoch, and the outcome. The last 50 outputs are kept. Outputs that differ only
+in their endpoints share one line.
 
-  Retained      a proxy ran it, and a checkpoint of it was promoted
-  Acknowledged  a proxy ran it
-  Refused       proxies refused it, and none ran it
-  Replaced      the next one came before its leader saw any proxy answer
-  Pending       it is the newest, and no proxy runs it yet
+Outcomes:
+  Retained      a proxy ran the output, and its checkpoint was promoted
+  Acknowledged  a proxy ran the output
+  Refused       proxies rejected the output, and none ran it
+  Replaced      a newer output replaced it before any proxy responded
+  Pending       this is the newest output, and no proxy runs it yet
 
-It asks the aggregated API, like list. With -p it shows what each output
-changed, where both checkpoints are still there, and needs the role
-retained-config-reader.
+Like list, this command uses the aggregated API. With -p, it also shows a diff
+between consecutive outputs if both checkpoints still exist. That requires the
+retained-config-reader role.
 
 Exit codes:
-  0  printed, whatever it says
-  3  wrong usage, or something that cannot be read`
+  0  the history was printed
+  3  invalid usage, or the input cannot be read`
 
-const historyExamples = `  # What ran at 14:05?
+const historyExamples = `  # Show which output was deployed at what time
   %[1]s history -n edge
 
-  # What changed, of one template, with a pager that shows colours
+  # Show the changes for one template as a colored diff in a pager
   %[1]s history web -n edge -p --color=always | less -R
 
-  # From an export
+  # Read from a file
   %[1]s history -f edge.yaml`
 
-func newHistoryCommand(s *source) *cobra.Command {
+func newHistoryCommand(o *options) *cobra.Command {
 	var patch bool
 	cmd := &cobra.Command{
 		Use:     "history [TEMPLATE] [-f FILE|DIR|-]...",
-		Short:   "Show what a fleet was given to run, and what became of it",
+		Short:   "Show the deployment history of a fleet",
 		Long:    historyHelp,
 		Example: historyExamples,
 		Args:    cobra.MaximumNArgs(1),
 
-		ValidArgsFunction: s.templates(),
+		ValidArgsFunction: o.completeTemplates(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			which := (*inspect.Cluster).Intents
+			query := (*cli.Cluster).Intents
 			if patch {
-				which = (*inspect.Cluster).Contents
+				query = (*cli.Cluster).Contents
 			}
-			report, err := s.list(cmd.Context(), which)
+			report, err := o.readViews(cmd.Context(), query)
 			if err != nil {
 				return err
 			}
-			histories, err := inspect.Histories(cmd.Context(), report, strings.Join(args, ""), patch)
+			if err := report.PrintOmissions(o.ErrOut); err != nil {
+				return err
+			}
+			histories, err := cli.Histories(cmd.Context(), report, strings.Join(args, ""), patch)
 			if err != nil {
 				return err
 			}
 			var text strings.Builder
-			if err := inspect.PrintHistories(&text, histories, s.output); err != nil {
+			if err := cli.PrintHistories(&text, histories, o.output); err != nil {
 				return err
 			}
-			_, err = io.WriteString(s.Out, s.colour.apply(text.String(), s.Out))
+			_, err = io.WriteString(o.Out, o.color.formatDiff(text.String(), o.Out))
 			return err
 		},
 	}
-	cmd.Flags().BoolVarP(&patch, "patch", "p", false, "Show what each output changed.")
-	s.colour.addFlag(cmd)
-	s.addFlags(cmd, "Show", inspect.ScreenFormats...)
+	cmd.Flags().BoolVarP(&patch, "patch", "p", false, "Show the changes in each output as a diff.")
+	o.color.addFlag(cmd)
+	o.addFlags(cmd, "Show", cli.ScreenFormats...)
 	return cmd
 }

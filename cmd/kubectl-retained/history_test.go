@@ -11,18 +11,18 @@ import (
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-func TestHistoryOfAnExport(t *testing.T) {
+func TestHistory_FromFile(t *testing.T) {
 	tests := []struct {
 		name, golden string
 		args         []string
 	}{
-		{"the table", "table", nil},
-		{"with what changed", "patch", []string{"web", "-p"}},
-		{"as JSON", "json", []string{"-o", "json"}},
+		{"table", "table", nil},
+		{"patch", "patch", []string{"web", "-p"}},
+		{"JSON", "json", []string{"-o", "json"}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			code, out, errOut := called(t, "", append([]string{"kubectl-retained", "history", "-f", exports + "sound.yaml"}, tc.args...)...)
+			code, out, errOut := runPlugin(t, "", append([]string{"kubectl-retained", "history", "-f", testdataDir + "healthy.yaml"}, tc.args...)...)
 			path := "testdata/history." + tc.golden + ".golden"
 			if *update {
 				if err := os.WriteFile(path, []byte(out), 0o600); err != nil {
@@ -39,7 +39,7 @@ func TestHistoryOfAnExport(t *testing.T) {
 			}
 		})
 	}
-	if code, _, errOut := called(t, "", "kubectl-retained", "history", "none", "-f", exports+"sound.yaml"); code != exitUnusable || !strings.Contains(errOut, `found no HAProxyTemplateConfig "none"`) {
+	if code, _, errOut := runPlugin(t, "", "kubectl-retained", "history", "none", "-f", testdataDir+"healthy.yaml"); code != exitError || !strings.Contains(errOut, `HAProxyTemplateConfig "none" not found`) {
 		t.Errorf("an unknown template: exit code %d\n%s", code, errOut)
 	}
 }

@@ -1,5 +1,5 @@
-// Command kubectl-retained answers questions about what is retained, from a
-// live cluster or from files, as a kubectl plugin or by itself.
+// Command kubectl-retained inspects and verifies the checkpoints of an HAProxy fleet, in a live
+// cluster or in files. It runs as a kubectl plugin or standalone.
 package main
 
 import (
@@ -14,24 +14,24 @@ import (
 	"k8s.io/component-base/version"
 )
 
-// exitUnusable is the exit code of everything that could not even begin: wrong
-// usage, input that cannot be read.
-const exitUnusable = 3
+// exitError is the exit code for invalid usage, unreadable input, and any other error that
+// prevents a result.
+const exitError = 3
 
 func main() {
 	streams := genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
 	os.Exit(run(context.Background(), os.Args, streams))
 }
 
-// run runs the command line and returns the exit code. Argument 0 decides what
-// the usage text calls the program, and whether kubectl asks for completions.
+// run executes the command line and returns the exit code. args[0] determines the program name in
+// the usage text, and whether kubectl is requesting shell completions.
 func run(ctx context.Context, args []string, streams genericiooptions.IOStreams) int {
 	code := 0
-	called := strings.TrimSuffix(filepath.Base(args[0]), ".exe")
-	cmd := newCommand(displayName(called), streams, &code)
+	program := strings.TrimSuffix(filepath.Base(args[0]), ".exe")
+	cmd := newCommand(displayName(program), streams, &code)
 	rest := args[1:]
-	if called == "kubectl_complete-retained" {
-		// What kubectl runs to complete the arguments of a plugin.
+	if program == "kubectl_complete-retained" {
+		// kubectl runs a binary with this name to complete a plugin's arguments.
 		rest = append([]string{cobra.ShellCompRequestCmd}, rest...)
 	}
 	cmd.SetArgs(rest)
@@ -39,37 +39,37 @@ func run(ctx context.Context, args []string, streams genericiooptions.IOStreams)
 	cmd.SetOut(streams.Out)
 	cmd.SetErr(streams.ErrOut)
 	if failed, err := cmd.ExecuteContextC(ctx); err != nil {
-		// An error of writing to standard error cannot be reported.
+		// There is nowhere to report a failed write to standard error.
 		_, _ = fmt.Fprintf(streams.ErrOut, "error: %v\nSee '%s --help'.\n", err, failed.CommandPath())
-		return exitUnusable
+		return exitError
 	}
 	return code
 }
 
-// displayName is how a user calls the program: plugins are named kubectl-NAME
-// and called kubectl NAME.
-func displayName(called string) string {
-	if strings.HasPrefix(called, "kubectl-") || called == "kubectl_complete-retained" {
+// displayName returns the name that the user types. A plugin binary is named kubectl-NAME but
+// invoked as kubectl NAME.
+func displayName(program string) string {
+	if strings.HasPrefix(program, "kubectl-") || program == "kubectl_complete-retained" {
 		return "kubectl retained"
 	}
-	return called
+	return program
 }
 
 func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "kubectl-retained",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: name},
-		Short:         "Look at what is retained of an HAProxy fleet, and whether it would work",
+		Short:         "Inspect and verify the checkpoints of an HAProxy fleet",
 		Version:       version.Get().GitVersion,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
-	for _, create := range []func(*source) *cobra.Command{
+	for _, create := range []func(*options) *cobra.Command{
 		newCheckCommand, newStatusCommand, newListCommand, newVerifyCommand, newDrillCommand,
-		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand,
+		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newAnnotationsCommand,
 	} {
-		c := create(newSource(streams, code))
+		c := create(newOptions(streams, code))
 		c.Example = fmt.Sprintf(c.Example, name)
 		cmd.AddCommand(c)
 	}

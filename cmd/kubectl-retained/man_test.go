@@ -11,9 +11,10 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 )
 
-var manDir = flag.String("man", "", "keep the manual pages in this directory")
+var manDir = flag.String("man", "", "write the manual pages to this directory instead of a temporary one")
 
-// TestManualPages writes a page for each command; make man keeps them.
+// TestManualPages generates a manual page for each command. make man runs it with -man to keep the
+// pages.
 func TestManualPages(t *testing.T) {
 	dir := *manDir
 	if dir == "" {
@@ -29,7 +30,7 @@ func TestManualPages(t *testing.T) {
 	}
 	for _, cmd := range root.Commands() {
 		if !cmd.IsAvailableCommand() {
-			continue // help
+			continue // skip the built-in help command
 		}
 		page := read(t, filepath.Join(dir, "kubectl-retained-"+cmd.Name()+".1"))
 		if !strings.Contains(page, cmd.Short) || !strings.Contains(page, ".SH EXAMPLE") {

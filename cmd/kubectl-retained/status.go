@@ -12,43 +12,65 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/inspect"
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const statusHelp = `One screen on every template: would replacement pods start now; if not, why;
-what is blocked since when; who leads, what is retained, and how many proxies
-are ready.
+const statusHelp = `Answer two questions for each template. Do the proxies serve the current
+configuration? Would a replacement pod start: from a fresh render, from the last
+known good inputs, or from the checkpoint? The status also lists each problem
+and when it began, the leader, the checkpoint, and the number of ready proxies.
 
-It reads the stored objects themselves, so that it works while the aggregated
-API does not, which it says then. Those who may read only the views
-(retained-viewer) get the same answer from these. It writes nothing and talks to
-no pod.
+The command reads the stored objects directly, so it also works while the
+aggregated API is unavailable, and prints a warning in that case. If you cannot
+read all stored objects, the result comes from the aggregated API, which
+requires the retained-viewer role. Notes at the end say what was left out for
+lack of permission. The command never modifies the cluster or connects to pods.
 
 Exit codes:
-  0  replacement pods of every template would start
-  1  those of some template would not
-  2  that is not known: something could not be read, or there is no template
-  3  wrong usage, or input that cannot be read`
+  0  replacement pods would start for every template, even if rendering failed
+  1  a recovery would not start them for at least one template
+  2  unknown: a checkpoint is being written, no proxy pod is Ready, some objects
+     could not be read, the namespace is not served, or there is no template
+  3  invalid usage, or the input cannot be read`
 
-const statusExamples = `  # Everything in one namespace
+const statusExamples = `  # Show the templates in one namespace
   %[1]s status -n edge
 
-  # Every namespace
+  # Show the templates in all namespaces
   %[1]s status -A
 
-  # From an export
-  kubectl get htplcfg,hpcfg,hpmap,hpgf,hpcl,leases,pods -n edge -o yaml |
+  # Read the objects from standard input
+  kubectl get htplcfg,hpcfg,hpmap,hpgf,hpcl,leases,pods,events -n edge -o yaml |
     %[1]s status -f -`
 
-// exitCodes of answers. They are documented in the help.
-var exitCodes = map[inspect.Answer]int{inspect.AnswerYes: 0, inspect.AnswerNo: 1, inspect.AnswerUnknown: 2}
+// statusExitCodes maps the overall result to an exit code. Keep it in sync with statusHelp.
+var statusExitCodes = map[cli.Recoverability]int{
+	cli.RecoverabilityYes: 0, cli.RecoverabilityNo: 1, cli.RecoverabilityPending: 2, cli.RecoverabilityUnknown: 2,
+}
 
-// answers are coloured where they stand.
-var answers = strings.NewReplacer("start: YES", "start: \x1b[1;32mYES\x1b[0m", "start: NO", "start: \x1b[1;31mNO\x1b[0m",
-	"start: UNKNOWN", "start: \x1b[1;33mUNKNOWN\x1b[0m", "NOT RENDERING", "\x1b[1;31mNOT RENDERING\x1b[0m", " GONE,", " \x1b[1;31mGONE\x1b[0m,")
+// statusHighlighter colors the keywords on the status screen.
+var statusHighlighter = func() *strings.Replacer {
+	const red, green, yellow = "31", "32", "33"
+	var pairs []string
+	highlight := func(before, word, color string) {
+		pairs = append(pairs, before+word, before+"\x1b[1;"+color+"m"+word+"\x1b[0m")
+	}
+	for _, question := range []string{"configuration: ", "start: "} {
+		highlight(question, "YES", green)
+		for _, answer := range []string{"NOW", "PARTLY", "PENDING", "UNKNOWN"} { // NOW must be tried before NO
+			highlight(question, answer, yellow)
+		}
+		highlight(question, "NO", red)
+		highlight(question, "ONLY", red)
+	}
+	for _, word := range []string{"NOT RENDERING", "FROZEN", "GONE"} {
+		highlight(" ", word, red)
+	}
+	return strings.NewReplacer(pairs...)
+}()
 
-// pause is the time between two reads, and false if there is to be no other.
-func pause(ctx context.Context) bool {
+// waitForNextPoll sleeps for the polling interval. It returns false if ctx is done first.
+func waitForNextPoll(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -57,98 +79,101 @@ func pause(ctx context.Context) bool {
 	}
 }
 
-func newStatusCommand(s *source) *cobra.Command {
+func newStatusCommand(o *options) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status [-f FILE|DIR|-]...",
-		Short:   "Would replacement pods start now, and if not, why",
+		Short:   "Show whether the fleet is current and replacement pods would start",
 		Long:    statusHelp,
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
-			if watch { // else a signal would not end the reading of standard input
+			if watch { // without --watch, the default signal handler must be able to interrupt a read from standard input
 				var stop context.CancelFunc
-				ctx, stop = untilInterrupted(ctx)
+				ctx, stop = signalContext(ctx)
 				defer stop()
 			}
-			if watch && s.fromFiles() {
-				return errors.New("--watch and -f contradict each other: files do not change")
+			if watch && o.fromFiles() {
+				return errors.New("--watch cannot be used with -f")
 			}
 			for {
-				found, err := status(ctx, s)
+				found, err := readStatus(ctx, o)
 				if watch && ctx.Err() != nil {
 					return nil
 				}
 				if err != nil {
 					return err
 				}
-				*s.code = exitCodes[found.Answer()]
+				*o.exitCode = statusExitCodes[found.Overall()]
 				var screen strings.Builder
-				if err := found.Print(&screen, s.output); err != nil {
+				if err := found.Print(&screen, o.output); err != nil {
 					return err
 				}
 				text := screen.String()
-				if s.output == "table" && s.colour.wanted(s.Out) {
-					text = answers.Replace(text)
+				if o.output == "table" && o.color.enabled(o.Out) {
+					text = statusHighlighter.Replace(text)
 				}
-				if watch && isTerminal(s.Out) {
+				if watch && isTerminal(o.Out) {
 					text = "\x1b[H\x1b[2J" + text
 				}
-				if _, err := io.WriteString(s.Out, text); err != nil || !watch || !pause(ctx) {
+				if _, err := io.WriteString(o.Out, text); err != nil || !watch || !waitForNextPoll(ctx) {
 					return err
 				}
 			}
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Look again every two seconds, until interrupted.")
-	s.colour.addFlag(cmd)
-	s.addFlags(cmd, "Show", inspect.ScreenFormats...)
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Refresh every two seconds until interrupted.")
+	o.color.addFlag(cmd)
+	o.addFlags(cmd, "Show", cli.ScreenFormats...)
 	return cmd
 }
 
-func status(ctx context.Context, s *source) (*inspect.Status, error) {
-	report, err := s.read(ctx, true, (*inspect.Cluster).Status)
+func readStatus(ctx context.Context, o *options) (*cli.Status, error) {
+	report, err := o.read(ctx, true, (*cli.Cluster).Status)
 	if err != nil {
 		return nil, err
 	}
-	if report.Unserved != nil {
-		_, err = fmt.Fprintf(s.ErrOut, "the aggregated API does not answer, so kubectl get retainedcheckpoints fails; this screen needs the stored objects alone: %v\n", report.Unserved)
+	if errors.Is(report.APIError, cli.ErrNotServed) {
+		err = o.warnOfFallback(report.APIError)
+	} else if report.APIError != nil {
+		_, err = fmt.Fprintf(o.ErrOut, "the aggregated API is unavailable, so kubectl get retainedcheckpoints will fail (the stored objects were read instead): %v\n", report.APIError)
 	}
-	return inspect.NewStatus(report), err
+	return cli.NewStatus(report), err
 }
 
-const reportHelp = `One page for a browser, for who was not there: the answer of status, when
-outputs, outages and recoveries began, each checkpoint with its verdict, and
-what changed between them.
+const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
+result of the status command, a timeline of outputs, outages and recoveries, the
+verification result of each checkpoint, and the changes between checkpoints.
 
-The page is one file that loads nothing and runs no script. It names files,
-backends and pods, and holds no content, no key and no digest of a single file.
-Needs the rights that status needs.
+The report is a single file with no scripts or external resources. It includes
+the names of files, backends and pods, but no file content, private keys or
+digests of individual files. Requires the same permissions as status. To include
+past incidents, it also needs to read events, which retained-auditor allows.
 
 Exit codes:
-  0  written, whatever the answer
-  3  wrong usage, or something that cannot be read or written`
+  0  the report was written, regardless of the status
+  3  invalid usage, or a read or write error`
 
-const reportExamples = `  # A page on one namespace
+const reportExamples = `  # Generate a report for one namespace
   %[1]s report -n edge -o edge.html
 
-  # From an export
+  # Generate a report from a file
   %[1]s report -f edge.yaml -o edge.html`
 
-func newReportCommand(s *source) *cobra.Command {
+func newReportCommand(o *options) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:     "report -o FILE.html|- [-f FILE|DIR|-]...",
-		Short:   "Write a page about what is retained, for a browser",
+		Short:   "Generate an HTML report",
 		Long:    reportHelp,
 		Example: reportExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if to == "" {
-				return errors.New("give a file with -o, or - for standard output")
+				return errors.New("-o is required: specify a file, or - for standard output")
 			}
-			found, err := status(cmd.Context(), s)
+			found, err := readStatus(cmd.Context(), o)
 			if err != nil {
 				return err
 			}
@@ -157,17 +182,17 @@ func newReportCommand(s *source) *cobra.Command {
 				return err
 			}
 			if to == "-" {
-				_, err = page.WriteTo(s.Out)
+				_, err = page.WriteTo(o.Out)
 				return err
 			}
 			if err := os.WriteFile(to, page.Bytes(), 0o600); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(s.Out, "Wrote %s\n", to)
+			_, err = fmt.Fprintf(o.Out, "Wrote %s\n", to)
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&to, "output", "o", "", "File to write or replace, or - for standard output.")
-	s.addFlags(cmd, "Show")
+	cmd.Flags().StringVarP(&to, "output", "o", "", "File to create or overwrite, or - for standard output.")
+	o.addFlags(cmd, "Show")
 	return cmd
 }

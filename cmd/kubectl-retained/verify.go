@@ -3,93 +3,95 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/pkg/inspect"
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const verifyHelp = `Verify every checkpoint: names, checksums, plan, files, owners, receipt.
+const verifyHelp = `Verify the name, checksums, plan, files, owners and receipt of every checkpoint.
 
-Without -f it reads the cluster; it writes nothing, and needs the right to list
-HAProxyCfgs. What else may not be read is Unknown, not damaged. With -f it reads
-what kubectl or a backup tool wrote, and needs no cluster.
+By default, the command reads from the cluster and requires the retained-auditor
+role. Objects that you cannot read are reported as Unknown, not as damaged. That
+role cannot read Secrets, so certificates are Unknown and the exit code is 2.
+With -f, the command reads files written by kubectl or a backup tool, and needs
+no cluster. It never modifies anything.
 
 Exit codes:
   0  every promoted checkpoint is verified and acknowledged
-  1  something is damaged
-  2  something could not be judged, and nothing is damaged
-  3  wrong usage, or input that cannot be read`
+  1  at least one object is damaged
+  2  no damage was found, but verification was incomplete
+  3  invalid usage, or the input cannot be read`
 
-const verifyExamples = `  # Verify what is retained in a namespace of the current cluster
+const verifyExamples = `  # Verify the checkpoints in a namespace of the current cluster
   %[1]s verify -n edge
 
-  # Verify an export, with all that verification needs
+  # Save all objects that verification needs, then verify the files
   kubectl get htplcfg,hpcfg,hpmap,hpgf,hpcl,leases -n edge -o yaml > edge.yaml
   kubectl get secrets -l haproxy-haptic.org/type -n edge -o yaml > secrets.yaml
   %[1]s verify -f edge.yaml -f secrets.yaml
 
-  # Verify the directory that a backup tool wrote, for a script
-  %[1]s verify -f backup/ -o name && echo sound
+  # Verify a backup directory in a script
+  %[1]s verify -f backup/ -o name && echo verified
 
-  # See the verdict on each file as the API would serve it
+  # Show the result for each file, in the format of the aggregated API
   %[1]s verify -f edge.yaml -o yaml`
 
-func newVerifyCommand(s *source) *cobra.Command {
+func newVerifyCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "verify [-f FILE|DIR|-]...",
-		Short:   "Verify checkpoints, from files or from the cluster",
+		Short:   "Verify checkpoints in a cluster or in files",
 		Long:    verifyHelp,
 		Example: verifyExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := s.read(cmd.Context(), false, (*inspect.Cluster).Verify)
+			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}
-			*s.code = int(report.Outcome())
-			printer := inspect.Printer{Out: s.Out, ErrOut: s.ErrOut, Format: s.output}
+			*o.exitCode = int(report.Result())
+			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
 			return printer.Print(report)
 		},
 	}
-	s.addFlags(cmd, "Verify", inspect.Formats...)
+	o.addFlags(cmd, "Verify", cli.Formats...)
 	return cmd
 }
 
-const listHelp = `List the checkpoints of a namespace, or of all, with their verdicts.
+const listHelp = `List checkpoints and their verification results.
 
-It asks the aggregated API. Where that is not installed or does not answer, it
-reads and verifies the stored objects itself, says so on standard error, and
-needs the rights that verify needs. With -f it reads what kubectl, a backup tool
-or export wrote.
+The command uses the aggregated API. If that is unavailable or does not serve
+the namespace, it prints a warning and verifies the stored objects itself, which
+requires the same permissions as verify. With -f, it reads files written by
+kubectl, a backup tool or the export command.
 
 Exit codes:
-  0  listed, whatever the verdicts
-  3  wrong usage, or something that cannot be read`
+  0  the list was printed, even if checkpoints are damaged
+  3  invalid usage, or the input cannot be read`
 
-const listExamples = `  # What is retained in a namespace
+const listExamples = `  # List the checkpoints in a namespace
   %[1]s list -n edge
 
-  # Everywhere, with plans, evidence and reasons
+  # List all namespaces, with additional columns
   %[1]s list -A -o wide
 
-  # Names alone, of an export
+  # List only the names of the checkpoints in a file
   %[1]s list -f edge.yaml -o name`
 
-func newListCommand(s *source) *cobra.Command {
+func newListCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list [-f FILE|DIR|-]...",
 		Aliases: []string{"ls"},
-		Short:   "List checkpoints with their verdicts",
+		Short:   "List checkpoints and their verification results",
 		Long:    listHelp,
 		Example: listExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := s.list(cmd.Context(), (*inspect.Cluster).List)
+			report, err := o.readViews(cmd.Context(), (*cli.Cluster).List)
 			if err != nil {
 				return err
 			}
-			printer := inspect.Printer{Out: s.Out, ErrOut: s.ErrOut, Format: s.output}
-			return printer.PrintList(report, s.allNamespaces || s.fromFiles())
+			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
+			return printer.PrintList(report, o.allNamespaces || o.fromFiles())
 		},
 	}
-	s.addFlags(cmd, "List", inspect.ListFormats...)
+	o.addFlags(cmd, "List", cli.ListFormats...)
 	return cmd
 }

@@ -46,12 +46,16 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.LeaderElectionSettings{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_LeaderElectionSettings(ref),
 		v1alpha1.PodDeploymentStatus{}.OpenAPIModelName():                     schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref),
 		v1alpha1.PodSelector{}.OpenAPIModelName():                             schema_pkg_apis_haptic_v1alpha1_PodSelector(ref),
+		v1alpha1.RecoverySettings{}.OpenAPIModelName():                        schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref),
 		v1alpha1.RetainedConfigReference{}.OpenAPIModelName():                 schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref),
+		v1alpha1.Rollout{}.OpenAPIModelName():                                 schema_pkg_apis_haptic_v1alpha1_Rollout(ref),
+		v1alpha1.RolloutProbe{}.OpenAPIModelName():                            schema_pkg_apis_haptic_v1alpha1_RolloutProbe(ref),
 		v1alpha1.Template{}.OpenAPIModelName():                                schema_pkg_apis_haptic_v1alpha1_Template(ref),
 		v1alpha1.TemplatingSettings{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_TemplatingSettings(ref),
 		v1alpha1.WatchedResource{}.OpenAPIModelName():                         schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref),
 		retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref),
 		retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref),
+		retainedv1alpha1.Canary{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Canary(ref),
 		retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref),
 		retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
@@ -61,11 +65,13 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
 		retainedv1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
+		retainedv1alpha1.PublishedSet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_PublishedSet(ref),
 		retainedv1alpha1.Receipt{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Receipt(ref),
 		retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref),
 		retainedv1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
 		retainedv1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
 		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
+		retainedv1alpha1.ServerDelta{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_ServerDelta(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		v1.APIGroup{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_APIGroup(ref),
 		v1.APIGroupList{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_APIGroupList(ref),
@@ -128,12 +134,12 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AuxiliaryFileReferences are the files of one committed set, in publication order.",
+				Description: "AuxiliaryFileReferences references the committed set of auxiliary files of an HAProxyCfg. Each list is in publication order.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"setID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "setID identifies the set; equal to the annotation on the output.",
+							Description: "setID identifies this set of files. It equals the HAProxyCfg's haproxy-haptic.org/auxiliary-set-id annotation.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -145,7 +151,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "mapFiles are HAProxyMapFile objects.",
+							Description: "mapFiles references HAProxyMapFile objects.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -163,7 +169,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "sslCertificates are Secrets that hold a certificate with its key.",
+							Description: "sslCertificates references Secrets that each hold a certificate and its private key.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -181,7 +187,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "sslCaFiles are Secrets that hold a CA bundle.",
+							Description: "sslCaFiles references Secrets that each hold a CA bundle.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -199,7 +205,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "generalFiles are HAProxyGeneralFile objects.",
+							Description: "generalFiles references HAProxyGeneralFile objects.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -217,7 +223,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "crtListFiles are HAProxyCRTListFile objects.",
+							Description: "crtListFiles references HAProxyCRTListFile objects.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -235,7 +241,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "secretFiles are Secrets that hold a file which is stored nowhere else.",
+							Description: "secretFiles references Secrets that each hold a file whose content is stored only in that Secret.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -258,7 +264,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AuxiliaryFileStatus is what is known of a stored file.",
+				Description: "AuxiliaryFileStatus is the observed state of a map, general or crt-list file.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"deployedToPods": {
@@ -271,7 +277,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "deployedToPods has one entry per pod that holds the file.",
+							Description: "deployedToPods has one entry for each pod that has the file.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -284,7 +290,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref common.ReferenceCal
 					},
 					"observedGeneration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the generation last processed.",
+							Description: "observedGeneration is the metadata.generation that the controller last processed.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -299,7 +305,7 @@ func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are standard conditions.",
+							Description: "conditions are the latest observations of the object's state.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -322,12 +328,12 @@ func schema_pkg_apis_haptic_v1alpha1_ConfigPublishingSettings(ref common.Referen
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ConfigPublishingSettings tune stored outputs.",
+				Description: "ConfigPublishingSettings configures how outputs are stored in the cluster.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"compressionThreshold": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressionThreshold is the size in bytes above which content is stored compressed; 0 never compresses. Default 1048576.",
+							Description: "compressionThreshold is the size in bytes above which content is stored compressed. 0 disables compression. Defaults to 1048576 (1 MiB).",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -342,19 +348,19 @@ func schema_pkg_apis_haptic_v1alpha1_ControllerSettings(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ControllerSettings tune the controller.",
+				Description: "ControllerSettings configures the controller.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"leaderElection": {
 						SchemaProps: spec.SchemaProps{
-							Description: "leaderElection tunes the leader-election Lease.",
+							Description: "leaderElection configures leader election among the controller replicas.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.LeaderElectionSettings{}.OpenAPIModelName()),
 						},
 					},
 					"configPublishing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "configPublishing tunes what is stored.",
+							Description: "configPublishing configures how outputs are stored in the cluster.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.ConfigPublishingSettings{}.OpenAPIModelName()),
 						},
@@ -371,30 +377,30 @@ func schema_pkg_apis_haptic_v1alpha1_DataplaneSettings(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DataplaneSettings tune deployment.",
+				Description: "DataplaneSettings configures how outputs are deployed to the HAProxy pods.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"minDeploymentInterval": {
 						SchemaProps: spec.SchemaProps{
-							Description: "minDeploymentInterval is the shortest time between two deployments. Default 2s.",
+							Description: "minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes that need no reload are not delayed. Defaults to 2s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"driftPreventionInterval": {
 						SchemaProps: spec.SchemaProps{
-							Description: "driftPreventionInterval is how often pods are read and re-verified. Default 60s.",
+							Description: "driftPreventionInterval is how often the controller verifies that each pod still runs the desired configuration. Defaults to 60s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"deploymentTimeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "deploymentTimeout bounds one deployment to one pod. Default 30s.",
+							Description: "deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"configPublishInterval": {
 						SchemaProps: spec.SchemaProps{
-							Description: "configPublishInterval throttles publication. Default 10s.",
+							Description: "configPublishInterval is the minimum time between two writes of the output to its HAProxyCfg. Defaults to 10s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -410,12 +416,12 @@ func schema_pkg_apis_haptic_v1alpha1_FileReference(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "FileReference names one stored file.",
+				Description: "FileReference references the object that stores an auxiliary file.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "kind of the object that stores the file.",
+							Description: "kind is the kind of the object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -423,7 +429,7 @@ func schema_pkg_apis_haptic_v1alpha1_FileReference(ref common.ReferenceCallback)
 					},
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of that object.",
+							Description: "name is the name of the object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -431,7 +437,7 @@ func schema_pkg_apis_haptic_v1alpha1_FileReference(ref common.ReferenceCallback)
 					},
 					"namespace": {
 						SchemaProps: spec.SchemaProps{
-							Description: "namespace of that object; equal to the output's own.",
+							Description: "namespace is the namespace of the object. It must equal that of the HAProxyCfg.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -447,7 +453,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFile(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFile is one stored crt-list.",
+				Description: "HAProxyCRTListFile stores a rendered HAProxy crt-list file. It is written by the controller.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -472,14 +478,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFile(ref common.ReferenceCall
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "spec is the crt-list as it belongs on disk.",
+							Description: "spec holds the path and content of the crt-list.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyCRTListFileSpec{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status has one entry per pod that holds the file.",
+							Description: "status lists the pods that have the file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
 						},
@@ -497,7 +503,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileList(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFileList is a list of crt-lists.",
+				Description: "HAProxyCRTListFileList is a list of HAProxyCRTListFile objects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -545,12 +551,12 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFileSpec is the content of a crt-list.",
+				Description: "HAProxyCRTListFileSpec holds the path and content of a crt-list.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"listName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "listName is the base name of the path.",
+							Description: "listName is the base name of path.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -558,7 +564,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref common.Reference
 					},
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path is the full path as rendered.",
+							Description: "path is the path of the file, as the rendered configuration references it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -566,21 +572,21 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref common.Reference
 					},
 					"entries": {
 						SchemaProps: spec.SchemaProps{
-							Description: "entries is the file content, or its zstd and base64 form if compressed is true.",
+							Description: "entries is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"empty": {
 						SchemaProps: spec.SchemaProps{
-							Description: "empty marks a file of zero bytes.",
+							Description: "empty is true if the file has zero bytes. In that case entries is omitted.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the file checksum of the original bytes: sha256: and 64 hex digits.",
+							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -588,7 +594,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref common.Reference
 					},
 					"compressed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressed says that entries is zstd and base64.",
+							Description: "compressed is true if entries is zstd-compressed and base64-encoded.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -604,7 +610,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfg(ref common.ReferenceCallback) co
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfg is one output: the ordinary one of a template, a refused render, or a checkpoint (which has spec.retainedPlan and a label).",
+				Description: "HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one of three roles: the current output of a template, a render that HAProxy rejected, or a checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -629,14 +635,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfg(ref common.ReferenceCallback) co
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "spec is the output as it belongs on disk.",
+							Description: "spec holds the path and content of the configuration file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyCfgSpec{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status holds the references to its files, the pods that run it and, on the ordinary output, the checkpoint pointers.",
+							Description: "status references the auxiliary files and lists the pods that run the configuration. On a template's current output, it also references the checkpoints.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyCfgStatus{}.OpenAPIModelName()),
 						},
@@ -654,7 +660,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgList(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgList is a list of outputs.",
+				Description: "HAProxyCfgList is a list of HAProxyCfg objects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -702,12 +708,12 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgSpec is one rendered configuration.",
+				Description: "HAProxyCfgSpec holds a rendered configuration file.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path is where the configuration belongs on disk.",
+							Description: "path is the path of the configuration file.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -715,7 +721,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref common.ReferenceCallback
 					},
 					"content": {
 						SchemaProps: spec.SchemaProps{
-							Description: "content is the configuration text, or its zstd and base64 form if compressed is true.",
+							Description: "content is the text of the configuration. If compressed is true, it is zstd-compressed and base64-encoded.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -723,7 +729,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref common.ReferenceCallback
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum over configuration and files: 16 lower-case hex digits.",
+							Description: "checksum is the content checksum, which covers the configuration and its auxiliary files. It has 16 lower-case hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -731,14 +737,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref common.ReferenceCallback
 					},
 					"compressed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressed says that content is zstd and base64.",
+							Description: "compressed is true if content is zstd-compressed and base64-encoded.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"retainedPlan": {
 						SchemaProps: spec.SchemaProps{
-							Description: "retainedPlan is present on checkpoints only: the encoded plan and artifact descriptors.",
+							Description: "retainedPlan is the encoded plan of the configuration, with the descriptors of its auxiliary files. It is set only on checkpoints.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -754,7 +760,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgStatus is what is known of an output.",
+				Description: "HAProxyCfgStatus is the observed state of an HAProxyCfg.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"retainedConfigs": {
@@ -764,7 +770,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallba
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "retainedConfigs are the committed checkpoint pointers, newest first. Only meaningful on the ordinary output.",
+							Description: "retainedConfigs references the committed checkpoints, newest first. It is used only on a template's current output.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -785,7 +791,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallba
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "deployedToPods has one entry per pod that runs the output; on a checkpoint exactly one, the receipt.",
+							Description: "deployedToPods has one entry for each pod that runs the configuration. A checkpoint has exactly one entry: the receipt of the pod that acknowledged it.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -798,20 +804,20 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallba
 					},
 					"auxiliaryFiles": {
 						SchemaProps: spec.SchemaProps{
-							Description: "auxiliaryFiles are the references of the committed set.",
+							Description: "auxiliaryFiles references the objects that store the configuration's auxiliary files.",
 							Ref:         ref(v1alpha1.AuxiliaryFileReferences{}.OpenAPIModelName()),
 						},
 					},
 					"validationError": {
 						SchemaProps: spec.SchemaProps{
-							Description: "validationError is HAProxy's message, on refused renders only.",
+							Description: "validationError is HAProxy's error message. It is set only on rejected renders.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"observedGeneration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the generation last processed.",
+							Description: "observedGeneration is the metadata.generation that the controller last processed.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -826,7 +832,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallba
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are standard conditions.",
+							Description: "conditions are the latest observations of the object's state.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -849,7 +855,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFile(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFile is one stored file of any other kind, such as an error page.",
+				Description: "HAProxyGeneralFile stores a rendered auxiliary file that is not a map, crt-list or certificate, such as an error page. It is written by the controller.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -874,14 +880,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFile(ref common.ReferenceCall
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "spec is the file as it belongs on disk.",
+							Description: "spec holds the path and content of the file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyGeneralFileSpec{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status has one entry per pod that holds the file.",
+							Description: "status lists the pods that have the file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
 						},
@@ -899,7 +905,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileList(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFileList is a list of general files.",
+				Description: "HAProxyGeneralFileList is a list of HAProxyGeneralFile objects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -947,12 +953,12 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFileSpec is the content of a general file.",
+				Description: "HAProxyGeneralFileSpec holds the path and content of a general file.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"fileName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "fileName is the logical name, the file's identity in the content checksum.",
+							Description: "fileName is the logical name of the file. It identifies the file in the content checksum of the HAProxyCfg.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -960,7 +966,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref common.Reference
 					},
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path is the full path, the file's identity in its object's name.",
+							Description: "path is the full path of the file. The name of this object is derived from it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -968,21 +974,21 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref common.Reference
 					},
 					"content": {
 						SchemaProps: spec.SchemaProps{
-							Description: "content is the file content, or its zstd and base64 form if compressed is true.",
+							Description: "content is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"empty": {
 						SchemaProps: spec.SchemaProps{
-							Description: "empty marks a file of zero bytes.",
+							Description: "empty is true if the file has zero bytes. In that case content is omitted.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the file checksum of the original bytes: sha256: and 64 hex digits.",
+							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -990,14 +996,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref common.Reference
 					},
 					"compressed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressed says that content is zstd and base64.",
+							Description: "compressed is true if content is zstd-compressed and base64-encoded.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"caFile": {
 						SchemaProps: spec.SchemaProps{
-							Description: "caFile marks a CA bundle kept as a general file.",
+							Description: "caFile is true if the file is a CA bundle.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1013,7 +1019,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFile(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFile is one stored map.",
+				Description: "HAProxyMapFile stores a rendered HAProxy map file. It is written by the controller.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -1038,14 +1044,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFile(ref common.ReferenceCallback
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "spec is the map as it belongs on disk.",
+							Description: "spec holds the path and content of the map file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyMapFileSpec{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status has one entry per pod that holds the file.",
+							Description: "status lists the pods that have the file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
 						},
@@ -1063,7 +1069,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileList(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFileList is a list of maps.",
+				Description: "HAProxyMapFileList is a list of HAProxyMapFile objects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -1111,12 +1117,12 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFileSpec is the content of a map.",
+				Description: "HAProxyMapFileSpec holds the path and content of a map file.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"mapName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "mapName is the base name of the path.",
+							Description: "mapName is the base name of path.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1124,7 +1130,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref common.ReferenceCall
 					},
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path is the full path as rendered.",
+							Description: "path is the path of the file, as the rendered configuration references it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1132,21 +1138,21 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref common.ReferenceCall
 					},
 					"entries": {
 						SchemaProps: spec.SchemaProps{
-							Description: "entries is the file content, or its zstd and base64 form if compressed is true.",
+							Description: "entries is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"empty": {
 						SchemaProps: spec.SchemaProps{
-							Description: "empty marks a file of zero bytes.",
+							Description: "empty is true if the file has zero bytes. In that case entries is omitted.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the file checksum of the original bytes: sha256: and 64 hex digits.",
+							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1154,7 +1160,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref common.ReferenceCall
 					},
 					"compressed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressed says that entries is zstd and base64.",
+							Description: "compressed is true if entries is zstd-compressed and base64-encoded.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1170,7 +1176,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfig(ref common.ReferenceC
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfig says which resources are watched, which pods are fed, and how the output is rendered. Its UID is the root of trust for everything that is stored for it.",
+				Description: "HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if they belong to this object's UID.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -1195,14 +1201,14 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfig(ref common.ReferenceC
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "spec is what the controller renders and where it goes.",
+							Description: "spec defines the templates, their inputs and the target pods.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyTemplateConfigSpec{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status tells how the last render went.",
+							Description: "status reports the result of the last render.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyTemplateConfigStatus{}.OpenAPIModelName()),
 						},
@@ -1220,7 +1226,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigList(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigList is a list of templates.",
+				Description: "HAProxyTemplateConfigList is a list of HAProxyTemplateConfig objects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -1268,19 +1274,19 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigSpec is the input of a template.",
+				Description: "HAProxyTemplateConfigSpec defines the templates, their inputs and the target pods.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"podSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "podSelector selects the proxy pods, in the template's namespace.",
+							Description: "podSelector selects the HAProxy pods that receive the configuration. They must be in the same namespace as this object.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.PodSelector{}.OpenAPIModelName()),
 						},
 					},
 					"watchedResources": {
 						SchemaProps: spec.SchemaProps{
-							Description: "watchedResources are the inputs of the templates, by the name templates use.",
+							Description: "watchedResources are the Kubernetes resources that templates can read, keyed by the name that templates use for them.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1294,7 +1300,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"httpResources": {
 						SchemaProps: spec.SchemaProps{
-							Description: "httpResources are documents fetched over HTTP, by the name templates use.",
+							Description: "httpResources are documents that the controller fetches over HTTP, keyed by the name that templates use for them.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1308,7 +1314,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"templateSnippets": {
 						SchemaProps: spec.SchemaProps{
-							Description: "templateSnippets are named templates that the others include.",
+							Description: "templateSnippets are reusable templates that other templates can include by name.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1322,7 +1328,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"maps": {
 						SchemaProps: spec.SchemaProps{
-							Description: "maps are HAProxy map files, by file name.",
+							Description: "maps are the templates of HAProxy map files, keyed by file name.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1336,7 +1342,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"files": {
 						SchemaProps: spec.SchemaProps{
-							Description: "files are general files such as error pages, by file name.",
+							Description: "files are the templates of general files such as error pages, keyed by file name.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1350,7 +1356,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"sslCertificates": {
 						SchemaProps: spec.SchemaProps{
-							Description: "sslCertificates are PEM bundles of certificate and key, by file name.",
+							Description: "sslCertificates are the templates of PEM files that contain a certificate and its private key, keyed by file name.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1364,30 +1370,44 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 					},
 					"haproxyConfig": {
 						SchemaProps: spec.SchemaProps{
-							Description: "haproxyConfig is the main configuration.",
+							Description: "haproxyConfig is the template of the main HAProxy configuration file.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.Template{}.OpenAPIModelName()),
 						},
 					},
 					"templatingSettings": {
 						SchemaProps: spec.SchemaProps{
-							Description: "templatingSettings are values the templates can read.",
+							Description: "templatingSettings provides additional values to the templates.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.TemplatingSettings{}.OpenAPIModelName()),
 						},
 					},
 					"controller": {
 						SchemaProps: spec.SchemaProps{
-							Description: "controller tunes leader election and publication.",
+							Description: "controller configures leader election and how outputs are stored.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.ControllerSettings{}.OpenAPIModelName()),
 						},
 					},
 					"dataplane": {
 						SchemaProps: spec.SchemaProps{
-							Description: "dataplane tunes deployment to the proxy pods.",
+							Description: "dataplane configures how outputs are deployed to the HAProxy pods.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.DataplaneSettings{}.OpenAPIModelName()),
+						},
+					},
+					"recovery": {
+						SchemaProps: spec.SchemaProps{
+							Description: "recovery configures what the controller does when the newest inputs are invalid.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.RecoverySettings{}.OpenAPIModelName()),
+						},
+					},
+					"rollout": {
+						SchemaProps: spec.SchemaProps{
+							Description: "rollout configures how a change to this template is tested on one pod, the canary, before the other pods receive it.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.Rollout{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -1395,7 +1415,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.Refere
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ControllerSettings{}.OpenAPIModelName(), v1alpha1.DataplaneSettings{}.OpenAPIModelName(), v1alpha1.HTTPResource{}.OpenAPIModelName(), v1alpha1.PodSelector{}.OpenAPIModelName(), v1alpha1.Template{}.OpenAPIModelName(), v1alpha1.TemplatingSettings{}.OpenAPIModelName(), v1alpha1.WatchedResource{}.OpenAPIModelName()},
+			v1alpha1.ControllerSettings{}.OpenAPIModelName(), v1alpha1.DataplaneSettings{}.OpenAPIModelName(), v1alpha1.HTTPResource{}.OpenAPIModelName(), v1alpha1.PodSelector{}.OpenAPIModelName(), v1alpha1.RecoverySettings{}.OpenAPIModelName(), v1alpha1.Rollout{}.OpenAPIModelName(), v1alpha1.Template{}.OpenAPIModelName(), v1alpha1.TemplatingSettings{}.OpenAPIModelName(), v1alpha1.WatchedResource{}.OpenAPIModelName()},
 	}
 }
 
@@ -1403,12 +1423,12 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigStatus tells how the last render went.",
+				Description: "HAProxyTemplateConfigStatus reports the result of the last render.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the generation last rendered.",
+							Description: "observedGeneration is the metadata.generation that was last rendered.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -1423,7 +1443,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are standard conditions; Validated tells whether the last render passed.",
+							Description: "conditions are the latest observations of the template's state. The Validated condition indicates whether the last render succeeded and passed HAProxy's configuration check.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1446,12 +1466,12 @@ func schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref common.ReferenceCallback) 
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HTTPResource is a document that is fetched again and again. New content is used once a complete output with it has passed HAProxy's check; until then, and while the document cannot be fetched, the last content that did stays.",
+				Description: "HTTPResource is a document that the controller fetches periodically. New content takes effect once an output rendered from it has passed HAProxy's configuration check. Until then, and while the document cannot be fetched, the last accepted content stays in use.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"url": {
 						SchemaProps: spec.SchemaProps{
-							Description: "url is where the document is, over http or https. Its user information and query never appear in messages.",
+							Description: "url is the http or https URL of the document. Its user information and query are never shown in logs, events or conditions.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1459,54 +1479,61 @@ func schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref common.ReferenceCallback) 
 					},
 					"interval": {
 						SchemaProps: spec.SchemaProps{
-							Description: "interval is the time between two fetches. Default 60s, at least 1s.",
+							Description: "interval is the time between fetches. It must be at least 1s. Defaults to 60s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"critical": {
 						SchemaProps: spec.SchemaProps{
-							Description: "critical makes it a render failure that the document was never fetched. Otherwise its content is empty until it was.",
+							Description: "critical makes rendering fail until the document has been fetched once. If false, the document is treated as empty until then.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"retain": {
+						SchemaProps: spec.SchemaProps{
+							Description: "retain stores the last accepted content in a Secret, so that a new leader can render while the URL is unreachable. Set it to false if outdated content is worse than no new configuration. Defaults to true.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "timeout bounds one fetch, redirects included. Default 5s, at most 1m.",
+							Description: "timeout is the time limit for one fetch, including redirects. It must be at most 1m. Defaults to 5s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"maxBytes": {
 						SchemaProps: spec.SchemaProps{
-							Description: "maxBytes bounds the document; a larger one is refused. Default 1048576.",
+							Description: "maxBytes is the maximum size of the document. A larger response is rejected. Defaults to 1048576 (1 MiB).",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
 					},
 					"minBytes": {
 						SchemaProps: spec.SchemaProps{
-							Description: "minBytes is the least size of the document; a smaller one is refused.",
+							Description: "minBytes is the minimum size of the document. A smaller response is rejected.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
 					},
 					"allowEmpty": {
 						SchemaProps: spec.SchemaProps{
-							Description: "allowEmpty takes an empty document for one that says nothing. Otherwise it is refused as no document.",
+							Description: "allowEmpty accepts a response that is empty or contains only whitespace. By default such a response is rejected.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"maxLossPercent": {
 						SchemaProps: spec.SchemaProps{
-							Description: "maxLossPercent is by how much the document may be smaller than the one that was accepted last. Without it, by any amount.",
+							Description: "maxLossPercent rejects a response that is more than this percentage smaller than the last accepted content. If unset, the document may shrink by any amount.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"acceptAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "acceptAfter is how long a document must stay the same, but for comments, to be used although it lost more than maxLossPercent. Default 1h.",
+							Description: "acceptAfter is how long a response that violates maxLossPercent must stay unchanged, ignoring comment lines, before it is accepted anyway. Defaults to 1h.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -1517,7 +1544,7 @@ func schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref common.ReferenceCallback) 
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "allowRedirectsTo names other hosts that the document's server may redirect to. Loopback and link-local addresses are never followed to.",
+							Description: "allowRedirectsTo lists the hosts, other than the host of url, to which the server may redirect. Redirects to loopback and link-local addresses are never followed.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1542,38 +1569,38 @@ func schema_pkg_apis_haptic_v1alpha1_LeaderElectionSettings(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "LeaderElectionSettings tune leader election.",
+				Description: "LeaderElectionSettings configures leader election.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"enabled": {
 						SchemaProps: spec.SchemaProps{
-							Description: "enabled is true unless a single controller runs alone.",
+							Description: "enabled turns leader election on. Set it to false only if a single controller replica runs.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"leaseName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "leaseName defaults to the template's name followed by -leader.",
+							Description: "leaseName is the name of the leader-election Lease. Defaults to the name of the HAProxyTemplateConfig with the suffix \"-leader\".",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"leaseDuration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "leaseDuration is how long a silent leader keeps the Lease. Default 15s.",
+							Description: "leaseDuration is how long other replicas wait after the last renewal before they take over the Lease. Defaults to 15s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"renewDeadline": {
 						SchemaProps: spec.SchemaProps{
-							Description: "renewDeadline is how long a leader tries to renew before it gives up. Default 10s.",
+							Description: "renewDeadline is how long the leader keeps trying to renew the Lease before it stops leading. Defaults to 10s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"retryPeriod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "retryPeriod is the time between attempts. Default 2s.",
+							Description: "retryPeriod is the time between attempts to acquire or renew the Lease. Defaults to 2s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -1589,12 +1616,12 @@ func schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "PodDeploymentStatus is one pod's account of an output. On a checkpoint it is the receipt (ADR-0033): history, not membership.",
+				Description: "PodDeploymentStatus describes the deployment of a configuration or file to one pod. On a checkpoint it is the receipt (ADR-0033): a historical record, which does not imply that the pod still exists or still runs the configuration.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"podName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "podName is the pod's name and the key of the list.",
+							Description: "podName is the name of the pod. It is the key of the list.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1602,49 +1629,49 @@ func schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref common.ReferenceCal
 					},
 					"podUID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "podUID tells incarnations of one pod name apart.",
+							Description: "podUID is the UID of the pod. It distinguishes pods that had the same name.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"podRuntimeID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "podRuntimeID tells runs of the proxy container apart.",
+							Description: "podRuntimeID identifies one run of the proxy container. It changes when the container restarts.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum of what the pod was given: the content checksum on an output, the file checksum on a file.",
+							Description: "checksum is the spec.checksum of the configuration or file that was sent to the pod.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"appliedPlanID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "appliedPlanID is the last plan the pod accepted.",
+							Description: "appliedPlanID is the ID of the last plan that the pod accepted.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"runningPlanID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "runningPlanID is the plan the worker was loaded with.",
+							Description: "runningPlanID is the ID of the plan that the HAProxy worker loaded when it started.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"workerOpsPlanID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "workerOpsPlanID is the plan the worker reached by runtime operations.",
+							Description: "workerOpsPlanID is the ID of the plan that the HAProxy worker reached through runtime API operations.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"mode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "mode is how the output was applied.",
+							Description: "mode is how the pod applied the configuration.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1656,7 +1683,7 @@ func schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "reasons say why that mode was chosen.",
+							Description: "reasons explains why that mode was chosen.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1670,14 +1697,14 @@ func schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref common.ReferenceCal
 					},
 					"lastError": {
 						SchemaProps: spec.SchemaProps{
-							Description: "lastError is the last failed attempt.",
+							Description: "lastError is the error message of the last failed deployment.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"consecutiveErrors": {
 						SchemaProps: spec.SchemaProps{
-							Description: "consecutiveErrors counts failed attempts since the last success.",
+							Description: "consecutiveErrors is the number of failed deployments since the last successful one.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -1698,7 +1725,7 @@ func schema_pkg_apis_haptic_v1alpha1_PodSelector(ref common.ReferenceCallback) c
 				Properties: map[string]spec.Schema{
 					"matchLabels": {
 						SchemaProps: spec.SchemaProps{
-							Description: "matchLabels must all be present on a proxy pod.",
+							Description: "matchLabels are the labels that a pod must have to be selected. All of them must match.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,
@@ -1718,16 +1745,36 @@ func schema_pkg_apis_haptic_v1alpha1_PodSelector(ref common.ReferenceCallback) c
 	}
 }
 
+func schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RecoverySettings configures what the controller does when the newest inputs are invalid.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"strict": {
+						SchemaProps: spec.SchemaProps{
+							Description: "strict disables the fallback to the last known good template and to stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are quarantined in both modes. Defaults to false.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RetainedConfigReference points at one checkpoint.",
+				Description: "RetainedConfigReference references a checkpoint.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of the checkpoint's HAProxyCfg.",
+							Description: "name is the name of the checkpoint's HAProxyCfg.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1735,7 +1782,7 @@ func schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref common.Referenc
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "uid of the checkpoint's HAProxyCfg.",
+							Description: "uid is the UID of the checkpoint's HAProxyCfg.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1743,7 +1790,7 @@ func schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref common.Referenc
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum the checkpoint must have.",
+							Description: "checksum is the expected spec.checksum of the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1756,16 +1803,111 @@ func schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref common.Referenc
 	}
 }
 
+func schema_pkg_apis_haptic_v1alpha1_Rollout(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Rollout configures how a template change is tested on the canary pod.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"probes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-map-keys": []interface{}{
+									"name",
+								},
+								"x-kubernetes-list-type": "map",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "probes are requests that the canary pod sends to itself just before and just after it loads the output of a changed template. If a probe passes before and fails afterwards, the pod restores its previous configuration and the change is rejected. A probe that already failed before the change is ignored.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RolloutProbe{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.RolloutProbe{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_haptic_v1alpha1_RolloutProbe(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RolloutProbe is a request to a port of the canary pod. It cannot be sent to any other address.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name identifies the probe in conditions, events and logs. It must be a DNS label.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"protocol": {
+						SchemaProps: spec.SchemaProps{
+							Description: "protocol is the kind of request. A TCP probe passes if the port accepts a connection. HTTP and HTTPS probes send a GET request and check the status code. They do not follow redirects, and HTTPS probes do not verify the certificate.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"port": {
+						SchemaProps: spec.SchemaProps{
+							Description: "port is the port on which HAProxy listens in the pod, not the port of a Service.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"host": {
+						SchemaProps: spec.SchemaProps{
+							Description: "host is sent as the Host header and as the TLS server name (SNI). It must be a lower-case DNS name without a port, and it is never resolved. By default, the Host header is the pod's address and no server name is sent.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"path": {
+						SchemaProps: spec.SchemaProps{
+							Description: "path is the URL-encoded path of the request, optionally followed by a query. It must start with a slash. Defaults to \"/\".",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"expectedStatus": {
+						SchemaProps: spec.SchemaProps{
+							Description: "expectedStatus is the status code that the response must have. By default, any code from 200 to 399 passes.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"name", "protocol", "port"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_haptic_v1alpha1_Template(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Template is the text of one Go template.",
+				Description: "Template holds a Go template.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"template": {
 						SchemaProps: spec.SchemaProps{
-							Description: "template is the text.",
+							Description: "template is the template text, in Go text/template syntax.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1782,12 +1924,12 @@ func schema_pkg_apis_haptic_v1alpha1_TemplatingSettings(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TemplatingSettings are values for templates.",
+				Description: "TemplatingSettings provides additional values to the templates.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"extraContext": {
 						SchemaProps: spec.SchemaProps{
-							Description: "extraContext is merged into the templates' top-level values.",
+							Description: "extraContext is an arbitrary object whose fields become top-level template values. For example, a field maxConnections is available as .maxConnections. The name \"template\" is reserved.",
 							Ref:         ref(runtime.RawExtension{}.OpenAPIModelName()),
 						},
 					},
@@ -1803,12 +1945,12 @@ func schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref common.ReferenceCallbac
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "WatchedResource is one kind of input.",
+				Description: "WatchedResource selects Kubernetes objects that templates can read. The controller needs RBAC permission to list and watch them.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"apiVersion": {
 						SchemaProps: spec.SchemaProps{
-							Description: "apiVersion is the group and version, such as networking.k8s.io/v1.",
+							Description: "apiVersion is the API group and version of the resource, such as networking.k8s.io/v1.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1829,7 +1971,7 @@ func schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref common.ReferenceCallbac
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "namespaces limits the watch; empty means the template's own namespace, \"*\" all of them.",
+							Description: "namespaces are the namespaces to watch. Defaults to the namespace of the HAProxyTemplateConfig. Use [\"*\"] to watch all namespaces.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1843,14 +1985,14 @@ func schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref common.ReferenceCallbac
 					},
 					"labelSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "labelSelector limits the watch to objects with matching labels.",
+							Description: "labelSelector restricts the watch to objects with matching labels, such as expose=yes.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"fieldSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "fieldSelector limits the watch by fields the resource supports.",
+							Description: "fieldSelector restricts the watch to objects with matching fields, such as type=kubernetes.io/tls. The resource must support the fields.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1862,7 +2004,7 @@ func schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref common.ReferenceCallbac
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "indexBy are the JSONPath expressions by whose values templates look objects up.",
+							Description: "indexBy is a list of JSONPath expressions. The lookup template function finds objects by the values of these expressions, in this order.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1885,12 +2027,12 @@ func schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ActiveRecovery says which checkpoint serves replacement pods.",
+				Description: "ActiveRecovery describes a recovery in progress.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum of that checkpoint.",
+							Description: "checksum is the content checksum of the checkpoint from which replacement pods are started.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1898,7 +2040,7 @@ func schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref common.ReferenceCallba
 					},
 					"since": {
 						SchemaProps: spec.SchemaProps{
-							Description: "since when.",
+							Description: "since is when the recovery started.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -1920,7 +2062,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"family": {
 						SchemaProps: spec.SchemaProps{
-							Description: "family is Map, General, Certificate, CA, CRTList or GeneralCA.",
+							Description: "family is the type of the file: Map, General, Certificate, CA, CRTList or GeneralCA.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1936,7 +2078,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path of the file.",
+							Description: "path is the path of the file.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1944,34 +2086,34 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"size": {
 						SchemaProps: spec.SchemaProps{
-							Description: "size of the content in bytes; absent if it could not be read.",
+							Description: "size is the size of the content in bytes. It is absent if the content could not be read.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the SHA-256 of the content as stored now.",
+							Description: "checksum is the SHA-256 digest of the currently stored content.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"object": {
 						SchemaProps: spec.SchemaProps{
-							Description: "object stores the file.",
+							Description: "object is the Kubernetes object that stores the file.",
 							Ref:         ref(retainedv1alpha1.ObjectReference{}.OpenAPIModelName()),
 						},
 					},
 					"shared": {
 						SchemaProps: spec.SchemaProps{
-							Description: "shared says that the template owns the object, so that other checkpoints may reference it too.",
+							Description: "shared is true if the template owns the object, so other checkpoints may also reference it.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"verdict": {
 						SchemaProps: spec.SchemaProps{
-							Description: "verdict is Verified, Damaged or Unknown.",
+							Description: "verdict is the result of verifying the file: Verified, Damaged or Unknown.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1979,14 +2121,14 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason says why, from the closed list of reasons.",
+							Description: "reason is a machine-readable code that explains the verdict.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message names object, field, what was expected and what was found.",
+							Description: "message names the affected object and field, and the expected and actual values.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2000,6 +2142,73 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_Canary(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Canary describes the test of a new template revision on one pod.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Running or Rejected.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"generation": {
+						SchemaProps: spec.SchemaProps{
+							Description: "generation is the template's metadata.generation when the canary started.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"pod": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pod is the name of the pod that received the revision.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"since": {
+						SchemaProps: spec.SchemaProps{
+							Description: "since is when the canary started.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason says why the revision was rejected: ProbeFailed, LoadFailed or NoResult.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"probe": {
+						SchemaProps: spec.SchemaProps{
+							Description: "probe is the name of the probe that failed, if the reason is ProbeFailed.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message describes the canary in one sentence.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"state", "generation", "since", "message"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2009,7 +2218,7 @@ func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path of the file.",
+							Description: "path is the path of the configuration file.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2017,7 +2226,7 @@ func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.Reference
 					},
 					"size": {
 						SchemaProps: spec.SchemaProps{
-							Description: "size of the text in bytes.",
+							Description: "size is the size of the configuration in bytes.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int64",
@@ -2025,7 +2234,7 @@ func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.Reference
 					},
 					"sha256": {
 						SchemaProps: spec.SchemaProps{
-							Description: "sha256 of the text: sha256: and 64 hex digits.",
+							Description: "sha256 is the digest of the configuration: \"sha256:\" followed by 64 hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2042,7 +2251,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeploymentIntent is the view of the output that a template's fleet is to run, and of the checkpoint that would restore it.",
+				Description: "DeploymentIntent shows which output (a rendered configuration with its files) a template's HAProxy fleet should run, and whether that output can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2061,7 +2270,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the template's name and creation time, and a UID of its own.",
+							Description: "metadata has the name, labels and creation time of the template. The UID differs from the template's.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
@@ -2104,14 +2313,14 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref common.Reference
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata carries the version of the list.",
+							Description: "metadata is the standard list metadata.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
 						},
 					},
 					"items": {
 						SchemaProps: spec.SchemaProps{
-							Description: "items are sorted by namespace and name.",
+							Description: "items are the DeploymentIntents, sorted by namespace and name.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2135,9 +2344,25 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeploymentIntentStatus is everything known of an intent.",
+				Description: "DeploymentIntentStatus describes the intent and whether it can be recovered.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state summarizes the conditions: Recoverable, Recovering, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Recoverable", "Recovering", "Unknown", "Unrecoverable"},
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable or Recovering. The Recoverable condition has the details.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"template": {
 						SchemaProps: spec.SchemaProps{
 							Description: "template is the HAProxyTemplateConfig the intent belongs to.",
@@ -2147,27 +2372,76 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"intent": {
 						SchemaProps: spec.SchemaProps{
-							Description: "intent is the effective intent; absent if nothing was ever deployed or nothing can be read.",
+							Description: "intent is the output that the fleet should run. It is absent if nothing has been deployed yet or the intent record cannot be read.",
 							Ref:         ref(retainedv1alpha1.Intent{}.OpenAPIModelName()),
 						},
 					},
 					"source": {
 						SchemaProps: spec.SchemaProps{
-							Description: "source is the Lease the effective intent was read from.",
+							Description: "source is the Lease from which the intent was read.",
 							Ref:         ref(retainedv1alpha1.LeaseReference{}.OpenAPIModelName()),
 						},
 					},
 					"checkpoint": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checkpoint is the stored checkpoint the intent names, if there is one.",
+							Description: "checkpoint is the name of the RetainedCheckpoint that matches the intent. It is empty if there is none.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"active": {
 						SchemaProps: spec.SchemaProps{
-							Description: "active describes recovery in force; absent when none is, or when nothing records it.",
+							Description: "active describes the recovery in progress. It is absent if there is none, or if the controller does not record recoveries.",
 							Ref:         ref(retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName()),
+						},
+					},
+					"canary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "canary is the running or rejected canary of the newest template revision. Its output is not the intent.",
+							Ref:         ref(retainedv1alpha1.Canary{}.OpenAPIModelName()),
+						},
+					},
+					"rejectedCanaries": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "rejectedCanaries lists the last five canaries that failed, newest first. They remain after the template has been corrected.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.Canary{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"published": {
+						SchemaProps: spec.SchemaProps{
+							Description: "published is the last complete set of files of the template's ordinary HAProxyCfg, the one that is not a checkpoint. While the Published condition is not True, it describes an earlier state. It is absent if the server has not seen a complete set since it started.",
+							Ref:         ref(retainedv1alpha1.PublishedSet{}.OpenAPIModelName()),
+						},
+					},
+					"ignoredPods": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "ignoredPods lists the pods that the leader's last rehearsal ignored, each with the reason. They do not block a recovery, although they are not known to run the intended output. After ten pods, a last entry counts the rest.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
 						},
 					},
 					"history": {
@@ -2177,7 +2451,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "history lists earlier intents, newest first; at most 50 entries, fewer if they are long. Empty beside HAPTIC, which keeps none.",
+							Description: "history lists recent intents and recoveries, newest first. It has at most 50 entries, and fewer if they are large. It is empty if HAPTIC manages the fleet, because HAPTIC keeps no history.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2198,7 +2472,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are Readable, Fenced, Checkpointed, Loadable, Rehearsed, Recoverable and Active.",
+							Description: "conditions are Recoverable, Readable, Fenced, Checkpointed, Loadable, Rehearsed, Active, UsingLastKnownGood, CanaryPassed and Published.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2210,11 +2484,11 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 						},
 					},
 				},
-				Required: []string{"template"},
+				Required: []string{"state", "template"},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -2222,12 +2496,12 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HistoryEntry is an output that was the intent, or a recovery from the checkpoint of one. Outputs that differ only in what needs no check by HAProxy, and have as many routes and backends, share one entry, which names the last of them.",
+				Description: "HistoryEntry describes a current or past intent, or a recovery from a checkpoint. Consecutive outputs share one entry if they have the same number of routes and backends and their differences need no validation by HAProxy. The entry then identifies the last of these outputs.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"planID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "planID of the output.",
+							Description: "planID identifies the output's plan.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2249,13 +2523,13 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 					},
 					"lastTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "lastTime is when the last output of the entry was recorded, or when a recovery ended; firstTime if that is not known.",
+							Description: "lastTime is when the last output of the entry was recorded, or when the recovery ended. It equals firstTime if that time is unknown.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
 					"epoch": {
 						SchemaProps: spec.SchemaProps{
-							Description: "epoch is the term that recorded the last one.",
+							Description: "epoch is the number of the leader term that recorded the last output of the entry.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int64",
@@ -2263,7 +2537,7 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 					},
 					"routes": {
 						SchemaProps: spec.SchemaProps{
-							Description: "routes is how many rows of its maps name one of its backends.",
+							Description: "routes is the number of map entries in the output that refer to one of its backends.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int32",
@@ -2271,7 +2545,7 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 					},
 					"backends": {
 						SchemaProps: spec.SchemaProps{
-							Description: "backends is how many backends it has.",
+							Description: "backends is the number of backends in the output.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int32",
@@ -2279,7 +2553,7 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "outcome is what became of it, or of the best that share the entry: Retained, Acknowledged, Refused, Replaced or Pending. Recovery if the entry is one.",
+							Description: "outcome is Retained, Acknowledged, Refused, Replaced or Pending for an output, and Recovery for a recovery. If several outputs share the entry, it is their best outcome.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2287,7 +2561,7 @@ func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message is why a recovery was needed.",
+							Description: "message explains why a recovery was needed.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2305,12 +2579,12 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Intent is the output that the fleet is to run.",
+				Description: "Intent identifies the output that the fleet should run.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"planID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "planID of the output.",
+							Description: "planID identifies the output's plan, which describes the structure of the configuration.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2326,14 +2600,14 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 					},
 					"holder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "holder is the controller that recorded it; empty for records of HAPTIC 0.5 and 0.6.",
+							Description: "holder is the identity of the controller that recorded the intent. It is empty for intents recorded by HAPTIC 0.5 and 0.6.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"epoch": {
 						SchemaProps: spec.SchemaProps{
-							Description: "epoch is the term that recorded it.",
+							Description: "epoch is the number of the leader term that recorded the intent.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int64",
@@ -2341,15 +2615,23 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 					},
 					"claimFingerprint": {
 						SchemaProps: spec.SchemaProps{
-							Description: "claimFingerprint tells claims apart without revealing the writer's token: 12 hex digits of its SHA-256.",
+							Description: "claimFingerprint is the first 12 hex digits of the SHA-256 digest of the claim, the leader's random writer token. It distinguishes claims without revealing the token.",
 							Type:        []string{"string"},
 							Format:      "",
+						},
+					},
+					"serverDelta": {
+						SchemaProps: spec.SchemaProps{
+							Description: "serverDelta is set if the output has no checkpoint of its own, but differs from an earlier checkpoint only in servers. Recovery then rebuilds the output from that checkpoint.",
+							Ref:         ref(retainedv1alpha1.ServerDelta{}.OpenAPIModelName()),
 						},
 					},
 				},
 				Required: []string{"planID", "checksum", "epoch"},
 			},
 		},
+		Dependencies: []string{
+			retainedv1alpha1.ServerDelta{}.OpenAPIModelName()},
 	}
 }
 
@@ -2357,12 +2639,12 @@ func schema_pkg_apis_retained_v1alpha1_LeaseReference(ref common.ReferenceCallba
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "LeaseReference names a Lease of the same namespace.",
+				Description: "LeaseReference identifies a Lease in the same namespace.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of the Lease.",
+							Description: "name is the name of the Lease.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2387,12 +2669,12 @@ func schema_pkg_apis_retained_v1alpha1_ObjectReference(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ObjectReference names a stored object of the same namespace.",
+				Description: "ObjectReference identifies a stored object in the same namespace.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "kind of the object.",
+							Description: "kind is the kind of the object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2400,7 +2682,7 @@ func schema_pkg_apis_retained_v1alpha1_ObjectReference(ref common.ReferenceCallb
 					},
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of the object.",
+							Description: "name is the name of the object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2408,7 +2690,7 @@ func schema_pkg_apis_retained_v1alpha1_ObjectReference(ref common.ReferenceCallb
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "uid of the object.",
+							Description: "uid is the UID of the object.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2424,12 +2706,12 @@ func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) c
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "PodReport is one pod's entry on the ordinary output.",
+				Description: "PodReport is a pod's entry in the status of the template's ordinary (non-checkpoint) HAProxyCfg.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of the pod.",
+							Description: "name is the name of the pod.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2437,14 +2719,14 @@ func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) c
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "uid of the pod.",
+							Description: "uid is the UID of the pod.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"runningPlanID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "runningPlanID is the plan its worker was loaded with.",
+							Description: "runningPlanID identifies the plan with which the pod's HAProxy worker was started.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2456,16 +2738,61 @@ func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) c
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_PublishedSet(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "PublishedSet describes a verified set of auxiliary files, such as maps and certificates.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the HAProxyCfg that references the files.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"setID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "setID identifies the set. It is empty in the Legacy format.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"format": {
+						SchemaProps: spec.SchemaProps{
+							Description: "format tells how the files are bound to the set: ContentAddressed, or the older SetID or Legacy.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"files": {
+						SchemaProps: spec.SchemaProps{
+							Description: "files is the number of files in the set.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"name", "format", "files"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Receipt is the stored proof of a worker's uptake.",
+				Description: "Receipt is the stored proof that a pod's HAProxy worker ran an output.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"pod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "pod that acknowledged.",
+							Description: "pod is the name of the pod that acknowledged the output.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2473,7 +2800,7 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 					},
 					"podUID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "podUID of that pod.",
+							Description: "podUID is the UID of the pod.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2481,7 +2808,7 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 					},
 					"runtimeID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "runtimeID of its proxy container.",
+							Description: "runtimeID identifies the instance of the pod's proxy container.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2489,7 +2816,7 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 					},
 					"mode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "mode the output was applied by.",
+							Description: "mode is how the output was applied, for example by a reload.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2506,7 +2833,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RetainedCheckpoint is the view of one stored, acknowledged output: what it consists of, whether it verifies, and whether recovery would use it. Its subresource config is the configuration's text, or with ?path= that of another file which is no certificate.",
+				Description: "RetainedCheckpoint is a read-only view of a checkpoint: a stored HAProxy configuration, with its files, that a pod has run. It shows the checkpoint's files, whether they pass verification, and whether recovery would use the checkpoint. The config subresource returns the text of the configuration or, with ?path=, of an auxiliary file other than a certificate or CA bundle.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2525,7 +2852,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref common.ReferenceCa
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata is taken from the stored checkpoint, with a UID of its own.",
+							Description: "metadata has the labels and creation time of the HAProxyCfg that stores the checkpoint. The name is derived from that object's name, which is in status.storedName. The UID differs too.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
@@ -2549,7 +2876,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref commo
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RetainedCheckpointConfigOptions are the query parameters of the subresource config.",
+				Description: "RetainedCheckpointConfigOptions are the query parameters of the config subresource.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2568,7 +2895,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref commo
 					},
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path of the auxiliary file to return instead of the configuration. Certificates and CA bundles are never returned.",
+							Description: "path of the file to return. It defaults to the configuration, haproxy.cfg. Certificates and CA bundles are never returned.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2602,14 +2929,14 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref common.Referen
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata carries the version of the list.",
+							Description: "metadata is the standard list metadata.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
 						},
 					},
 					"items": {
 						SchemaProps: spec.SchemaProps{
-							Description: "items are sorted by namespace and name.",
+							Description: "items are the RetainedCheckpoints, sorted by namespace and name.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2633,9 +2960,33 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RetainedCheckpointStatus is everything known of a checkpoint.",
+				Description: "RetainedCheckpointStatus describes the content and the verification result of a checkpoint.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state summarizes the conditions: Recoverable, Superseded, Unrecoverable, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that stored data was modified or is missing.\n - `\"Recoverable\"` means that recovery would start replacement pods from the checkpoint.\n - `\"Superseded\"` means that the checkpoint is intact, but the fleet should run another output.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that no damage was found, but recovery could not use the checkpoint.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Damaged", "Recoverable", "Superseded", "Unknown", "Unrecoverable"},
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable or Superseded. The condition with the same reason has the details.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"storedName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "storedName is the name of the HAProxyCfg that stores the checkpoint.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"template": {
 						SchemaProps: spec.SchemaProps{
 							Description: "template is the HAProxyTemplateConfig the checkpoint belongs to.",
@@ -2645,7 +2996,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum over configuration and files: 16 hex digits.",
+							Description: "checksum is the content checksum of the configuration and files, as 16 hex digits.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2653,21 +3004,21 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"planID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "planID identifies the plan the output declares. Empty if the payload cannot be read.",
+							Description: "planID identifies the output's plan, which describes the structure of the configuration. It is empty if the stored plan cannot be read.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"evidence": {
 						SchemaProps: spec.SchemaProps{
-							Description: "evidence is a SHA-256 over a framed list of configuration, plan and files. It is computed by the server, and compared with the stored value where the checkpoint carries one.",
+							Description: "evidence is a SHA-256 digest of the configuration, plan and files. The server computes it and, if the checkpoint has a stored value, compares the two.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"loadedBy": {
 						SchemaProps: spec.SchemaProps{
-							Description: "loadedBy names the releases of HAPTIC that write the stored set ID's form, and load no other.",
+							Description: "loadedBy lists the HAPTIC releases that can load the checkpoint. A release only loads checkpoints whose set ID (the digest of the auxiliary files) has that release's format.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2679,7 +3030,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "blobs are SHA-256 digests of bytes that the output names and Kubernetes does not hold. A pod starts only while a living pod or their source has them.",
+							Description: "blobs are the SHA-256 digests of content that the output needs but that is not stored in Kubernetes. A replacement pod can start only while a running pod or the original source still has this content.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2693,7 +3044,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"position": {
 						SchemaProps: spec.SchemaProps{
-							Description: "position in the template's pointer list: Newest, Predecessor, Retained or Unpromoted.\n\nPossible enum values:\n - `\"Newest\"` is the first pointer.\n - `\"Predecessor\"` is the second pointer.\n - `\"Retained\"` is any later pointer.\n - `\"Unpromoted\"` has no pointer.",
+							Description: "position is the place of the checkpoint in the template's list of checkpoint pointers: Newest, Predecessor, Retained or Unpromoted.\n\nPossible enum values:\n - `\"Newest\"` means that the first pointer references the checkpoint.\n - `\"Predecessor\"` means that the second pointer references the checkpoint.\n - `\"Retained\"` means that the third or a later pointer references the checkpoint.\n - `\"Unpromoted\"` means that no pointer references the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2706,14 +3057,14 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Ref:         ref(retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName()),
 						},
 					},
-					"artifacts": {
+					"storedFiles": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
 								"x-kubernetes-list-type": "atomic",
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "artifacts are the auxiliary files, in walk order.",
+							Description: "storedFiles are the auxiliary files, such as maps and certificates, in the order in which the checkpoint lists them.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2726,7 +3077,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"receipt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "receipt is the stored proof that a pod's worker ran the output. It is history: its pod may be gone.",
+							Description: "receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no longer exist.",
 							Ref:         ref(retainedv1alpha1.Receipt{}.OpenAPIModelName()),
 						},
 					},
@@ -2737,7 +3088,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "pods are the pods that report this checksum on the ordinary output.",
+							Description: "pods are the pods that report this checksum in the status of the template's ordinary (non-checkpoint) HAProxyCfg.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2770,7 +3121,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 						},
 					},
 				},
-				Required: []string{"template", "checksum", "position"},
+				Required: []string{"state", "storedName", "template", "checksum", "position"},
 			},
 		},
 		Dependencies: []string{
@@ -2778,16 +3129,54 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_ServerDelta(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServerDelta summarizes how the intended output differs from a checkpoint, its base. It does not show the addresses of servers.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"basePlanID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "basePlanID is the plan ID of the base.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"baseChecksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "baseChecksum is the content checksum of the base.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"changedServers": {
+						SchemaProps: spec.SchemaProps{
+							Description: "changedServers is the number of servers that were added, modified or removed since the base.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"basePlanID", "baseChecksum", "changedServers"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_TemplateReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TemplateReference names a HAProxyTemplateConfig of the same namespace.",
+				Description: "TemplateReference identifies a HAProxyTemplateConfig in the same namespace.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name of the template.",
+							Description: "name is the name of the template.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2795,7 +3184,7 @@ func schema_pkg_apis_retained_v1alpha1_TemplateReference(ref common.ReferenceCal
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "uid of the template.",
+							Description: "uid is the UID of the template.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

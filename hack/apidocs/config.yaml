@@ -1,5 +1,5 @@
-# The reference is of what people write. What controllers and the API server write is
-# described by kubectl explain.
+# The reference covers the fields that users write. kubectl explain documents the kinds and fields
+# that the controller and the API server write.
 processor:
   ignoreTypes:
   - "(List|Status|References?)$"

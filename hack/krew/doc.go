@@ -1,3 +1,3 @@
-// Package krew holds the test of what a release offers to Krew, kubectl's manager of
-// plugins: archives, and a manifest that names them by their digests.
+// Package krew tests the release artifacts for Krew, the kubectl plugin manager: the archives, and
+// the manifest that lists their digests.
 package krew

@@ -2,6 +2,7 @@ package krew
 
 import (
 	"archive/tar"
+	"bytes"
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
@@ -22,20 +23,25 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 const (
 	release = "v0.0.1-test"
-	// buildLimit bounds one run of the script, which compiles everything again
-	// where the flag asks for that.
-	buildLimit = 9 * time.Minute
+	// buildTimeout limits one run of GoReleaser. The first run may compile GoReleaser itself and,
+	// with -as-released, all dependencies of the plugin.
+	buildTimeout = 20 * time.Minute
 )
 
-// asReleased is off by default because nothing else compiles with those flags, so
-// that no cache has it.
-var asReleased = flag.Bool("as-released", false, "build with the flags of a release, which takes minutes")
+var (
+	goreleaser = flag.String("goreleaser", "", "the command that runs GoReleaser")
+	// asReleased is off by default. No other build uses -trimpath, so the build cache does not help.
+	asReleased = flag.Bool("as-released", false, "build with the release flags, which takes minutes")
+)
 
-// plugin is as much of a Krew manifest as is looked at; the rest must not exist.
+// plugin holds the Krew manifest fields that the release may use. Strict decoding rejects all
+// others.
 type plugin struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -59,54 +65,74 @@ type platform struct {
 	URI    string `json:"uri"`
 	SHA256 string `json:"sha256"`
 	Bin    string `json:"bin"`
-	Files  []struct {
-		From string `json:"from"`
-		To   string `json:"to"`
-	} `json:"files"`
 }
 
-// released runs the release for this machine's platform.
-func released(t *testing.T, args ...string) (dir, said string, err error) {
+// runRelease builds a snapshot from .goreleaser.yaml for this platform only. It returns the output
+// directory.
+func runRelease(t *testing.T) string {
 	t.Helper()
-	dir = t.TempDir()
-	args = append([]string{args[0], dir}, args[1:]...)
-	ctx, cancel := context.WithTimeout(t.Context(), buildLimit)
-	defer cancel()
-	command := exec.CommandContext(ctx, "../release-plugin.sh", args...)
-	// The compiler is a grandchild, and would go on.
-	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
-	// Without it the time is that of the commit, which may change between two runs.
-	command.Env = append(os.Environ(), "SOURCE_DATE_EPOCH=1772366400")
+	var config map[string]any
+	if err := yaml.Unmarshal(read(t, "../../.goreleaser.yaml"), &config); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	config["dist"] = dir
+	build := config["builds"].([]any)[0].(map[string]any)
+	build["targets"] = []string{runtime.GOOS + "_" + runtime.GOARCH}
 	if !*asReleased {
-		command.Env = append(command.Env, "UNRELEASED=1")
+		build["flags"] = slices.DeleteFunc(build["flags"].([]any), func(flag any) bool { return flag == "-trimpath" })
 	}
-	out, err := command.CombinedOutput()
-	return dir, string(out), err
-}
-
-// TestTheManifestIsThatOfTheArchive: digest, address, names and content agree, the
-// binary is of the release, and building it again gives the same bytes.
-func TestTheManifestIsThatOfTheArchive(t *testing.T) {
-	here := runtime.GOOS + "/" + runtime.GOARCH
-	dir, said, err := released(t, release, here)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, said)
-	}
-	raw, err := os.ReadFile(filepath.Join(dir, "retained.yaml"))
+	raw, err := yaml.Marshal(config)
 	if err != nil {
 		t.Fatal(err)
 	}
+	file := filepath.Join(t.TempDir(), "goreleaser.yaml")
+	if err := os.WriteFile(file, raw, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), buildTimeout)
+	defer cancel()
+	args := append(strings.Fields(*goreleaser), "release", "--snapshot", "--config", file)
+	command := exec.CommandContext(ctx, args[0], args[1:]...)
+	command.Dir = "../.."
+	// Kill the whole process group on cancellation, or the compiler would keep running.
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
+	command.Env = append(os.Environ(), "GORELEASER_CURRENT_TAG="+release)
+	if out, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return dir
+}
+
+func read(t *testing.T, path ...string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}
+
+// The manifest's digest, URL and file names must match the archive. The binary must report the
+// release version, and the build must be reproducible.
+func TestRelease_ManifestMatchesArchive(t *testing.T) {
+	if *goreleaser == "" {
+		t.Skip("needs GoReleaser: run make test-plugin")
+	}
+	dir := runRelease(t)
+	raw := read(t, dir, "krew", "retained.yaml")
 	var manifest plugin
 	if err := yaml.UnmarshalStrict(raw, &manifest); err != nil {
 		t.Fatal(err)
 	}
 	if manifest.Metadata.Name != "retained" || manifest.Kind != "Plugin" || manifest.Spec.Version != release || len(manifest.Spec.Platforms) != 1 {
-		t.Fatalf("the manifest is\n%s", raw)
+		t.Fatalf("unexpected manifest:\n%s", raw)
 	}
-	// Krew's index asks for fewer than 50 characters and no full stop.
+	// The Krew index requires fewer than 50 characters and no trailing period.
 	if s := manifest.Spec; len(s.ShortDescription) >= 50 || strings.HasSuffix(s.ShortDescription, ".") || s.Description == "" {
-		t.Errorf("the short description is %q", s.ShortDescription)
+		t.Errorf("invalid descriptions; shortDescription is %q", s.ShortDescription)
 	}
 	p := manifest.Spec.Platforms[0]
 	if diff := cmp.Diff(map[string]string{"os": runtime.GOOS, "arch": runtime.GOARCH}, p.Selector.MatchLabels); diff != "" {
@@ -114,44 +140,41 @@ func TestTheManifestIsThatOfTheArchive(t *testing.T) {
 	}
 	name := p.URI[strings.LastIndex(p.URI, "/")+1:]
 	if !strings.HasPrefix(p.URI, "https://github.com/holdfast-project/holdfast/releases/download/"+release+"/") {
-		t.Errorf("the address is %s", p.URI)
+		t.Errorf("unexpected URI %s", p.URI)
 	}
-	archive, err := os.ReadFile(filepath.Join(dir, name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	archive := read(t, dir, name)
 	if sum := sha256.Sum256(archive); p.SHA256 != hex.EncodeToString(sum[:]) {
-		t.Errorf("the manifest says %s, the archive has %x", p.SHA256, sum)
+		t.Errorf("manifest has SHA-256 %s, but the archive has %x", p.SHA256, sum)
+	}
+	if sums := string(read(t, dir, "checksums.txt")); !strings.Contains(sums, p.SHA256+"  "+name+"\n") {
+		t.Errorf("checksums.txt does not list %s:\n%s", name, sums)
 	}
 	unpacked := t.TempDir()
 	names := unpack(t, filepath.Join(dir, name), unpacked)
-	if diff := cmp.Diff([]string{"LICENSE", "kubectl-retained"}, names); diff != "" {
-		t.Errorf("the archive (-want +got):\n%s", diff)
-	}
-	if len(p.Files) != len(names) {
-		t.Errorf("the manifest takes %v out of %v", p.Files, names)
-	}
-	for _, file := range p.Files {
-		if !slices.Contains(names, file.From) || file.To != "." {
-			t.Errorf("the manifest takes %s to %s, the archive holds %v", file.From, file.To, names)
+	for _, want := range []string{"LICENSE", "kubectl-retained", "man/kubectl-retained.1", "man/kubectl-retained-verify.1"} {
+		if !slices.Contains(names, want) {
+			t.Errorf("the archive lacks %s; it contains %v", want, names)
 		}
 	}
 	out, err := exec.CommandContext(t.Context(), filepath.Join(unpacked, p.Bin), "--version").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), release) {
-		t.Errorf("the binary says %q, %v", out, err)
+		t.Errorf("--version printed %q, %v; want the release version", out, err)
 	}
-	checkFlags(t, filepath.Join(unpacked, p.Bin))
-	again, said, err := released(t, release, here)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, said)
+	completer := filepath.Join(unpacked, "kubectl_complete-retained")
+	if err := os.Symlink(p.Bin, completer); err != nil {
+		t.Fatal(err)
 	}
-	if second, err := os.ReadFile(filepath.Join(again, name)); err != nil || string(second) != string(archive) {
-		t.Errorf("built again, the archive differs: %v", err)
+	if out, err := exec.CommandContext(t.Context(), completer, "ver").Output(); err != nil || !strings.HasPrefix(string(out), "verify\t") {
+		t.Errorf("completing %q printed %q, %v; want the verify command", "ver", out, err)
+	}
+	checkBuildSettings(t, filepath.Join(unpacked, p.Bin))
+	if !bytes.Equal(archive, read(t, runRelease(t), name)) {
+		t.Error("a second build produced a different archive")
 	}
 }
 
-// checkFlags sees that a release is built so that the machine leaves no trace.
-func checkFlags(t *testing.T, binary string) {
+// checkBuildSettings checks that the binary embeds nothing specific to the build machine.
+func checkBuildSettings(t *testing.T, binary string) {
 	t.Helper()
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
@@ -162,11 +185,12 @@ func checkFlags(t *testing.T, binary string) {
 		built[setting.Key] = setting.Value
 	}
 	if built["vcs.revision"] != "" || *asReleased && (built["-trimpath"] != "true" || built["CGO_ENABLED"] != "0") {
-		t.Errorf("the binary is built with %v", built)
+		t.Errorf("unexpected build settings %v", built)
 	}
 }
 
-// unpack unpacks an archive and returns the names in it, in order.
+// unpack extracts an archive and returns its file names in order. It fails the test if the archive
+// is not reproducible.
 func unpack(t *testing.T, archive, to string) []string {
 	t.Helper()
 	file, err := os.Open(archive)
@@ -179,7 +203,7 @@ func unpack(t *testing.T, archive, to string) []string {
 		t.Fatal(err)
 	}
 	if !zipped.ModTime.IsZero() || zipped.Name != "" {
-		t.Errorf("gzip tells the time %v and the name %q", zipped.ModTime, zipped.Name)
+		t.Errorf("gzip header has time %v and name %q, want neither", zipped.ModTime, zipped.Name)
 	}
 	var names []string
 	for r := tar.NewReader(zipped); ; {
@@ -190,8 +214,8 @@ func unpack(t *testing.T, archive, to string) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if header.Uid != 0 || header.Gid != 0 || header.Uname != "" {
-			t.Errorf("%s belongs to %d, %d, %q", header.Name, header.Uid, header.Gid, header.Uname)
+		if header.Uid != 0 || header.Gid != 0 || header.Uname != "root" {
+			t.Errorf("%s is owned by UID %d, GID %d, user %q; want 0, 0 and root", header.Name, header.Uid, header.Gid, header.Uname)
 		}
 		names = append(names, header.Name)
 		target, err := os.OpenFile(filepath.Join(to, filepath.Base(header.Name)), os.O_CREATE|os.O_WRONLY, header.FileInfo().Mode())
@@ -207,12 +231,18 @@ func unpack(t *testing.T, archive, to string) []string {
 	}
 }
 
-func TestAReleaseNeedsAVersion(t *testing.T) {
-	dir, said, err := released(t, "0.1", "linux/amd64")
-	if err == nil || !strings.Contains(said, "no semantic version") {
-		t.Errorf("%v\n%s", err, said)
-	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
-		t.Errorf("left behind are %v, %v", entries, err)
+// The checks must come before the build, because pushed images cannot be taken back.
+func TestPublish_RequiresTaggedSemanticVersion(t *testing.T) {
+	for version, want := range map[string]string{
+		"0.1":   "is not a semantic version",
+		release: "needs a clean checkout of the tag",
+	} {
+		t.Run(version, func(t *testing.T) {
+			out, err := exec.CommandContext(t.Context(), requires.Program(t, "make"), "-C", "../..", "publish",
+				"VERSION="+version, "REGISTRY=registry.invalid", "GITHUB_TOKEN=unused").CombinedOutput()
+			if err == nil || !strings.Contains(string(out), want) {
+				t.Errorf("make publish returned %v, want an error with %q:\n%s", err, want, out)
+			}
+		})
 	}
 }

@@ -1,9 +1,10 @@
-# The class whose Ingresses the library serves. Its template names it.
+# The IngressClass that the Ingress library serves. Its name must match extraContext.ingress.class
+# in ingress.yaml.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
   name: holdfast
-  # With this annotation the class is for all Ingresses without one, in all namespaces.
+  # Uncomment to also serve Ingresses that have no class, in all namespaces.
   # annotations:
   #   ingressclass.kubernetes.io/is-default-class: "true"
 spec:

@@ -1,7 +1,8 @@
-# What the Ingress library lets the controller read, in all namespaces, and the rights
-# to tell owners of Ingresses by events what is wrong, and by the status where clients
-# reach them. The right to Secrets covers all of them, whatever the template selects: where that
-# is too much, name the namespaces in the template and grant it there.
+# RBAC for the Ingress library. It lets the controller watch the library's inputs in all
+# namespaces, report problems as events, and write addresses to the Ingress status.
+#
+# This grants read access to all Secrets, regardless of the template's fieldSelector. To narrow
+# it, list the namespaces in the template and bind the role only in those.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -17,7 +18,7 @@ rules:
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [services, secrets]
+  resources: [namespaces, services, secrets]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]

@@ -1,6 +1,6 @@
-# A template library for Ingress. The function ingress decides what all Ingresses come
-# to, and this prints it: docs/templating.md has the rules. ingress-rights.yaml lets the
-# controller read its inputs.
+# The Ingress library: a ready-to-use template that serves Ingresses. The "ingress" template
+# function computes the routes, and this template prints them. See docs/templating.md for the
+# routing rules, and ingress-rights.yaml for the required RBAC.
 apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig
 metadata:
@@ -15,46 +15,61 @@ spec:
     ingresses: {apiVersion: networking.k8s.io/v1, resources: ingresses, namespaces: ["*"]}
     services: {apiVersion: v1, resources: services, namespaces: ["*"]}
     endpoints: {apiVersion: discovery.k8s.io/v1, resources: endpointslices, namespaces: ["*"]}
-    # Certificates only: the controller holds what it watches.
+    # A namespace that is being deleted releases its hosts, even if finalizers keep its Ingresses.
+    terminating: {apiVersion: v1, resources: namespaces, fieldSelector: status.phase=Terminating}
+    # Watch only TLS Secrets, because the controller caches every watched object in memory.
     certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
+  # A change to this template is rejected if it breaks one of these probes on the first pod. If you
+  # move a port on purpose, change its probe in the same edit. See docs/canary.md.
+  rollout:
+    probes:
+    - {name: ready, protocol: HTTP, port: 8404, path: /ready, expectedStatus: 200}
+    - {name: live, protocol: HTTP, port: 8404, path: /healthz, expectedStatus: 200}
+    # The listeners get TCP probes, because their responses and certificates depend on the Ingresses.
+    - {name: http, protocol: TCP, port: 8080}
+    - {name: https, protocol: TCP, port: 8443}
   templatingSettings:
     extraContext:
       ingress:
         class: holdfast
-        # A Secret for clients that ask for no host with a certificate: an object with
-        # namespace and name, or empty. (Not null, which kubectl apply takes for a field
-        # that is not there.)
+        # The namespace and name of the Secret to serve when a client's SNI matches no other
+        # certificate. Use {} for none, not null, which kubectl apply treats as an absent field.
         defaultCertificate: {}
-        # The Service by which clients reach the proxies.
+        # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
-      # Hosts with a certificate answer plain HTTP with a redirect.
+      # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
       redirectToHTTPS: true
-      # All addresses of the pod. Where nodes have no IPv6, "::" must go.
+      # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
-      # Addresses and networks whose X-Forwarded-* and Forwarded are passed on.
+      # IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed on. Source lists
+      # then apply to the client that X-Forwarded-For names.
       trustedProxies: []
-      # Connections that a pod holds, and how many of them clients leave to probes.
+      # Require a PROXY protocol header on the HTTP and HTTPS ports. Anyone who can connect to them
+      # can then claim any client address, so only the load balancer must be able to.
+      proxyProtocol: false
+      # Log every request to standard output.
+      accessLog: true
+      # The connection limit of each pod, and how much of it is reserved for health probes.
       maxConnections: 5000
       probeConnections: 200
   templateSnippets:
-    # requestRules are lines of the frontend ahead of its own: the place for what
-    # an installation adds. Here, none.
+    # Put your own rules for the web frontend here. They run before routing.
     requestRules:
       template: |
         {{- "" -}}
   maps:
-    # Hosts and wildcards, each with the backend for what none of its paths matches.
+    # Maps each host or wildcard to the backend for requests that match none of its paths.
     hosts.map:
       template: |
         {{ (ingress).Hosts | join "\n" }}
-    # Hosts with their paths. Those of prefixes end in a slash.
+    # These two map host and path to a backend. Prefixes end with a slash.
     exact.map:
       template: |
         {{ (ingress).Exact | join "\n" }}
     prefix.map:
       template: |
         {{ (ingress).Prefixes | join "\n" }}
-    # Hosts with a certificate.
+    # Hosts that ask for TLS.
     tls.map:
       template: |
         {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
@@ -62,7 +77,7 @@ spec:
     trusted-proxies.txt:
       template: |
         {{ .trustedProxies | join "\n" }}
-    # Certificates with the hosts that they are for.
+    # The crt-list: each certificate with its SNI filters.
     certificates.txt:
       template: |
         {{ (ingress).Certificates | join "\n" }}
@@ -71,57 +86,61 @@ spec:
       global
           default-path config
           log stdout format raw local0
-          # Two descriptors for each connection must fit into the limit of the pod.
+          # Each connection needs two file descriptors, which must fit the pod's limit.
           maxconn {{ .maxConnections }}
-          # Workers of earlier configurations serve their connections to the end. The agent
-          # bounds how many there are; this ends what would never end.
+          # After a reload, old workers finish their connections. The agent limits the number of
+          # old workers; this limits their lifetime.
           hard-stop-after 24h
-          # For normalize-uri.
+          # The agent sets this variable before it reloads. See the backend current_worker.
+          set-var proc.replaced bool(false)
+          # Required by normalize-uri.
           expose-experimental-directives
-          # Browsers speak no older version either.
+          # Current browsers do not support older versions either.
           ssl-default-bind-options ssl-min-ver TLSv1.2
 
-      # The settings of all frontends and backends.
+      # Settings for all frontends and backends.
       defaults services
           mode http
           log global
           option httplog
-          # Probes of load balancers connect and say nothing.
+          # Do not log load balancer health checks, which connect and send nothing.
           option dontlognull
           option forwardfor
           balance roundrobin
-          # In a cluster a pod answers at once or is gone, and then the next one is asked. Two
-          # that are gone cost less than a second.
+          # Within a cluster, a pod either accepts a connection quickly or is gone. With this
+          # timeout, skipping two dead pods takes less than a second.
           timeout connect 450ms
-          # One whose node is gone closes no connection: idle ones are tried, lest a request waits on them.
+          # A failed node does not close its connections. TCP keepalives detect dead idle
+          # connections before a request is sent on one.
           option srvtcpka
           srvtcpka-idle 5s
           srvtcpka-intvl 2s
           srvtcpka-cnt 3
-          # In a rollout several may be gone and known for a moment longer.
+          # During a rollout, several listed endpoints may already be gone.
           retries 10
           option redispatch 1
-          # A worker that ends answers one more request on each connection, or it would be lost.
+          # A stopping worker serves one more request on each idle connection. Closing the
+          # connection right away could lose that request.
           option idle-close-on-response
-          # A pod that ends may close a connection just as a request arrives.
+          # A terminating pod may close a connection just as a request arrives.
           retry-on conn-failure empty-response
-          # A request or an answer may pause for so long.
+          # Maximum inactivity within a request or response.
           timeout client 60s
           timeout server 60s
-          # Slow senders of headers hold a connection no longer than this.
+          # Limits how long a client that sends headers slowly can hold a connection.
           timeout http-request 10s
-          # Load balancers keep idle connections for 60 s, and must be the first to close them.
+          # Must exceed the 60s idle timeout of load balancers, so that they close first.
           timeout http-keep-alive 65s
-          # WebSockets may be silent for so long, but not once one side has left.
+          # WebSockets may idle for an hour, but only briefly once the client has closed its side.
           timeout tunnel 1h
           timeout client-fin 10s
 
-      # Answered to the kubelet. No other client holds a connection here for long.
+      # Kubelet probes. Connections are closed quickly, so that other clients cannot block them.
       frontend status
           maxconn {{ .probeConnections }}
           timeout http-request 1s
           option httpclose
-          # Idle HTTP/2 connections would stay.
+          # HTTP/2 connections would stay open while idle.
           option disable-h2-upgrade
       {{- range .listenAddresses }}
           bind "{{ . }}:8404" v6only
@@ -131,7 +150,7 @@ spec:
           http-request return status 200 content-type text/plain string ready if { path /ready }
           http-request return status 404
 
-      # HAProxy's own metrics. However many ask for them, probes are answered.
+      # HAProxy's Prometheus metrics. A separate frontend keeps scrapers from blocking probes.
       frontend metrics
           maxconn 10
           timeout http-request 1s
@@ -149,33 +168,51 @@ spec:
       frontend web
           {{- $clients := sub .maxConnections (add .probeConnections 10) }}
           maxconn {{ $clients }}
+      {{- if not .accessLog }}
+          no log
+      {{- end }}
       {{- range .listenAddresses }}
-          bind "{{ . }}:8080" v6only
+          bind "{{ . }}:8080" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
-          bind "{{ . }}:8443" v6only ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not $.ingress.defaultCertificate }} strict-sni{{ end }}
+          bind "{{ . }}:8443" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
       {{- end }}
       {{- end }}
-          # An endpoint may lead back here. One request would go in a circle until it had all
-          # connections.
+          # Only processes in the pod's network namespace can connect to an abstract socket.
+          bind "abns@holdfast-${POD_UID}" accept-proxy{{ if .proxyProtocol }} name handover
+          # The header names the load balancer's port, but the rules below recognize HTTPS by ours.
+          tcp-request session set-dst-port int(8443) if { ssl_fc }
+          tcp-request session set-dst-port int(8080) unless { ssl_fc } || { so_name handover }
+      {{- end }}
+          # After a reload, an old worker skips all rules and passes its requests on.
+          http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
+          http-request allow if { var(txn.handover) -m found }
+          http-request del-header X-Holdfast-Handover
+          # Break loops. If an endpoint points back to this proxy, a single request could use up
+          # all connections.
           http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
           http-request add-header CDN-Loop holdfast
-          # Applications believe these headers, so clients must not choose them. Some read _ as -.
+          # Remove the forwarding headers that applications trust, so that clients cannot spoof
+          # them. Some applications treat _ as -.
           http-request del-header '^(proxy|(x[-_])?forwarded([-_].*)?|x[-_]original([-_].*)?|x[-_]((url[-_])?scheme|host|rewrite[-_]url)|front[-_]end[-_]https|cf[-_]pseudo[-_]ipv4|x[-_]envoy[-_].*|(x[-_])?ssl[-_]client[-_].*|(.*[-_])?(client|real|remote|user|proxyuser|socket|connecting|originating)[-_]?(ip(v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
-          # Nor may they hide them: the next proxy removes what Connection names, and a
-          # connection that becomes h2c is read by no proxy.
+          # Clients must not suppress these headers either. The next proxy drops the headers
+          # listed in Connection, and an h2c upgrade would bypass all proxy rules.
           http-request del-header Upgrade if { req.hdr(Upgrade) -i -m sub h2c }
           http-request del-header Connection unless { req.hdr(Upgrade) -m found }
           http-request set-header Connection upgrade if { req.hdr(Upgrade) -m found }
-          http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless { req.hdr(X-Forwarded-Proto) -m found }
+          # A request from an old worker is already decrypted, but keeps its destination port.
+          acl has_proto req.hdr(X-Forwarded-Proto) -m found
+          http-request set-header X-Forwarded-Proto https if !has_proto { ssl_fc } || !has_proto { dst_port 8443 }
+          http-request set-header X-Forwarded-Proto http unless has_proto
           http-request set-header X-Forwarded-Host %[req.hdr(Host)] unless { req.hdr(X-Forwarded-Host) -m found }
-          # Others than these may change something when they are sent twice.
+          # Retry only GET and HEAD, because other methods may have side effects.
           http-request disable-l7-retry unless METH_GET
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
-          # The application gets the path as it was written, and may read /x/../%61dmin as /admin.
+          # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
+          # The application still receives the original path.
           http-request set-var(txn.pathq) pathq
           http-request normalize-uri percent-decode-unreserved
           http-request normalize-uri percent-to-uppercase
-          # Many applications read %2F as / and leave out what follows a semicolon.
+          # Many applications treat %2F as / and ignore path parameters after a semicolon.
           http-request set-path %[path,regsub(%2F,/,g)] if { path -m sub %2F }
           http-request set-path %[path,regsub(;[^/]*,,g)] if { path -m sub ; }
           http-request normalize-uri path-merge-slashes
@@ -184,30 +221,59 @@ spec:
           http-request set-var(txn.path) path
           http-request set-pathq %[var(txn.pathq)] if { var(txn.pathq) -m found }
       {{- include "requestRules" . }}
-          # The most specific host answers: itself, its wildcard for one label, then all others.
+          # Select the most specific host: the exact name, then its wildcard, then "*".
           http-request set-var(txn.site) var(txn.host)
           http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
           http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
-      {{- if .redirectToHTTPS }}
-          http-request redirect prefix https://%[var(txn.host)] code 308 if { req.fhdr(X-Forwarded-Proto),field(1,\,) http } { var(txn.host),map_str({{ mapPath "tls.map" }}) -m found }
-          http-request redirect prefix https://%[var(txn.host)] code 308 if { req.fhdr(X-Forwarded-Proto),field(1,\,) http } { var(txn.site),map_str({{ mapPath "tls.map" }}) -m found }
-      {{- end }}
-          # Of its paths the exact one, then the longest prefix.
+          # Select the backend: an exact path, then the longest prefix, then the host's default.
           http-request set-var(txn.backend) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
           http-request set-var(txn.backend) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.backend) -m found }
           http-request set-var(txn.backend) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.backend) -m found }
-          # Each request takes a connection to a server, and with HTTP/2 a client has many.
+      {{- if .redirectToHTTPS }}
+          # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
+          http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
+          http-request set-var(txn.secure) var(txn.site),map_str({{ mapPath "tls.map" }})
+          http-request set-var(txn.secure) var(txn.host),regsub(^[^.]*,*),map_str({{ mapPath "tls.map" }}) if { var(txn.site) -m str * }
+          # A host needs plain HTTP to obtain its first certificate. Exempt an ACME HTTP-01
+          # challenge if it is spelled exactly and has a route of its own.
+          acl acme_request pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$'
+          acl acme_route var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }}) -m found
+          acl acme_route var(txn.site),concat(,txn.path,/),map_str({{ mapPath "prefix.map" }}) -m found
+          acl acme_route var(txn.site),concat(/.well-known/acme-challenge/),map_str({{ mapPath "prefix.map" }}) -m found
+          http-request unset-var(txn.secure) if METH_GET acme_request acme_route
+          # The backends of Ingresses with ssl-redirect: "false" have this suffix.
+          http-request unset-var(txn.secure) if { var(txn.backend) -m end .plain }
+          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } { req.fhdr(X-Forwarded-Proto),field(1,\,) http }
+      {{- end }}
+          # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
+          # send many.
           http-request track-sc1 str(all) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests\n" if { sc1_conn_cur(requests) gt {{ $clients }} }
-          # An application that answers no more would soon hold all of them. Of the last
-          # ones, none goes to one that has half.
+          # A hanging application must not use up all connections. Once 7/8 are in use, reject
+          # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          use_backend current_worker if { var(txn.handover) -m found }
           use_backend %[var(txn.backend)]
-          # When they run short, none is kept for a client's next request.
+          # The Ingress conformance suite expects a Server header in every response.
+          http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
+          # Disable keep-alive when connections run short.
           http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
 
       {{ backend (ingress).Backends }}
+
+      # The servers and access rules of an old worker are never updated. It therefore passes the
+      # last request of each idle connection on to the current worker, which applies all rules.
+      backend current_worker
+          # The current worker adds X-Forwarded-For, so add a different header here.
+          option forwardfor header X-Holdfast-Handover
+          retry-on conn-failure
+          timeout server 24h
+          timeout tunnel 24h
+          http-reuse never
+          use-server http2 if { fc_http_major 2 }
+          server http1 "abns@holdfast-${POD_UID}" send-proxy-v2
+          server http2 "abns@holdfast-${POD_UID}" send-proxy-v2 proto h2 weight 0
 
       backend requests
           stick-table type string len 100 size 10k expire 1m store conn_cur

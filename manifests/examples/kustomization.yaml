@@ -1,4 +1,5 @@
-# The Ingress library with its class and the rights it needs: kubectl apply -k manifests/examples
+# The Ingress library with its IngressClass and RBAC. Install it with:
+# kubectl apply -k manifests/examples
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,30 +1,26 @@
-// Package controller wires rendering, HAProxy's check, the fleet, publication and
-// leader election into one process for one template.
+// Package controller runs the controller process for one HAProxyTemplateConfig.
 //
-// The order of a term is one function, loop.turn: inputs, render, check, isolate,
-// record, apply, retain. It promises that no output is recorded or applied that
-// HAProxy did not accept, and that an input which a template or HAProxy refuses is
-// held back alone: it keeps its last accepted revision or is left out, its owner gets
-// an event, and everything else goes on. Only a fault of the template itself, or a
-// critical document that was never fetched, keeps the inputs from being rendered. The
-// proxies keep what they have then, no intent is written, and the failure is reported
-// by the template's condition, an event, a metric and /healthz until a render passes.
+// Controller owns what outlives leadership: the clients, the watches and the HTTP fetches.
+// A candidate takes part in leader election and creates a leaderTerm for each term that it
+// wins. The term's reconciler does the work, in one function:
 //
-// Nothing survives a term but watches and the revisions of inputs that were accepted,
-// which every term checks again before it blames an input.
+//  1. Restore the previous leader's last known good inputs (package lastgood).
+//  2. Read the inputs and choose which ones to try (package quarantine).
+//  3. Render them and validate the output with HAProxy.
+//  4. Store the inputs, record the intent, and deploy (packages election and fleet).
+//  5. Report the result (package status).
 //
-// On a graceful stop the last deployed output is finished and its newest receipt is
-// published before the Lease is released. A change of the template's UID, of its
-// controller settings or of its dataplane settings ends the term the same way and
-// begins another one.
+// No output is recorded or applied unless HAProxy accepts it. An invalid template, HTTP
+// resource or object is replaced by its last known good revision, so endpoint changes and
+// other tenants' changes continue. If even that cannot be rendered, the proxies keep their
+// configuration, and a leader without an output of its own starts new pods from the
+// checkpoint. Conditions, events, metrics and /healthz report every fallback and failure.
 //
-// A term that cannot render and has no output of its own starts replacement pods
-// from the retained checkpoint (package fleet). Its first accepted render ends that,
-// before it becomes the intent.
+// On a graceful stop, the leader finishes its last deployment and publishes the newest
+// receipt before it releases the Lease. A change of the template's UID or of its controller
+// or dataplane settings ends the term in the same way.
 //
-// A process does not start over another product's definitions, beside its
-// controller, or under its Lease. It ends then with a RefusalError and has written
-// nothing. Only what was found is a reason, never a question without an answer.
-//
-// Its limit: one template per process.
+// The process refuses to start with a RefusalError, and writes nothing, if it finds HAPTIC's
+// CRDs, a HAPTIC controller in its namespace, or a foreign holder of its Lease. If Holdfast
+// already manages the fleet, only the foreign holder stops it, and the leader reports the others.
 package controller

@@ -10,16 +10,15 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// throttled brings an installation to the point where the fleet runs an output
-// whose receipt the publish throttle holds back.
-// between runs ahead of that output.
+// throttled deploys two outputs. The checkpoint of the second is still delayed by the publish
+// interval. The between functions run before the second output.
 func throttled(in *installation, between ...func()) (leader *process, pod *proxyPod, before, now fencing.Intent) {
 	in.t.Helper()
 	pod = in.addPod()
@@ -40,7 +39,7 @@ func throttled(in *installation, between ...func()) (leader *process, pod *proxy
 		in.t.Fatal("the second output is not the intent yet")
 	}
 	if got := in.newest().Checksum; got != before.Checksum {
-		in.t.Fatalf("the newest checkpoint is %q, want the first output's, %q: nothing was held back", got, before.Checksum)
+		in.t.Fatalf("the newest checkpoint is %q, want the first output's, %q: publishing was not throttled", got, before.Checksum)
 	}
 	want := []string{"rendered " + before.PlanID, "rendered " + now.PlanID}
 	if diff := cmp.Diff(want, pod.loaded()); diff != "" {
@@ -49,7 +48,7 @@ func throttled(in *installation, between ...func()) (leader *process, pod *proxy
 	return leader, pod, before, now
 }
 
-// writesOf are the writes that a client made, but to Leases.
+// writesOf returns a client's writes, except those to Leases.
 func (in *installation) writesOf(client string) (writes []string) {
 	for _, r := range in.server.Requests() {
 		if r.Client == client && r.Writes() && r.Resource != "leases" {
@@ -69,7 +68,7 @@ func TestGracefulLeaderStopLeavesTheNextLeaderAUsableCheckpoint(t *testing.T) {
 		if newest.Checksum != intent.Checksum {
 			t.Errorf("after the stop the newest checkpoint is %s, want the intent's, %s", newest.Checksum, intent.Checksum)
 		}
-		if holder := record.ElectionLease(in.lease("web-leader")).Holder; holder != "" {
+		if holder := convert.ElectionLease(in.lease("web-leader")).Holder; holder != "" {
 			t.Errorf("the lease is still held by %s", holder)
 		}
 
@@ -85,35 +84,35 @@ func TestGracefulLeaderStopLeavesTheNextLeaderAUsableCheckpoint(t *testing.T) {
 			t.Errorf("what the configured pod loaded (-want +got):\n%s", diff)
 		}
 		if active := in.intent().Active; active == nil || active.Checksum != intent.Checksum {
-			t.Errorf("the mark of recovery is %+v, want one for %s", active, intent.Checksum)
+			t.Errorf("the recovery marker is %+v, want one for %s", active, intent.Checksum)
 		}
 	})
 }
 
-// takeLease makes another replica the holder, as client-go's elector does it.
+// takeLease makes another replica the holder, in the same way as client-go's leader election.
 func (in *installation) takeLease() {
 	in.t.Helper()
 	lease := in.lease("web-leader")
 	other, transitions := "c9_other", *lease.Spec.LeaseTransitions+1
 	lease.Spec.HolderIdentity, lease.Spec.LeaseTransitions = &other, &transitions
-	l := record.ElectionLease(lease)
-	in.update(record.WithEpoch(lease, l.Epoch+1, l.Template))
+	l := convert.ElectionLease(lease)
+	in.update(convert.WithEpoch(lease, l.Epoch+1, l.Template))
 }
 
-// claimRetained makes another replica's term the one that may write.
+// claimRetained claims the retained-state Lease for another replica's term.
 func (in *installation) claimRetained() {
 	in.t.Helper()
 	lease := in.lease(retainedName)
-	intent := record.RetainedLease(lease).Intent.Intent
+	intent := convert.RetainedLease(lease).Intent.Intent
 	intent.Epoch, intent.Claim, intent.Holder = intent.Epoch+1, "another", "c9_other"
-	in.update(record.WithIntent(lease, intent))
+	in.update(convert.WithIntent(lease, intent))
 }
 
 // ADR-0033, "Graceful stop": a replica that lost its Lease publishes nothing.
 func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 	tests := []struct {
 		name string
-		// take is done at the moment of the stop, when the elector knows of nothing.
+		// take runs just before the stop, so the leader has not noticed it yet.
 		take func(in *installation)
 	}{
 		{"the leader-election lease", (*installation).takeLease},
@@ -143,7 +142,7 @@ func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 }
 
 // The Lease is taken while the drain waits for the last dispatched output.
-func TestDrainPublishesNothingWhenItLosesTheLeaseMeanwhile(t *testing.T) {
+func TestDrain_PublishesNothingIfLeaseIsLostMeanwhile(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		leader, pod, before, _ := throttled(in)
 		pod.delay = time.Second
@@ -164,8 +163,8 @@ func TestDrainPublishesNothingWhenItLosesTheLeaseMeanwhile(t *testing.T) {
 	})
 }
 
-// A hand-over within one process drains as a stop does.
-func TestChangedSettingsDrainTheTermFirst(t *testing.T) {
+// A restart of the election within one process drains the term, like a graceful stop.
+func TestDrain_PrecedesElectionWithNewSettings(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(in *installation)
@@ -203,7 +202,7 @@ func TestChangedSettingsDrainTheTermFirst(t *testing.T) {
 	}
 }
 
-// follow writes down, from now on, what a hand-over consists of.
+// follow starts recording the steps of a handover.
 func (in *installation) follow(intent fencing.Intent) (story func() []string) {
 	var lines []string
 	add := func(line string) {
@@ -214,13 +213,13 @@ func (in *installation) follow(intent fencing.Intent) (story func() []string) {
 	in.server.Observe(func(c fakeapi.Change) {
 		switch {
 		case c.GVR.Resource == "haproxycfgs" && c.Name == "web-haproxycfg":
-			pointers, _ := record.Ordinary(decode[v1alpha1.HAProxyCfg](in.t, c.New))
+			pointers, _ := convert.PointersAndPods(decode[v1alpha1.HAProxyCfg](in.t, c.New))
 			if len(pointers) > 0 && pointers[0].Checksum == intent.Checksum {
 				add("promoted the held receipt")
 			}
 		case c.GVR.Resource == "leases" && c.Name != retainedName:
-			before := record.ElectionLease(decode[coordinationv1.Lease](in.t, c.Old)).Holder
-			switch now := record.ElectionLease(decode[coordinationv1.Lease](in.t, c.New)).Holder; {
+			before := convert.ElectionLease(decode[coordinationv1.Lease](in.t, c.Old)).Holder
+			switch now := convert.ElectionLease(decode[coordinationv1.Lease](in.t, c.New)).Holder; {
 			case now == "":
 				add("released " + c.Name)
 			case before == "":
@@ -231,17 +230,18 @@ func (in *installation) follow(intent fencing.Intent) (story func() []string) {
 	return func() []string { return lines }
 }
 
-// A pod that hangs longer than a drain may last costs no other pod's receipt: with
-// it the intent has its checkpoint.
-func TestADrainPublishesReceiptsBesideAPodThatHangs(t *testing.T) {
+// A pod that hangs beyond the drain timeout must not prevent the other pods' receipts from being
+// published.
+func TestDrain_PublishesReceiptsDespiteHungPod(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
+		in.addPod() // the first pod gets the canary
 		hanging := in.addPod()
 		leader, _, _, intent := throttled(in, func() { hanging.delay = time.Minute })
 		stopped := time.Now()
 		leader.end()
 		in.must(leader.err)
-		if took := time.Since(stopped); took > election.DrainLimit {
-			t.Errorf("the stop took %s, the bound is %s", took, election.DrainLimit)
+		if took := time.Since(stopped); took > election.DrainTimeout {
+			t.Errorf("the stop took %s, the bound is %s", took, election.DrainTimeout)
 		}
 		if got := in.newest().Checksum; got != intent.Checksum {
 			t.Errorf("the newest checkpoint is %q, want the intent's, %q", got, intent.Checksum)
@@ -252,9 +252,8 @@ func TestADrainPublishesReceiptsBesideAPodThatHangs(t *testing.T) {
 	})
 }
 
-// A drain waits for the pods that are being started from a checkpoint, and
-// starts no other.
-func TestADrainStartsNoPodFromACheckpoint(t *testing.T) {
+// A drain waits for recoveries that are in progress, but starts no new ones.
+func TestDrain_StartsNoNewRecovery(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		first, _, _, intent := throttled(in)
 		first.end()
@@ -264,7 +263,7 @@ func TestADrainStartsNoPodFromACheckpoint(t *testing.T) {
 		leader := in.start("c2")
 		pass(3 * time.Second)
 		if in.intent().Active == nil {
-			t.Fatal("recovery is not in force yet")
+			t.Fatal("recovery is not active yet")
 		}
 		leader.stop()
 		pass(100 * time.Millisecond)
@@ -276,7 +275,43 @@ func TestADrainStartsNoPodFromACheckpoint(t *testing.T) {
 		}
 		pass(time.Minute)
 		if diff := cmp.Diff([]string{}, late.loaded()); diff != "" {
-			t.Errorf("what the pod loaded that came during the drain (-want +got):\n%s", diff)
+			t.Errorf("outputs of the pod that was added during the drain (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// An input that changes while the drain waits for a pod must not become the intent, because no pod
+// would acknowledge it.
+func TestDrain_RecordsNoNewerPlan(t *testing.T) {
+	install(t, func(t *testing.T, in *installation) {
+		leader, pod, _, _ := throttled(in)
+		pod.delay = 5 * time.Second
+		in.set(version(3))
+		pass(time.Second)
+		last := in.intent()
+		leader.stop()
+		pass(time.Second)
+		in.set(version(4))
+		<-leader.done
+		if intent, newest := in.intent().Checksum, in.newest().Checksum; intent != last.Checksum || newest != last.Checksum {
+			t.Errorf("the intent is %s and the newest checkpoint is %s, want both to be %s", intent, newest, last.Checksum)
+		}
+	})
+}
+
+// Another leader may have deployed since this process last led, so its old output must be gone.
+func TestTerm_StartsWithoutOutputOfEarlierTerm(t *testing.T) {
+	install(t, func(t *testing.T, in *installation) {
+		_, _, _, intent := throttled(in)
+		pass(2 * throttle)
+		spec := broken()
+		spec.Controller.LeaderElection.LeaseName = "web-other" // starts a new term in the same process
+		in.set(spec)
+		pass(30 * time.Second)
+		fresh := in.addPod()
+		pass(10 * time.Second)
+		if diff := cmp.Diff([]string{"recovered " + intent.PlanID}, fresh.loaded()); diff != "" {
+			t.Errorf("what the new pod loaded (-want +got):\n%s", diff)
 		}
 	})
 }

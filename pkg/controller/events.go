@@ -24,128 +24,136 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 const (
-	// eventSource names this program in events.
+	// eventSource is the reporting component of all events.
 	eventSource = "holdfast-controller"
-	// eventBurst events for one reason about one object are written at once, and then
-	// one in each eventPause.
-	eventBurst = 25
-	eventPause = time.Minute
-	// maxBudgets bounds the objects and reasons that are counted. One that is forgotten
-	// begins again.
-	maxBudgets = 4096
-	// maxWaiting bounds the events about tenants' objects that wait while the API server
-	// takes none. Those about the template are bounded by their budgets.
+	// For each object and reason, eventBurst events are written immediately, and then one per
+	// eventInterval.
+	eventBurst    = 25
+	eventInterval = time.Minute
+	// maxLimiters bounds the number of rate limiters. An evicted limiter starts again with a full
+	// burst.
+	maxLimiters = 4096
+	// maxWaiting bounds the queued events about tenants' objects while the API server is failing.
+	// Events about the template are bounded by their rate limiters.
 	maxWaiting = 1000
 )
 
-// eventWriter stores events, and tries each again until it is stored: an alarm may be
-// given once, in the minute in which the API server fails. Each reason has a budget
-// of its own for each object, so that frequent events cannot use up that of an alarm.
+// eventWriter creates events and retries each one until it is stored, because an important warning
+// may be emitted only once, during an API server outage. Each object and reason has its own rate
+// limiter, so frequent events cannot suppress such a warning.
+//
+// client-go's recorders do not guarantee that. They drop an event after one error response, such as
+// a 503, and when their queue is full, whatever the event is about.
 type eventWriter struct {
 	client  typedcorev1.EventsGetter
 	results *prometheus.CounterVec
-	news    fleet.Signal
+	wake    fleet.Signal
 
-	mu      sync.Mutex
-	budgets *lru.Cache
-	waiting []*waitingEvent
+	mu       sync.Mutex
+	limiters *lru.Cache
+	waiting  []*waitingEvent
 }
 
-// eventCause is what has a budget.
-type eventCause struct {
+// limiterKey identifies a rate limiter.
+type limiterKey struct {
 	uid    types.UID
 	reason string
 }
 
 type waitingEvent struct {
 	*corev1.Event
-	cause eventCause
-	due   time.Time
-	// late says that it waits for its budget, and that newer words may take its place.
-	late     bool
-	failures int
+	key limiterKey
+	due time.Time
+	// throttled means that the event waits for its rate limiter. A newer event with the same key
+	// replaces it.
+	throttled bool
+	failures  int
 }
 
 func newEventWriter(client typedcorev1.EventsGetter, results *prometheus.CounterVec) *eventWriter {
-	return &eventWriter{client: client, results: results, news: fleet.NewSignal(), budgets: lru.New(maxBudgets)}
+	return &eventWriter{client: client, results: results, wake: fleet.NewSignal(), limiters: lru.New(maxLimiters)}
 }
 
-// Event never waits for the API server.
+// Event queues an event without blocking.
 func (w *eventWriter) Event(object runtime.Object, kind, reason, message string) {
 	about, err := reference.GetReference(scheme.Scheme, object)
 	if err != nil {
-		utilruntime.HandleError(err) // of a type that no client of ours reads
+		utilruntime.HandleError(err) // the object's type is not registered
 		return
 	}
 	now := metav1.Now()
-	e := &waitingEvent{cause: eventCause{about.UID, reason}, Event: &corev1.Event{
-		// A name of its own lets an event be sent again after a lost answer.
+	e := &waitingEvent{key: limiterKey{about.UID, reason}, Event: &corev1.Event{
+		// A fixed name makes a retry after a lost response idempotent.
 		ObjectMeta:     metav1.ObjectMeta{Name: util.GenerateEventName(about.Name, rand.Int64()), Namespace: about.Namespace},
-		InvolvedObject: *about, Type: kind, Reason: reason, Message: fleet.Cut(message, fleet.MaxNoteBytes),
+		InvolvedObject: *about, Type: kind, Reason: reason, Message: fleet.Truncate(message, fleet.MaxNoteBytes),
 		FirstTimestamp: now, LastTimestamp: now, Count: 1,
 		Source: corev1.EventSource{Component: eventSource}, ReportingController: eventSource,
 	}}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if i := slices.IndexFunc(w.waiting, func(other *waitingEvent) bool { return other.late && other.cause == e.cause }); i >= 0 {
+	if i := slices.IndexFunc(w.waiting, func(other *waitingEvent) bool { return other.throttled && other.key == e.key }); i >= 0 {
 		w.waiting[i].Event = e.Event
 		return
 	}
-	if len(w.waiting) >= maxWaiting && !e.isFirst() {
+	if len(w.waiting) >= maxWaiting && !e.hasPriority() {
 		w.results.WithLabelValues("dropped").Inc()
 		return
 	}
-	budget, known := w.budgets.Get(e.cause)
+	limiter, known := w.limiters.Get(e.key)
 	if !known {
-		budget = rate.NewLimiter(rate.Every(eventPause), eventBurst)
-		w.budgets.Add(e.cause, budget)
+		limiter = rate.NewLimiter(rate.Every(eventInterval), eventBurst)
+		w.limiters.Add(e.key, limiter)
 	}
-	delay := budget.(*rate.Limiter).ReserveN(now.Time, 1).DelayFrom(now.Time)
-	e.due, e.late = now.Add(delay), delay > 0
+	delay := limiter.(*rate.Limiter).ReserveN(now.Time, 1).DelayFrom(now.Time)
+	e.due, e.throttled = now.Add(delay), delay > 0
 	w.waiting = append(w.waiting, e)
-	w.news.Raise()
+	w.wake.Raise()
 }
 
-// isFirst puts what is about the template ahead of what is about tenants' objects.
-func (e *waitingEvent) isFirst() bool { return e.InvolvedObject.Kind == v1alpha1.KindTemplateConfig }
+// hasPriority is true for events about the template, which are written before those about tenants'
+// objects.
+func (e *waitingEvent) hasPriority() bool {
+	return e.InvolvedObject.Kind == v1alpha1.KindTemplateConfig
+}
 
-// Run writes one event after another until ctx ends.
+// Run writes the queued events one at a time until ctx ends.
 func (w *eventWriter) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		next, pause := w.next(time.Now())
+		next, delay := w.next(time.Now())
 		if next != nil {
 			w.write(ctx, next)
 			continue
 		}
 		select {
 		case <-ctx.Done():
-		case <-w.news:
-		case <-time.After(pause):
+		case <-w.wake:
+		case <-time.After(delay):
 		}
 	}
 }
 
-// next takes the event that is to be written now, or gives the time until one is due.
-func (w *eventWriter) next(now time.Time) (next *waitingEvent, pause time.Duration) {
+// next dequeues an event that is due. If there is none, it returns the delay until the next one.
+func (w *eventWriter) next(now time.Time) (next *waitingEvent, delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	pause = time.Hour
+	delay = time.Hour
 	for _, e := range w.waiting {
 		if left := e.due.Sub(now); left > 0 {
-			pause = min(pause, left)
-		} else if next == nil || e.isFirst() && !next.isFirst() {
+			delay = min(delay, left)
+		} else if next == nil || e.hasPriority() && !next.hasPriority() {
 			next = e
 		}
 	}
 	w.waiting = slices.DeleteFunc(w.waiting, func(e *waitingEvent) bool { return e == next })
-	return next, pause
+	return next, delay
 }
 
 func (w *eventWriter) write(ctx context.Context, e *waitingEvent) {
-	callCtx, cancel := context.WithTimeout(ctx, statusTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, status.WriteTimeout)
 	defer cancel()
 	_, err := w.client.Events(e.Namespace).Create(callCtx, e.Event, metav1.CreateOptions{})
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "event", e.Reason, "object", klog.KRef(e.Namespace, e.InvolvedObject.Name))
@@ -153,15 +161,15 @@ func (w *eventWriter) write(ctx context.Context, e *waitingEvent) {
 	case err == nil || apierrors.IsAlreadyExists(err):
 		w.results.WithLabelValues("stored").Inc()
 	case ctx.Err() != nil:
-	case isFinal(err):
+	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err):
 		w.results.WithLabelValues("refused").Inc()
-		logger.Error(err, "Could not store an event, and will not try again")
+		logger.Error(err, "Could not store an event, giving up")
 	default:
 		w.results.WithLabelValues("failed").Inc()
 		logger.V(2).Info("Could not store an event, will retry", "err", err)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		e.due, e.late = time.Now().Add(min(firstRetry<<min(e.failures, 10), maxRetry)), false
+		e.due, e.throttled = time.Now().Add(retryBackoff.Delay(e.failures+1)), false
 		e.failures++
 		w.waiting = append(w.waiting, e)
 	}

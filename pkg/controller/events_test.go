@@ -9,17 +9,45 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
 
+	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/selection"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// TestP50AnAlarmIsStoredOnceWhateverTheAPIServerAnswersFirst: while renders fail with
-// other words each time, and after each failure that an event can meet.
-func TestP50AnAlarmIsStoredOnceWhateverTheAPIServerAnswersFirst(t *testing.T) {
+// A warning on the template survives a flood of events about tenants and about the template
+// itself, during an API server outage of one minute.
+func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
+	install(t, func(t *testing.T, in *installation) {
+		in.set(version(1))
+		template := in.template()
+		in.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return apierrors.NewServiceUnavailable("no leader") }})
+		w := newEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1(), NewMetrics(prometheus.NewRegistry()).Events)
+		go w.Run(t.Context())
+		for n := range maxWaiting + 100 {
+			name := fmt.Sprint("tenant-", n)
+			w.Event(&corev1.ObjectReference{Kind: "Ingress", Namespace: namespace, Name: name, UID: types.UID(name)}, corev1.EventTypeWarning, "HostTaken", name)
+			w.Event(template, corev1.EventTypeWarning, "RenderFailed", name)
+		}
+		w.Event(template, corev1.EventTypeWarning, selection.EventActive, "alarm")
+		pass(time.Minute)
+		in.server.Hooks(fakeapi.Hooks{})
+		pass(time.Minute)
+		if got := in.warnings(selection.EventActive); len(got) != 1 {
+			t.Errorf("events %q, want one", got)
+		}
+	})
+}
+
+// The warning about active recovery is stored exactly once, despite a flood of render failures and
+// every kind of API error.
+func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
 		in.set(version(1))
@@ -27,7 +55,7 @@ func TestP50AnAlarmIsStoredOnceWhateverTheAPIServerAnswersFirst(t *testing.T) {
 		pass(2 * throttle)
 		first.end()
 		fail := func(n int) {
-			spec := version(0)
+			spec := broken()
 			spec.HAProxyConfig.Template = fmt.Sprintf(`{{ fail "broken for reason %d: %s" }}`, n, strings.Repeat("ä€", 400))
 			in.set(spec)
 			pass(2 * time.Second)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,12 +9,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 )
 
-// proxyPod is the agent of one pod as far as the contract goes: it checks the
-// target, the token, the phase and the baseline before it does anything.
+// harmfulLine makes a configuration fail every probe.
+const harmfulLine = "  maxconn 0\n"
+
+// proxyPod is a fake agent. Like the real one, it checks the target, token, phase and baseline
+// before it applies anything.
 type proxyPod struct {
 	name, uid string
 	// delay is how long an apply takes.
@@ -23,14 +27,21 @@ type proxyPod struct {
 	state api.State
 	floor uint64
 	term  string
-	// loads are the tokens of the outputs it loaded, with their plans.
+	// canaries counts the canaries that arrived. lastCanary is the token of the last one, and
+	// loadsBeforeCanary the number of outputs that the pod had loaded by then.
+	canaries, loadsBeforeCanary int
+	lastCanary                  api.Token
+	// loads lists each applied plan as "rendered ID" or "recovered ID".
 	loads []string
+	// outputs are the files of each output that the pod loaded, by path.
+	outputs []map[string][]byte
 }
 
 func newProxyPod(name, uid string) *proxyPod {
 	return &proxyPod{name: name, uid: uid, state: api.State{
 		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
-		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
+		Features: []string{api.FeatureCanary},
+		Phase:    api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: "3.0", WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}}
 }
@@ -45,18 +56,25 @@ func (p *proxyPod) addressed(target client.Target) error {
 	switch {
 	case target.PodUID != p.uid:
 		return p.conflict(api.ReasonWrongPod)
-	case p.state.TemplateUID != "" && p.state.TemplateUID != target.TemplateUID:
+	case p.state.TemplateUID != "" && p.state.TemplateUID != target.TemplateUID && p.state.TemplateName != target.TemplateName:
 		return p.conflict(api.ReasonWrongTemplate)
 	}
 	return nil
 }
 
-// apply is carried out at the end of its delay, unless it was broken off.
-func (p *proxyPod) apply(ctx context.Context, target client.Target, m *api.Manifest) (*api.Result, error) {
+// apply takes effect after the pod's delay, unless ctx ends first.
+func (p *proxyPod) apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
+	m := &request.Manifest
+	p.mu.Lock()
+	delay := p.delay
+	if m.Canary != nil {
+		p.canaries, p.lastCanary, p.loadsBeforeCanary = p.canaries+1, m.Token, len(p.loads)
+	}
+	p.mu.Unlock()
 	select {
 	case <-ctx.Done():
-		return nil, &client.UnansweredError{Pod: p.name, Err: ctx.Err()}
-	case <-time.After(p.delay):
+		return nil, &client.NoResponseError{Pod: p.name, Err: ctx.Err()}
+	case <-time.After(delay):
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,6 +90,13 @@ func (p *proxyPod) apply(ctx context.Context, target client.Target, m *api.Manif
 		return nil, p.conflict(api.ReasonPrevMismatch)
 	}
 	p.floor, p.term = m.Token.LeaderEpoch, target.Term
+	if m.Canary != nil && len(m.Canary.Probes) > 0 && p.state.Phase == api.PhaseConfigured && bytes.Contains(request.Parts[api.ConfigPath], []byte(harmfulLine)) {
+		return &api.Result{
+			PlanID: m.PlanID, Mode: api.OutcomeRejected, FailedProbe: m.Canary.Probes[0].Name,
+			Error: &api.ErrorDetail{Stage: api.StageProbe, Message: "GET /ready responded with 503"},
+		}, nil
+	}
+	p.state.TemplateName = target.TemplateName
 	p.state.TemplateUID, p.state.Phase, p.state.AppliedToken = target.TemplateUID, api.PhaseConfigured, m.Token
 	p.state.Plans = api.Plans{
 		AppliedPlanID: m.PlanID, AppliedPlanProof: m.PlanProof, RunningPlanID: m.PlanID, RunningPlanProof: m.PlanProof,
@@ -80,20 +105,27 @@ func (p *proxyPod) apply(ctx context.Context, target client.Target, m *api.Manif
 	for _, f := range m.Files {
 		p.state.Files[f.Path] = f.FileState
 	}
-	p.state.AppliedPlanStored = true
+	p.state.AppliedPlanStored, p.state.AppliedPlan = true, request.Plan
 	p.state.HAProxy.WorkerPID++
 	p.state.HAProxy.WorkerStartTimeUnixMicros += 1000
 	kind := "rendered"
 	if m.Token.RenderSeq == 0 {
 		kind = "recovered"
 	}
+	p.outputs = append(p.outputs, request.Parts)
 	p.loads = append(p.loads, kind+" "+m.PlanID)
 	return &api.Result{
 		PlanID: m.PlanID, OK: true, Mode: api.OutcomeReload, Plans: p.state.Plans, AppliedToken: m.Token, HAProxy: p.state.HAProxy,
 	}, nil
 }
 
-// loaded is what the pod loaded, oldest first.
+func (p *proxyPod) setDelay(delay time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.delay = delay
+}
+
+// loaded returns the applied plans, oldest first.
 func (p *proxyPod) loaded() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,6 +138,8 @@ var errNoPod = errors.New("connection refused")
 type proxyPods struct {
 	mu  sync.Mutex
 	all map[string]*proxyPod
+	// onApply, if set, is called before each apply.
+	onApply func(planID string)
 }
 
 func (a *proxyPods) at(target client.Target) (*proxyPod, error) {
@@ -155,8 +189,11 @@ func (a *proxyPods) Apply(ctx context.Context, target client.Target, request cli
 	if err != nil {
 		return nil, err
 	}
-	return p.apply(ctx, target, &request.Manifest)
+	if a.onApply != nil {
+		a.onApply(request.Manifest.PlanID)
+	}
+	return p.apply(ctx, target, request)
 }
 
-// Close ends nothing: the fleet is the test's.
+// Close does nothing, because the test owns the fleet.
 func (a *proxyPods) Close() {}

@@ -22,47 +22,49 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/controller/gate"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 const (
 	namespace = "edge"
 	tplName   = "web"
-	// throttle is long, so that a receipt can be caught waiting.
+	// throttle is the publish interval. It is long, so that tests can observe a pending receipt.
 	throttle = time.Minute
 )
 
 var retainedName = checkpoint.RetainedStateLeaseName(tplName)
 
-// installation is whole controllers around a strict API server and a fleet of
-// fake agents, in virtual time.
+// installation runs complete controllers against a strict API server and fake agents, in virtual
+// time.
 type installation struct {
-	t      *testing.T
-	server *fakeapi.Server
-	core   kubernetes.Interface
-	haptic versioned.Interface
-	fleet  *proxyPods
-	gate   Gate
-	// documents answers for every server that httpResources name.
+	t       *testing.T
+	server  *fakeapi.Server
+	core    kubernetes.Interface
+	haptic  versioned.Interface
+	fleet   *proxyPods
+	checker Checker
+	// objects replaces the API server for watched resources, if it is set.
+	objects *watchedObjects
+	// documents responds to the requests for httpResources.
 	documents http.RoundTripper
-	// described changes what the API server says of the stored kinds.
-	described func(document map[string]any)
-	// pruned is a field that the definition of HAProxyCfg lacks; nil is one that lacks none.
+	// editOpenAPI, if set, modifies the OpenAPI document of the CRDs.
+	editOpenAPI func(document map[string]any)
+	// pruned, if set, names a field that the HAProxyCfg CRD prunes.
 	pruned *atomic.Pointer[string]
 	pods   int
 	ended  []func()
 }
 
-// install runs a test in a bubble and ends what it started.
+// install runs a test under synctest and then stops all controllers.
 func install(t *testing.T, test func(t *testing.T, in *installation)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		in := &installation{t: t, server: fakeapi.New(fakeapi.Options{}), fleet: &proxyPods{all: map[string]*proxyPod{}}, gate: passGate{}}
+		in := &installation{t: t, server: fakeapi.New(fakeapi.Options{}), fleet: &proxyPods{all: map[string]*proxyPod{}}, checker: acceptingChecker{}}
 		in.core = kubernetes.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
 		in.haptic = versioned.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
 		defer func() {
@@ -74,21 +76,21 @@ func install(t *testing.T, test func(t *testing.T, in *installation)) {
 	})
 }
 
-// process is one controller that runs.
+// process is a running controller.
 type process struct {
-	name string
-	// health is what it says about itself.
-	health *health
-	stop   func()
-	done   chan struct{}
-	err    error
+	name    string
+	health  *health
+	metrics *Metrics
+	stop    func()
+	done    chan struct{}
+	err     error
 }
 
-// passGate is a gate that lets everything through.
-type passGate struct{}
+// acceptingChecker accepts every output.
+type acceptingChecker struct{}
 
-func (passGate) Check(context.Context, *checkpoint.Output, gate.Priority) (gate.Verdict, error) {
-	return gate.Verdict{Outcome: gate.Valid, Version: "3.0"}, nil
+func (acceptingChecker) Check(context.Context, *checkpoint.Output, haproxycheck.Priority) (haproxycheck.Verdict, error) {
+	return haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "3.0"}, nil
 }
 
 // start runs a controller until it is stopped.
@@ -96,14 +98,17 @@ func (in *installation) start(name string) *process {
 	in.t.Helper()
 	c, err := Assemble(
 		Options{Namespace: namespace, Template: tplName, Identity: name, AgentPort: 9444},
-		Parts{Config: in.config(name), Agents: in.fleet, Gate: in.gate, Documents: in.documents}, prometheus.NewRegistry())
+		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
 	in.must(err)
+	if in.objects != nil {
+		c.dynamic, c.discovery = in.objects.client, objectDiscovery{c.discovery, in.objects}
+	}
 	logger := klog.Logger{}
 	if os.Getenv("HOLDFAST_TEST_LOG") != "" {
 		logger = funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
 	}
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
-	p := &process{name: name, health: c.health, stop: cancel, done: make(chan struct{})}
+	p := &process{name: name, health: c.health, metrics: c.metrics, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.err = c.Work(ctx)
@@ -112,13 +117,13 @@ func (in *installation) start(name string) *process {
 	return p
 }
 
-// end stops gracefully and waits.
+// end stops the controller gracefully and waits for it to exit.
 func (p *process) end() {
 	p.stop()
 	<-p.done
 }
 
-// version is a template whose outputs differ by it; broken ones do not render.
+// version returns a template whose output depends on n.
 func version(n int) v1alpha1.HAProxyTemplateConfigSpec {
 	template := func(format string, args ...any) v1alpha1.Template {
 		return v1alpha1.Template{Template: fmt.Sprintf(format, args...)}
@@ -133,13 +138,15 @@ func version(n int) v1alpha1.HAProxyTemplateConfigSpec {
 	return spec
 }
 
+// broken returns a template that blocks rendering, because it fails and forbids a fallback.
 func broken() v1alpha1.HAProxyTemplateConfigSpec {
 	spec := version(0)
+	spec.Recovery.Strict = true
 	spec.HAProxyConfig.Template = `{{ fail "broken" }}`
 	return spec
 }
 
-// set stores the template, the first time as a new object.
+// set creates or updates the template.
 func (in *installation) set(spec v1alpha1.HAProxyTemplateConfigSpec) {
 	in.t.Helper()
 	client := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace)
@@ -156,7 +163,7 @@ func (in *installation) set(spec v1alpha1.HAProxyTemplateConfigSpec) {
 	}))
 }
 
-// addPod adds a proxy pod under the bootstrap configuration.
+// addPod adds a proxy pod that runs the bootstrap configuration.
 func (in *installation) addPod() *proxyPod {
 	in.t.Helper()
 	in.pods++
@@ -183,16 +190,15 @@ func (in *installation) lease(name string) *coordinationv1.Lease {
 	return lease
 }
 
-// intent is what the retained-state Lease holds.
+// intent returns the intent in the retained-state Lease.
 func (in *installation) intent() fencing.Intent {
 	in.t.Helper()
-	stored := record.RetainedLease(in.lease(retainedName)).Intent
+	stored := convert.RetainedLease(in.lease(retainedName)).Intent
 	in.must(stored.Err)
 	return stored.Intent
 }
 
-// newest is the newest committed pointer, after all were verified as an
-// independent reader would.
+// newest verifies all committed checkpoints and returns the pointer to the newest.
 func (in *installation) newest() checkpoint.Pointer {
 	in.t.Helper()
 	outputs := map[string]*v1alpha1.HAProxyCfg{}
@@ -204,21 +210,21 @@ func (in *installation) newest() checkpoint.Pointer {
 	if ordinary == nil {
 		return checkpoint.Pointer{}
 	}
-	pointers, _ := record.Ordinary(ordinary)
-	name, uid := record.TemplateOf(ordinary)
+	pointers, _ := convert.PointersAndPods(ordinary)
+	name, uid := convert.TemplateOf(ordinary)
 	for _, pointer := range pointers {
 		cfg := outputs[pointer.Name]
 		if cfg == nil {
-			in.t.Errorf("pointer %s names nothing", pointer.Name)
+			in.t.Errorf("pointer %s references a missing checkpoint", pointer.Name)
 			continue
 		}
 		template := checkpoint.Template{Namespace: namespace, Name: name, UID: uid}
-		verdict, _ := checkpoint.Verify(template, record.Checkpoint(cfg), in.children(), &pointer)
+		verdict, _ := checkpoint.Verify(template, convert.Checkpoint(cfg), in.children(), &pointer)
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			in.t.Errorf("pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)
 		}
 		in.withoutEvidence(cfg, &pointer)
-		verdict, _ = checkpoint.Verify(template, record.Checkpoint(cfg), in.children(), &pointer)
+		verdict, _ = checkpoint.Verify(template, convert.Checkpoint(cfg), in.children(), &pointer)
 		if verdict.State != checkpoint.Verified || verdict.SetIDForm != checkpoint.SixLists {
 			in.t.Errorf("HAPTIC would refuse pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)
 		}
@@ -229,33 +235,33 @@ func (in *installation) newest() checkpoint.Pointer {
 	return pointers[0]
 }
 
-// withoutEvidence makes of a checkpoint one that HAPTIC might have written, to which
-// nothing is forgiven that earlier releases of ours did.
+// withoutEvidence converts a checkpoint to HAPTIC's format, so that verification makes no
+// allowances for earlier Holdfast releases.
 func (in *installation) withoutEvidence(cfg *v1alpha1.HAProxyCfg, pointer *checkpoint.Pointer) {
 	in.t.Helper()
-	outer, err := checkpoint.Load(cfg.Spec.RetainedPlan, true, nil)
+	outer, err := checkpoint.DecodeContent(cfg.Spec.RetainedPlan, true, nil)
 	in.must(err)
 	layer, _, found := strings.Cut(string(outer), `,"evidence":`)
 	if !found {
 		in.t.Error("a checkpoint has no evidence")
 	}
-	cfg.Spec.RetainedPlan, _ = checkpoint.Store([]byte(layer+"}"), 1)
+	cfg.Spec.RetainedPlan, _ = checkpoint.EncodeContent([]byte(layer+"}"), 1)
 	cfg.Name = checkpoint.CheckpointName(tplName, cfg.Spec.Checksum, cfg.Spec.RetainedPlan)
 	pointer.Name = cfg.Name
 }
 
 func (in *installation) children() (all []*checkpoint.StoredChild) {
 	for _, tree := range in.server.Objects("haproxymapfiles") {
-		all = append(all, record.MapFile(decode[v1alpha1.HAProxyMapFile](in.t, tree)))
+		all = append(all, convert.MapFile(decode[v1alpha1.HAProxyMapFile](in.t, tree)))
 	}
 	for _, tree := range in.server.Objects("haproxygeneralfiles") {
-		all = append(all, record.GeneralFile(decode[v1alpha1.HAProxyGeneralFile](in.t, tree)))
+		all = append(all, convert.GeneralFile(decode[v1alpha1.HAProxyGeneralFile](in.t, tree)))
 	}
 	for _, tree := range in.server.Objects("haproxycrtlistfiles") {
-		all = append(all, record.CRTListFile(decode[v1alpha1.HAProxyCRTListFile](in.t, tree)))
+		all = append(all, convert.CRTListFile(decode[v1alpha1.HAProxyCRTListFile](in.t, tree)))
 	}
 	for _, tree := range in.server.Objects("secrets") {
-		all = append(all, record.Secret(decode[corev1.Secret](in.t, tree)))
+		all = append(all, convert.Secret(decode[corev1.Secret](in.t, tree)))
 	}
 	return all
 }
@@ -264,6 +270,12 @@ func (in *installation) update(lease *coordinationv1.Lease) {
 	in.t.Helper()
 	_, err := in.core.CoordinationV1().Leases(namespace).Update(in.t.Context(), lease, metav1.UpdateOptions{})
 	in.must(err)
+}
+
+// pass advances virtual time and waits until all goroutines are idle.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }
 
 func decode[T any](t *testing.T, tree map[string]any) *T {

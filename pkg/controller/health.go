@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Components of /healthz. The name of the first is fixed by ADR-0033.
+// Components of /healthz. ADR-0033 fixes the name of the first.
 const (
 	componentRender    = "reconciliation-coordinator"
 	componentDeploy    = "deployer"
@@ -22,8 +22,8 @@ const (
 	componentStart     = "startup"
 )
 
-// health is what the process says about itself. It holds no secrets: texts in
-// it have been redacted.
+// health holds the state that /healthz and /readyz report. Callers must redact secrets from its
+// messages.
 type health struct {
 	mu         sync.Mutex
 	components map[string]componentHealth
@@ -43,23 +43,22 @@ func newHealth() *health {
 	return h
 }
 
-// set notes a component's problem, or with an empty text that it has none.
+// set records a component's problem. An empty problem marks the component as healthy.
 func (h *health) set(component, problem string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.components[component] = componentHealth{Healthy: problem == "", Error: problem}
 }
 
-// started ends the start.
+// started marks the process as ready.
 func (h *health) started() {
 	h.set(componentStart, "")
 	h.ready.Store(true)
 }
 
-// handler serves liveness, readiness, components and metrics. Liveness says that
-// the process answers and no more: killing it cures no API server and no
-// template. /healthz answers 200 whatever the components say, for the same
-// reason (ADR-0033).
+// handler serves /livez, /readyz, /healthz and /metrics. /livez always returns 200, because
+// restarting the process fixes neither the API server nor a template. /healthz returns 503 only if
+// the controller is unavailable, and 200 while rendering is blocked (ADR-0033).
 func (h *health) handler(metrics prometheus.Gatherer) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
@@ -77,10 +76,13 @@ func (h *health) handler(metrics prometheus.Gatherer) http.Handler {
 		components := maps.Clone(h.components)
 		h.mu.Unlock()
 		w.Header().Set("Content-Type", "application/json")
+		if !components[componentStart].Healthy || !components[componentElection].Healthy {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
 		body := json.NewEncoder(w)
-		body.SetEscapeHTML(false) // people read templates' <expressions> here
+		body.SetEscapeHTML(false) // keep the <expressions> in template errors readable
 		body.SetIndent("", "  ")
-		_ = body.Encode(map[string]any{"components": components}) // fails only when the client went away
+		_ = body.Encode(map[string]any{"components": components}) // fails only if the client has disconnected
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}))
 	return mux

@@ -8,11 +8,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/holdfast-project/holdfast/pkg/controller/gate"
-	"github.com/holdfast-project/holdfast/pkg/controller/render"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/render"
 )
 
-func TestHealthTellsAFailureWithoutFailing(t *testing.T) {
+func TestHealth_StatusReportsAvailability(t *testing.T) {
 	h := newHealth()
 	handler := h.handler(prometheus.NewRegistry())
 	get := func(path string) (int, string) {
@@ -22,7 +22,7 @@ func TestHealthTellsAFailureWithoutFailing(t *testing.T) {
 	}
 	h.set(componentStart, "the CRDs are missing")
 	h.set(componentRender, "RenderFailed: line 3")
-	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/healthz": 200, "/metrics": 200} {
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/healthz": 503, "/metrics": 200} {
 		if got, body := get(path); got != want {
 			t.Errorf("GET %s = %d, want %d: %s", path, got, want, body)
 		}
@@ -31,7 +31,15 @@ func TestHealthTellsAFailureWithoutFailing(t *testing.T) {
 	if got, _ := get("/readyz"); got != 200 {
 		t.Errorf("GET /readyz = %d after the start, want 200", got)
 	}
-	_, body := get("/healthz")
+	h.set(componentElection, "No term can begin")
+	if got, _ := get("/healthz"); got != 503 {
+		t.Errorf("GET /healthz = %d while no term can begin, want 503", got)
+	}
+	h.set(componentElection, "")
+	code, body := get("/healthz")
+	if code != 200 {
+		t.Errorf("GET /healthz = %d while rendering is blocked, want 200", code)
+	}
 	want := `{
   "components": {
     "deployer": {
@@ -61,19 +69,19 @@ func TestHealthTellsAFailureWithoutFailing(t *testing.T) {
 	}
 }
 
-func TestGateAndTemplatesAgreeOnTheEnvironment(t *testing.T) {
+func TestChecker_SetsEnvironmentThatTemplatesMayRead(t *testing.T) {
 	names := map[string]bool{}
-	for _, name := range render.Environment {
+	for _, name := range render.AllowedEnvVars {
 		names[name] = true
 	}
-	for _, variable := range gate.Environment {
+	for _, variable := range haproxycheck.Environment {
 		name, _, _ := strings.Cut(variable, "=")
 		if !names[name] {
-			t.Errorf("the gate sets %s, which no template may read", name)
+			t.Errorf("haproxycheck sets %s, which templates may not read", name)
 		}
 		delete(names, name)
 	}
 	if len(names) > 0 {
-		t.Errorf("templates may read %v, which the gate does not set", names)
+		t.Errorf("templates may read %v, which haproxycheck does not set", names)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// TestTheIntentTellsWhatTheFleetRanBefore, over a change of leader, without a write of its own.
-func TestTheIntentTellsWhatTheFleetRanBefore(t *testing.T) {
+// The history survives a leader change and needs no writes of its own.
+func TestIntent_KeepsDeploymentHistory(t *testing.T) {
 	routed := func(n int) v1alpha1.HAProxyTemplateConfigSpec {
 		spec := version(n)
 		spec.HAProxyConfig.Template += `{{ backend (dict "name" "app") }}`
@@ -41,7 +41,7 @@ func TestTheIntentTellsWhatTheFleetRanBefore(t *testing.T) {
 		pass(3 * time.Minute)
 		for _, r := range in.server.Requests() {
 			if r.Writes() && r.Resource == "leases" && r.Name == retainedName {
-				t.Errorf("idle drift rounds cost %s", text(r))
+				t.Errorf("idle drift checks caused the request %s", text(r))
 			}
 		}
 		if diff := cmp.Diff(two.History, in.intent().History); diff != "" {

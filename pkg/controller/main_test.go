@@ -7,18 +7,18 @@ import (
 
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// TestMain lets the compressor make its channels outside of every bubble, since
-// one bubble may not use another's.
+// TestMain initializes the compressor outside of any synctest bubble, because its channels cannot
+// be shared between bubbles.
 func TestMain(m *testing.M) {
-	text, packed := checkpoint.Store([]byte(strings.Repeat("a", 1<<10)), 1)
-	if _, err := checkpoint.Load(text, packed, nil); err != nil {
+	text, packed := checkpoint.EncodeContent([]byte(strings.Repeat("a", 1<<10)), 1)
+	if _, err := checkpoint.DecodeContent(text, packed, nil); err != nil {
 		panic(err)
 	}
-	// One of client-go's handlers sleeps for the time since the last error of any
-	// bubble, whose clocks all begin in the same moment.
+	// Disable client-go's error handlers. One of them sleeps based on the time of the last error
+	// in the process, which goes wrong because synctest restarts the clock for every test.
 	utilruntime.ErrorHandlers = nil
 	os.Exit(m.Run())
 }

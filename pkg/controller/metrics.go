@@ -1,25 +1,33 @@
 package controller
 
 import (
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
 
-// Metrics are the numbers an operator watches rendering and deployment by.
+// Metrics are the controller's metrics about rendering and deployment.
 type Metrics struct {
 	Renders, Events, Deployments *prometheus.CounterVec
 	RenderSeconds                prometheus.Histogram
 	Blocked, Pods, Failing       prometheus.Gauge
 	Rejected, Problems           *prometheus.GaugeVec
+	UsingLastKnownGood           *prometheus.GaugeVec
+	Canaries                     *prometheus.CounterVec
+	CanaryRejected               prometheus.Gauge
 }
 
-// NewMetrics makes and registers them.
+// NewMetrics creates the metrics and registers them with reg.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	in := promauto.With(reg)
 	named := func(name, help string) prometheus.Opts {
@@ -33,52 +41,76 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		return in.NewGaugeVec(prometheus.GaugeOpts(named(name, help)), []string{label})
 	}
 	return &Metrics{
-		Renders:     counter("renders_total", "Attempts to render while leading, by outcome: accepted or failed."),
-		Events:      counter("events_total", "Attempts to store an event, by outcome: stored, failed, refused for good, or dropped because too many wait."),
-		Deployments: counter("deployments_total", "Outputs brought to a pod, by outcome: served, noop, scheduled, rejected or failed."),
+		Renders:     counter("renders_total", "Renders by the leader, by outcome: accepted or failed."),
+		Events:      counter("events_total", "Attempts to create an event, by outcome: stored, failed (will be retried), refused (permanent error) or dropped (queue full)."),
+		Deployments: counter("deployments_total", "Attempts to apply an output to a pod, by outcome: served, noop, scheduled, rejected or failed."),
 		RenderSeconds: in.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "controller", Name: "render_duration_seconds",
-			Help:    "Time of an attempt to render, HAProxy's check included.",
+			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Blocked:  gauge("render_blocked", "1 while the newest inputs have no valid output and this process leads, else 0."),
-		Pods:     gauge("proxy_pods", "Discovered proxy pods while this process leads."),
-		Failing:  gauge("failing_pods", "Proxy pods that refuse the newest output, or could not be brought to it three times, while this process leads."),
-		Rejected: gauges("rejected_inputs", "resource", "Watched objects and documents that are held back because a template or HAProxy refuses them, by watched resource."),
-		Problems: gauges("ingress_problems", "reason", "What is missing, shadowed or cannot work of the served Ingresses, by reason."),
+		Canaries:           counter("canaries_total", "Canaries of new template revisions, by outcome: passed, rejected, not_started (will be retried) or skipped (the agent is too old)."),
+		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
+		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
+		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
+		Failing:            gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
+		Rejected:           gauges("rejected_inputs", "resource", "Number of quarantined objects and HTTP resources, by watched resource."),
+		UsingLastKnownGood: gauges("using_last_known_good", "input", "1 while the deployed output uses an earlier revision of an input, by kind of input: template, httpResource or object."),
+		Problems:           gauges("ingress_problems", "reason", "Number of problems of served Ingresses, such as a missing Service or a host conflict, by reason."),
 	}
 }
 
-func (m *Metrics) rendered(o outcome) {
-	result, blocked := "accepted", 0.0
-	if o.failed {
-		result, blocked = "failed", 1
+func (m *Metrics) observeRender(decision quarantine.Decision, took time.Duration) {
+	result := "accepted"
+	if decision == quarantine.Blocked {
+		result = "failed"
 	}
 	m.Renders.WithLabelValues(result).Inc()
-	m.RenderSeconds.Observe(time.Since(o.started).Seconds())
-	m.Blocked.Set(blocked)
+	m.RenderSeconds.Observe(took.Seconds())
+}
+
+func (m *Metrics) observeState(s reconcileState) {
+	m.Blocked.Set(gaugeValue(s.status.Blocked != nil))
 	m.Rejected.Reset()
-	for _, h := range o.rejected {
-		m.Rejected.WithLabelValues(strings.TrimSuffix(h.key.Resource, "/")).Inc()
+	keepsObject := false
+	for _, e := range s.quarantined {
+		m.Rejected.WithLabelValues(strings.TrimSuffix(e.Key.Resource, "/")).Inc()
+		keepsObject = keepsObject || e.Accepted != nil && e.Key.Resource != render.DocumentResource
 	}
-	if o.owners != nil {
-		m.Problems.Reset()
-		for _, p := range o.owners.Problems {
-			m.Problems.WithLabelValues(string(p.Reason)).Inc()
-		}
+	hasFallback := func(prefix string) bool {
+		return slices.ContainsFunc(s.inputs.Fallbacks, func(f fencing.Fallback) bool { return strings.HasPrefix(f.Input+" ", prefix+" ") })
+	}
+	m.UsingLastKnownGood.WithLabelValues(fallbackTemplate).Set(gaugeValue(hasFallback(fallbackTemplate)))
+	m.UsingLastKnownGood.WithLabelValues(render.KindDocument).Set(gaugeValue(hasFallback(render.KindDocument)))
+	m.UsingLastKnownGood.WithLabelValues("object").Set(gaugeValue(keepsObject && s.output != nil))
+}
+
+func (m *Metrics) observeIngressProblems(report ingress.Report) {
+	m.Problems.Reset()
+	for _, p := range report.Problems {
+		m.Problems.WithLabelValues(string(p.Reason)).Inc()
 	}
 }
 
-// idle is what a process says that does not lead.
-func (m *Metrics) idle() {
+func gaugeValue(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// reset clears the gauges that only a leader reports.
+func (m *Metrics) reset() {
+	m.UsingLastKnownGood.Reset()
 	m.Blocked.Set(0)
+	m.CanaryRejected.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)
 	m.Rejected.Reset()
 	m.Problems.Reset()
 }
 
-func (m *Metrics) deployed(r fleet.Report) {
+func (m *Metrics) observeDeployment(r fleet.Report) {
 	result := "served"
 	switch {
 	case r.Rejected:

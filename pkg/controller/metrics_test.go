@@ -6,29 +6,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
 
-// TestP51PodsThatDoNotTakeTheirOutputAreCounted for an alert: those that refuse it at
-// once, others when they fail again and again.
-func TestP51PodsThatDoNotTakeTheirOutputAreCounted(t *testing.T) {
+// A pod counts as failing as soon as it rejects an output, or after repeated failures.
+func TestMetrics_CountFailingPods(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics := NewMetrics(registry)
-	w := &work{
-		session: &session{
-			Controller: &Controller{metrics: metrics, events: newEventWriter(nil, metrics.Events)}, template: newStore().object,
-		},
-		publisher: publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry)),
-		statuses:  map[string]v1alpha1.PodDeploymentStatus{}, failures: map[string]string{},
-	}
+	w := newObserver(&reporter{metrics: metrics, events: newEventWriter(nil, metrics.Events), template: newFakeTemplateAPI().object})
+	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))
 	output := outputOf(t, version(1))
 	served := func(pod string, change func(*fleet.Report)) func() {
 		report := fleet.Report{Pod: fleet.Pod{UID: pod}, Output: &fleet.Prepared{Output: output}, Entry: checkpoint.PodEntry{LastError: "no"}}
 		change(&report)
-		return func() { w.Served(report) }
+		return func() { w.OnReport(report) }
 	}
 	steps := []struct {
 		name string
@@ -40,7 +33,7 @@ func TestP51PodsThatDoNotTakeTheirOutputAreCounted(t *testing.T) {
 		{"the third failure", served("a", func(r *fleet.Report) { r.Failures = 3 }), 2},
 		{"the same failure again", served("a", func(r *fleet.Report) { r.Failures = 4 }), 2},
 		{"a receipt", served("b", func(r *fleet.Report) { r.Receipt = true }), 1},
-		{"the other pod is gone", func() { w.Living([]fleet.Pod{{UID: "b"}}) }, 0},
+		{"the other pod is gone", func() { w.OnPodsChanged([]fleet.Pod{{UID: "b"}}) }, 0},
 	}
 	for _, s := range steps {
 		s.do()

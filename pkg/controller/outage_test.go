@@ -12,17 +12,17 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// fetching is a template that cannot do without a document.
+// fetching returns a template with a critical HTTP resource that is not retained.
 func fetching() v1alpha1.HAProxyTemplateConfigSpec {
 	spec := version(1)
 	spec.HAProxyConfig.Template = "global\n  default-path config\n# {{ http \"list\" }}\n"
 	spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {
-		URL: "https://user:secret@lists.example.org/list?token=secret", Critical: true, Interval: &metav1.Duration{Duration: 10 * time.Second},
+		URL: "https://user:secret@lists.example.org/list?token=secret", Critical: true, Retain: new(false), Interval: &metav1.Duration{Duration: 10 * time.Second},
 	}}
 	return spec
 }
 
-// condition is one of the template's, as status, reason and message.
+// condition returns the status, reason and message of a template condition, or nil.
 func (in *installation) condition(kind string) []string {
 	in.t.Helper()
 	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(in.t.Context(), tplName, metav1.GetOptions{})
@@ -34,12 +34,11 @@ func (in *installation) condition(kind string) []string {
 	return []string{string(found.Status), found.Reason, found.Message}
 }
 
-// ADR-0033, "Verification": a critical HTTP source is blocked, and the leader's
-// accepted content goes with its process.
-func TestAnOutageOfACriticalDocumentEndsNoPod(t *testing.T) {
+// ADR-0033, "Verification": a critical HTTP resource is unreachable, and its content is lost when
+// the controller exits.
+func TestRecovery_StartsPodsWhileCriticalHTTPResourceIsDown(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
-		source := newWorld()
-		source.answers = map[string]string{"/list": "one"}
+		source := &webServer{bodies: map[string]string{"/list": "one"}}
 		in.documents = source
 		old := in.addPod()
 		in.set(fetching())
@@ -55,26 +54,27 @@ func TestAnOutageOfACriticalDocumentEndsNoPod(t *testing.T) {
 		}
 		expect("the first output", old, loaded)
 
-		// A standby that has fetched the document goes on with it.
+		// A standby that has fetched the document keeps using it.
 		second := in.start("c2")
 		pass(5 * time.Second)
-		source.answer(func() { source.answers = nil })
+		source.serve("/list", "")
+		pass(refetchTime)
 		first.end()
 		pass(time.Minute)
 		fresh := in.addPod()
 		pass(30 * time.Second)
 		expect("the old pod under the standby", old, loaded)
 		expect("a new pod under the standby", fresh, loaded)
-		wantCondition := []string{"False", reasonNotCurrent, `httpResource "list" (https://lists.example.org/list?…): not fetched: connection refused; what was fetched last stays in use`}
+		wantCondition := []string{"False", reasonNotCurrent, `httpResource "list" (https://lists.example.org): fetch failed: connection refused; using the previously fetched content`}
 		if diff := cmp.Diff(wantCondition, in.condition(v1alpha1.ConditionHTTPResources)); diff != "" {
 			t.Errorf("condition under the standby (-want +got):\n%s", diff)
 		}
 
-		// A new process has nothing, so new pods start from the checkpoint.
+		// A new process has no content, so new pods start from the checkpoint.
 		in.start("c3")
 		second.end()
 		pass(time.Minute)
-		cause := `critical httpResource "list" (https://lists.example.org/list?…): never fetched: connection refused`
+		cause := `critical httpResource "list" (https://lists.example.org): never fetched: connection refused`
 		if diff := cmp.Diff([]string{"False", "InputUnavailable", cause}, in.condition(v1alpha1.ConditionValidated)); diff != "" {
 			t.Errorf("condition under a new process (-want +got):\n%s", diff)
 		}
@@ -83,7 +83,8 @@ func TestAnOutageOfACriticalDocumentEndsNoPod(t *testing.T) {
 		expect("the old pod during the outage", old, loaded)
 		expect("a new pod during the outage", replacement, []string{"recovered " + intent.PlanID})
 
-		source.answer(func() { source.answers = map[string]string{"/list": "two"} })
+		source.serve("/list", "two")
+		pass(refetchTime)
 		now := in.intent()
 		if now.PlanID == intent.PlanID {
 			t.Fatal("the new content is not the intent")
@@ -94,14 +95,14 @@ func TestAnOutageOfACriticalDocumentEndsNoPod(t *testing.T) {
 		}
 		for _, r := range in.server.Objects("events") {
 			if note, _ := r["message"].(string); strings.Contains(note, "secret") {
-				t.Errorf("an event tells a credential: %s", note)
+				t.Errorf("an event contains a credential: %s", note)
 			}
 		}
 	})
 }
 
-// A container that ends is started again, and reads everything from the start.
-func TestP60AfterARestoreNoControllerActsOnWhatItKnew(t *testing.T) {
+// After an etcd restore the controllers exit, so that they restart with empty caches.
+func TestController_ExitsAfterEtcdRestore(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		pod := in.addPod()
 		in.set(version(1))

@@ -21,82 +21,84 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 )
 
-// kindsRetry is how often stored kinds that are not installed are looked for.
-const kindsRetry = 5 * time.Second
+// preflightInterval is the delay between two checks for the CRDs, and the timeout of each request.
+const preflightInterval = 5 * time.Second
 
-// storedResources must all be served before anything is watched.
-var storedResources = []string{
+// requiredResources must all be served before any watch starts.
+var requiredResources = []string{
 	"haproxycfgs", "haproxycrtlistfiles", "haproxygeneralfiles", "haproxymapfiles", "haproxytemplateconfigs",
 }
 
-// maxUnjudged is how often in a row the kinds may be served and stay undescribed
-// before the controller goes on without having judged them: half a minute. A
-// fleet that needs its controller must not depend on a description.
-const maxUnjudged = 6
+// maxSchemaAttempts is how often the controller tries to read the CRDs' schemas before it starts
+// without them. That takes half a minute. A fleet must not lose its controller because OpenAPI is
+// unavailable.
+const maxSchemaAttempts = 6
 
-// preflight waits until the stored kinds are there, says what is missing, and refuses
-// them when they are another product's. It returns the refusal or the context's error.
+// preflight waits until the CRDs are installed and verifies that they are Holdfast's. It returns a
+// *RefusalError or the context's error.
 func (c *Controller) preflight(ctx context.Context) error {
-	last, unjudged := "", 0
-	return wait.PollUntilContextCancel(ctx, kindsRetry, true, func(ctx context.Context) (done bool, err error) {
-		served, err := c.findKinds(ctx)
+	last, attempts := "", 0
+	return wait.PollUntilContextCancel(ctx, preflightInterval, true, func(ctx context.Context) (done bool, err error) {
+		served, err := c.discoverResources(ctx)
 		if err == nil {
-			err = c.readDefinitions(ctx, served)
+			err = c.verifyCRDs(ctx, served)
 			if _, refused := errors.AsType[*RefusalError](err); err == nil || refused {
 				return true, err
 			}
-			if unjudged++; unjudged == maxUnjudged || apierrors.IsForbidden(err) {
-				klog.FromContext(ctx).Info("Continued without knowing who applied the custom resource definitions", "err", err)
+			if attempts++; attempts == maxSchemaAttempts || apierrors.IsForbidden(err) {
+				klog.FromContext(ctx).Info("Starting without verifying that the CRDs are Holdfast's", "err", err)
 				return true, nil
 			}
 		}
 		if problem := err.Error(); problem != last {
 			last = problem
 			c.health.set(componentStart, problem)
-			klog.FromContext(ctx).Info("Waited for the stored kinds; are the project's CRDs installed?", "err", err)
+			klog.FromContext(ctx).Info("Waiting for Holdfast's CRDs to be installed", "err", err)
 		}
 		return false, nil
 	})
 }
 
-// findKinds gives everything that is served in our group.
-func (c *Controller) findKinds(ctx context.Context) ([]metav1.APIResource, error) {
-	ctx, cancel := context.WithTimeout(ctx, kindsRetry)
+// discoverResources returns all resources of Holdfast's API group, or an error if a required one
+// is missing.
+func (c *Controller) discoverResources(ctx context.Context) ([]metav1.APIResource, error) {
+	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
 	version := v1alpha1.SchemeGroupVersion.String()
 	list, err := c.discovery.ServerResourcesForGroupVersionWithContext(ctx, version)
 	if err != nil {
-		return nil, fmt.Errorf("stored kinds of %s: %w", version, err)
+		return nil, fmt.Errorf("discovering the resources of %s: %w", version, err)
 	}
 	var missing []string
-	for _, name := range storedResources {
+	for _, name := range requiredResources {
 		if !slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == name }) {
 			missing = append(missing, name)
 		}
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("stored kinds of %s are not installed: %s", version, strings.Join(missing, ", "))
+		return nil, fmt.Errorf("CRDs of %s are not installed: %s", version, strings.Join(missing, ", "))
 	}
 	return list.APIResources, nil
 }
 
-// readDefinitions judges what the API server says of the kinds of our group. It
-// needs no more rights than discovery does, which every client has.
-func (c *Controller) readDefinitions(ctx context.Context, served []metav1.APIResource) error {
-	ctx, cancel := context.WithTimeout(ctx, kindsRetry)
+// verifyCRDs reads and checks the OpenAPI schemas of the group. It needs only the discovery
+// permissions that every client has.
+func (c *Controller) verifyCRDs(ctx context.Context, served []metav1.APIResource) error {
+	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
 	path := "/openapi/v3/apis/" + v1alpha1.SchemeGroupVersion.String()
 	document, err := c.kubernetes.Discovery().RESTClient().Get().AbsPath(path).SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
-		return fmt.Errorf("reading the API server's description of the stored kinds: %w", err)
+		return fmt.Errorf("reading the OpenAPI schemas of the CRDs: %w", err)
 	}
-	return judgeDefinitions(served, document)
+	return checkCRDSchemas(served, document)
 }
 
-// readHolder judges the Lease that the template would be led by. Whether its holder
-// lives shows in renewals, and not in times, which are by the holder's clock. A Lease
-// that cannot be read now is read again by the election, which waits for its holder.
-func (c *Controller) readHolder(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
+// checkLeaseHolder returns a *RefusalError if another product's controller is renewing the
+// template's leader election Lease. It looks for renewals instead of comparing timestamps, which
+// come from the holder's clock. If the Lease cannot be read, the election reads it later and waits
+// for its holder.
+func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
 	settings := election.SettingsFor(template, c.identity)
 	if settings.Standalone {
 		return nil
@@ -108,8 +110,8 @@ func (c *Controller) readHolder(ctx context.Context, template *v1alpha1.HAProxyT
 			klog.FromContext(ctx).V(2).Info("Starting leader election without knowing the Lease's holder", "lease", settings.LeaseName, "err", err)
 			return true, nil
 		}
-		// HAPTIC's identity is its pod's name. A Lease that was released is free: that is
-		// how an installation is taken over.
+		// HAPTIC uses its pod's name as its identity. A released Lease is free, which is how
+		// Holdfast takes over an installation.
 		if holder := ptr.Deref(lease.Spec.HolderIdentity, ""); holder == "" || election.IsIdentity(holder) {
 			return true, nil
 		}
@@ -120,9 +122,9 @@ func (c *Controller) readHolder(ctx context.Context, template *v1alpha1.HAProxyT
 			return false, nil
 		}
 		return false, &RefusalError{
-			Found: fmt.Sprintf("the leader-election Lease %s is held and renewed by %q, which is no controller of this project",
+			Found: fmt.Sprintf("the leader election Lease %s is held and renewed by %q, which is not a Holdfast controller",
 				klog.KObj(lease), *lease.Spec.HolderIdentity),
-			Want:   "whose identities are a name, an underscore and a UUID",
+			Want:   "because Holdfast identities consist of a name, an underscore and a UUID",
 			Remedy: remedyLease,
 		}
 	})
@@ -132,19 +134,18 @@ func (c *Controller) readHolder(ctx context.Context, template *v1alpha1.HAProxyT
 	return err
 }
 
-// What an operator can do about each refusal.
+// Remedies for each RefusalError.
 const (
-	remedyInstallation = "remove HAPTIC with its definitions first or take another cluster (docs/upgrade.md), or install only the API server beside it (docs/install.md)"
-	remedyNamespace    = "remove HAPTIC from the namespace first, or give the fleet a namespace of its own (docs/upgrade.md)"
-	remedyLease        = "stop that controller first, or name another Lease in spec.controller.leaderElection.leaseName (docs/upgrade.md)"
+	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/install.md)"
+	remedyNamespace    = "remove HAPTIC from the namespace, or install the fleet in its own namespace (docs/upgrade.md)"
+	remedyLease        = "stop that controller, or set spec.controller.leaderElection.leaseName to another Lease (docs/upgrade.md)"
 )
 
-// RefusalError says why this controller must not work where it was started: what
-// it would write to is another product's. Only positive evidence makes one, so
-// that an API server which does not answer is never taken for a reason.
+// RefusalError means that the controller must not start, because it would modify another product's
+// objects. It requires positive evidence: an API server that does not respond never causes it.
 type RefusalError struct {
-	// Found names the objects and what they are, Want what they would have to be,
-	// and Remedy what an operator can do.
+	// Found describes the conflicting objects, Want the expected state, and Remedy what an
+	// operator can do.
 	Found, Want, Remedy string
 }
 
@@ -152,32 +153,32 @@ func (e *RefusalError) Error() string {
 	return "refused to start: " + e.Found + ", " + e.Want + "; " + e.Remedy
 }
 
-// described is what is read of an OpenAPI document: who is described, and where
-// unknown fields are kept.
-type described struct {
+// openAPIDocument is the part of an OpenAPI document that says where each kind preserves unknown
+// fields.
+type openAPIDocument struct {
 	Components struct {
 		Schemas map[string]struct {
-			keeping
+			fieldSchema
 			Kinds      []metav1.GroupVersionKind `json:"x-kubernetes-group-version-kind"`
-			Properties map[string]keeping        `json:"properties"`
+			Properties map[string]fieldSchema    `json:"properties"`
 		} `json:"schemas"`
 	} `json:"components"`
 }
 
-type keeping struct {
-	Keeps bool `json:"x-kubernetes-preserve-unknown-fields"`
+type fieldSchema struct {
+	PreservesUnknown bool `json:"x-kubernetes-preserve-unknown-fields"`
 }
 
-// judgeDefinitions refuses the kinds of our group that drop what they do not
-// know. The project's own definitions keep unknown fields at the root, in spec
-// and in status, at every release, because a controller may meet objects of a
-// newer one. Those of HAPTIC keep none there, the ones that only HAPTIC has
-// included. It goes by what the API server does with an object, and not by
-// field managers, which every tool names as it likes.
-func judgeDefinitions(served []metav1.APIResource, document []byte) error {
-	var d described
+// checkCRDSchemas returns a *RefusalError if a CRD of the group prunes unknown fields, and another
+// error if a schema is missing.
+//
+// Holdfast's CRDs preserve unknown fields at the root, in spec and in status, because a controller
+// can read objects of a newer release. None of HAPTIC's CRDs do. Field managers would be
+// unreliable evidence, because every tool chooses its own name.
+func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
+	var d openAPIDocument
 	if err := json.Unmarshal(document, &d); err != nil {
-		return fmt.Errorf("decoding the API server's description of the stored kinds: %w", err)
+		return fmt.Errorf("decoding the OpenAPI schemas of the CRDs: %w", err)
 	}
 	var missing, dropping []string
 	for _, resource := range served {
@@ -185,7 +186,7 @@ func judgeDefinitions(served []metav1.APIResource, document []byte) error {
 			continue
 		}
 		name := resource.Name + "." + v1alpha1.GroupName
-		places, known := d.droppingPlaces(resource.Kind)
+		places, known := d.prunedParts(resource.Kind)
 		switch {
 		case !known:
 			missing = append(missing, name)
@@ -196,31 +197,32 @@ func judgeDefinitions(served []metav1.APIResource, document []byte) error {
 	if len(dropping) > 0 {
 		slices.Sort(dropping)
 		return &RefusalError{
-			Found:  "the custom resource definitions " + strings.Join(dropping, ", ") + " drop unknown fields at the places named, as those of HAPTIC do",
-			Want:   "and those of this project keep them",
+			Found:  "the CRDs " + strings.Join(dropping, ", ") + " prune unknown fields in the listed places, like HAPTIC's CRDs",
+			Want:   "but Holdfast's CRDs preserve them",
 			Remedy: remedyInstallation,
 		}
 	}
 	if len(missing) > 0 {
 		slices.Sort(missing)
-		// As it is for a moment after a kind was defined.
-		return fmt.Errorf("kinds are served and not described yet: %s", strings.Join(missing, ", "))
+		// This is normal for a moment after a CRD is created.
+		return fmt.Errorf("no OpenAPI schema has been published yet for: %s", strings.Join(missing, ", "))
 	}
 	return nil
 }
 
-// droppingPlaces are the parts of a kind's objects that lose unknown fields.
-func (d *described) droppingPlaces(kind string) (places []string, known bool) {
+// prunedParts returns the parts of a kind in which unknown fields are pruned. known is false if
+// the document has no schema for the kind.
+func (d *openAPIDocument) prunedParts(kind string) (places []string, known bool) {
 	want := metav1.GroupVersionKind{Group: v1alpha1.GroupName, Version: v1alpha1.SchemeGroupVersion.Version, Kind: kind}
 	for _, schema := range d.Components.Schemas {
 		if !slices.Contains(schema.Kinds, want) {
 			continue
 		}
-		if !schema.Keeps {
+		if !schema.PreservesUnknown {
 			places = append(places, "root")
 		}
 		for _, part := range []string{"spec", "status"} {
-			if found, ok := schema.Properties[part]; ok && !found.Keeps {
+			if found, ok := schema.Properties[part]; ok && !found.PreservesUnknown {
 				places = append(places, part)
 			}
 		}
@@ -229,7 +231,7 @@ func (d *described) droppingPlaces(kind string) (places []string, known bool) {
 	return nil, false
 }
 
-// Labels by which HAPTIC's chart tells its pods from one another.
+// Labels that HAPTIC's chart sets on its pods.
 const (
 	labelComponent = "app.kubernetes.io/component"
 	labelName      = "app.kubernetes.io/name"
@@ -237,9 +239,9 @@ const (
 	hapticName     = "haptic"
 )
 
-// judgePods refuses a namespace in which a controller of HAPTIC runs. The chart's
-// own label comes first: the name is a setting of the chart.
-func judgePods(pods []*corev1.Pod) error {
+// checkNoHAPTICController returns a *RefusalError if one of the pods is a HAPTIC controller. The
+// chart label takes precedence, because the name label is configurable.
+func checkNoHAPTICController(pods []*corev1.Pod) error {
 	pods = slices.Clone(pods)
 	slices.SortFunc(pods, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 	for _, pod := range pods {
@@ -256,8 +258,8 @@ func judgePods(pods []*corev1.Pod) error {
 			continue
 		}
 		return &RefusalError{
-			Found:  fmt.Sprintf("pod %s is a controller of HAPTIC by its labels %s and %s=controller", klog.KObj(pod), label, labelComponent),
-			Want:   "and nothing but this project's controllers may serve templates of that namespace",
+			Found:  fmt.Sprintf("pod %s is a HAPTIC controller according to its labels %s and %s=controller", klog.KObj(pod), label, labelComponent),
+			Want:   "but only Holdfast controllers may manage templates in that namespace",
 			Remedy: remedyNamespace,
 		}
 	}

@@ -3,8 +3,10 @@ package controller
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -17,33 +19,36 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
 
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// descriptionPath is where the API server describes the stored kinds.
-const descriptionPath = "/openapi/v3/apis/haproxy-haptic.org/v1alpha1"
+// openAPIPath is the path of the CRDs' OpenAPI document.
+const openAPIPath = "/openapi/v3/apis/haproxy-haptic.org/v1alpha1"
 
-// config is a controller's way to the API server.
+// config returns a controller's client configuration.
 func (in *installation) config(name string) *rest.Config {
 	config := in.server.Config(name)
-	if in.described != nil {
-		config.Transport = describing{next: config.Transport, edit: in.described}
+	if in.editOpenAPI != nil {
+		config.Transport = openAPIEditor{next: config.Transport, edit: in.editOpenAPI}
 	}
 	if in.pruned != nil {
-		config.Transport = pruning{next: config.Transport, field: in.pruned}
+		config.Transport = pruningTransport{next: config.Transport, field: in.pruned}
 	}
 	return config
 }
 
-// describing changes the description of the stored kinds on its way.
-type describing struct {
+// openAPIEditor modifies the OpenAPI document in responses.
+type openAPIEditor struct {
 	next http.RoundTripper
 	edit func(map[string]any)
 }
 
-func (d describing) RoundTrip(req *http.Request) (*http.Response, error) {
+func (d openAPIEditor) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Path == "/openapi/v3" {
+		return d.index(req)
+	}
 	resp, err := d.next.RoundTrip(req)
-	if err != nil || req.URL.Path != descriptionPath || resp.StatusCode != http.StatusOK {
+	if err != nil || req.URL.Path != openAPIPath || resp.StatusCode != http.StatusOK {
 		return resp, err
 	}
 	defer resp.Body.Close()
@@ -60,8 +65,25 @@ func (d describing) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// refusal waits for a process to end by itself and gives what it refused, after
-// it has seen that the process wrote nothing.
+// index serves the OpenAPI index, whose URL for a document contains a hash of the content.
+func (d openAPIEditor) index(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	req.URL.Path = openAPIPath
+	resp, err := d.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	document, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	index := fmt.Sprintf(`{"paths": {"apis/haproxy-haptic.org/v1alpha1": {"serverRelativeURL": "%s?hash=%X"}}}`, openAPIPath, sha256.Sum256(document))
+	resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader(index)), int64(len(index))
+	return resp, nil
+}
+
+// refusal waits for a process to exit, verifies that it wrote nothing, and returns its error.
 func (in *installation) refusal(p *process) *RefusalError {
 	in.t.Helper()
 	pass(2 * time.Minute)
@@ -82,16 +104,16 @@ func (in *installation) refusal(p *process) *RefusalError {
 	return refused
 }
 
-// leading tells whether a process of that name holds the Lease.
+// leading reports whether the named process holds the Lease.
 func (in *installation) leading(name string) bool {
 	in.t.Helper()
 	lease, err := in.core.CoordinationV1().Leases(namespace).Get(in.t.Context(), "web-leader", metav1.GetOptions{})
 	return err == nil && lease.Spec.HolderIdentity != nil && strings.HasPrefix(*lease.Spec.HolderIdentity, name+"_")
 }
 
-func TestOverDefinitionsOfHAPTICTheControllerEndsAndWritesNothing(t *testing.T) {
+func TestPreflight_RefusesHAPTICCRDs(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
-		in.described = asHAPTIC
+		in.editOpenAPI = asHAPTIC
 		in.addPod()
 		in.set(version(1))
 		found := in.refusal(in.start("c1")).Found
@@ -101,7 +123,7 @@ func TestOverDefinitionsOfHAPTICTheControllerEndsAndWritesNothing(t *testing.T) 
 	})
 }
 
-func TestBesideAControllerOfHAPTICTheControllerEndsAndWritesNothing(t *testing.T) {
+func TestPreflight_RefusesNamespaceWithHAPTICController(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		_, err := in.core.CoreV1().Pods(namespace).Create(t.Context(), &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Name: "haptic-controller-0", Namespace: namespace, Labels: map[string]string{
@@ -117,18 +139,18 @@ func TestBesideAControllerOfHAPTICTheControllerEndsAndWritesNothing(t *testing.T
 	})
 }
 
-// A template may be made to name HAPTIC's Lease before the start or after it. A Lease
-// that is renewed no more is taken over, whatever time it names: so goes an upgrade.
-func TestP64AForeignHolderIsJudgedByItsRenewalsAndNotByItsClock(t *testing.T) {
+// The template can name HAPTIC's Lease before or after the controller starts. A Lease that is no
+// longer renewed is taken over regardless of its timestamps, which is how an upgrade works.
+func TestPreflight_DetectsForeignLeaseHolderByRenewals(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
-		left := lease(1, 15)
+		left := abandonedLease(1, 15)
 		renew := func() {
 			ahead := metav1.NewMicroTime(time.Now().Add(time.Hour))
 			left.Spec.RenewTime = &ahead
 		}
 		*left.Spec.HolderIdentity = "haptic-controller-7d9f"
 		renew()
-		in.leave(left)
+		in.createLease(left)
 		p := in.start("c1")
 		pass(10 * time.Second)
 		in.set(version(1))
@@ -147,22 +169,22 @@ func TestP64AForeignHolderIsJudgedByItsRenewalsAndNotByItsClock(t *testing.T) {
 	})
 }
 
-// Only what is known is a reason to refuse: a fleet must not lose its controller
-// because a question was not answered.
-func TestADescriptionThatCannotBeHadIsNoRefusal(t *testing.T) {
+// A refusal needs positive evidence. A fleet must not lose its controller because a request
+// failed.
+func TestPreflight_StartsWithoutOpenAPI(t *testing.T) {
 	down := errors.New("connection refused")
 	tests := []struct {
 		name string
-		// described is what would be read, if it could be.
-		described func(map[string]any)
-		// answer is the error of a request, nil to let it through.
-		answer func(c fakeapi.Call, since time.Duration) error
-		within time.Duration
+		// editOpenAPI modifies the document, in case it can be read.
+		editOpenAPI func(map[string]any)
+		// requestErr returns the error of a request, or nil to allow it.
+		requestErr func(c fakeapi.Call, since time.Duration) error
+		within     time.Duration
 	}{
 		{
-			name: "it may not be read", described: asHAPTIC,
-			answer: func(c fakeapi.Call, _ time.Duration) error {
-				if c.Name == descriptionPath {
+			name: "reading OpenAPI is forbidden", editOpenAPI: asHAPTIC,
+			requestErr: func(c fakeapi.Call, _ time.Duration) error {
+				if c.Name == openAPIPath {
 					return apierrors.NewForbidden(schema.GroupResource{}, c.Name, nil)
 				}
 				return nil
@@ -170,9 +192,9 @@ func TestADescriptionThatCannotBeHadIsNoRefusal(t *testing.T) {
 			within: 5 * time.Second,
 		},
 		{
-			name: "it is never there", described: asHAPTIC,
-			answer: func(c fakeapi.Call, _ time.Duration) error {
-				if c.Name == descriptionPath {
+			name: "OpenAPI is never available", editOpenAPI: asHAPTIC,
+			requestErr: func(c fakeapi.Call, _ time.Duration) error {
+				if c.Name == openAPIPath {
 					return apierrors.NewServiceUnavailable("not now")
 				}
 				return nil
@@ -181,7 +203,7 @@ func TestADescriptionThatCannotBeHadIsNoRefusal(t *testing.T) {
 		},
 		{
 			name: "the API server is down for ten minutes",
-			answer: func(_ fakeapi.Call, since time.Duration) error {
+			requestErr: func(_ fakeapi.Call, since time.Duration) error {
 				if since < 10*time.Minute {
 					return down
 				}
@@ -193,10 +215,10 @@ func TestADescriptionThatCannotBeHadIsNoRefusal(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			install(t, func(t *testing.T, in *installation) {
-				in.described = tc.described
+				in.editOpenAPI = tc.editOpenAPI
 				began := time.Now()
 				in.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-					return tc.answer(c, time.Since(began))
+					return tc.requestErr(c, time.Since(began))
 				}})
 				in.set(version(1))
 				p := in.start("c1")
@@ -214,11 +236,11 @@ func TestADescriptionThatCannotBeHadIsNoRefusal(t *testing.T) {
 	}
 }
 
-// The description of a kind comes a moment after the kind.
-func TestAKindThatIsDescribedLaterIsWaitedFor(t *testing.T) {
+// The OpenAPI schema is published a moment after the CRD is created.
+func TestPreflight_WaitsForOpenAPISchema(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		began := time.Now()
-		in.described = func(document map[string]any) {
+		in.editOpenAPI = func(document map[string]any) {
 			if time.Since(began) < 12*time.Second {
 				document["components"] = map[string]any{}
 				return
@@ -226,6 +248,6 @@ func TestAKindThatIsDescribedLaterIsWaitedFor(t *testing.T) {
 			asHAPTIC(document)
 		}
 		in.set(version(1))
-		in.refusal(in.start("c1"))
+		_ = in.refusal(in.start("c1"))
 	})
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// TestP58AReloadOfTheFleetCostsRequestsByPods counts at the server what a whole
-// controller asks for one change of the configuration, renewals apart.
-func TestP58AReloadOfTheFleetCostsRequestsByPods(t *testing.T) {
-	const pods, maps, most = 10, 20, 10 + 8
+// The requests for one template change, excluding Lease renewals, grow with the number of pods
+// but not of files. The limit includes replacing the input Secret and its two term checks, and the
+// canary's intent write, status write and event.
+func TestRequests_ReloadScalesWithPods(t *testing.T) {
+	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6
 	spec := func(v int) v1alpha1.HAProxyTemplateConfigSpec {
 		s := version(v)
 		s.Files, s.Maps = nil, map[string]v1alpha1.Template{}
@@ -28,8 +29,8 @@ func TestP58AReloadOfTheFleetCostsRequestsByPods(t *testing.T) {
 		in.set(spec(1))
 		in.start("c1")
 		pass(5 * time.Minute)
-		// asked counts what two minutes cost.
-		asked := func() (writes, reads int, what []string) {
+		// countRequests counts the requests of the next two minutes.
+		countRequests := func() (writes, reads int, what []string) {
 			in.server.ResetRequests()
 			pass(2 * time.Minute)
 			for _, r := range in.server.Requests() {
@@ -44,11 +45,11 @@ func TestP58AReloadOfTheFleetCostsRequestsByPods(t *testing.T) {
 			}
 			return writes, reads, what
 		}
-		_, idle, _ := asked()
-		// The third output is the first that makes an earlier one garbage.
+		_, idle, _ := countRequests()
+		// The third output is the first that causes a checkpoint to be deleted.
 		for v := 2; v <= 4; v++ {
 			in.set(spec(v))
-			if writes, reads, what := asked(); writes > most || reads-idle > most {
+			if writes, reads, what := countRequests(); writes > most || reads-idle > most {
 				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d:\n%s",
 					v, writes, reads-idle, most, strings.Join(what, "\n"))
 			}

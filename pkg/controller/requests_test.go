@@ -12,29 +12,29 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/controller/render"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 func text(r fakeapi.Request) string {
 	return strings.TrimRight(strings.Join([]string{r.Verb, r.Resource, r.Name, r.Subresource}, " "), " ")
 }
 
-// rehearsal is what the retained-state Lease says.
+// rehearsal returns the rehearsal result in the retained-state Lease.
 func (in *installation) rehearsal() *fencing.Rehearsal {
 	in.t.Helper()
 	lease, err := in.core.CoordinationV1().Leases(namespace).Get(in.t.Context(), retainedName, metav1.GetOptions{})
 	in.must(err)
-	return record.RetainedLease(lease).Rehearsal
+	return convert.RetainedLease(lease).Rehearsal
 }
 
-// An installation at rest costs the API server Lease renewals and reads.
-func TestAnIdleHourWritesNothingButRenewals(t *testing.T) {
+// An idle installation only renews its Lease and reads.
+func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
 		in.addPod()
@@ -42,7 +42,7 @@ func TestAnIdleHourWritesNothingButRenewals(t *testing.T) {
 		in.start("c1")
 		in.start("c2")
 		pass(5 * time.Minute)
-		if got := in.rehearsal(); got == nil || got.Answer != fencing.AnswerTrue {
+		if got := in.rehearsal(); got == nil || got.Answer != fencing.RehearsalTrue {
 			t.Errorf("rehearsal = %+v, want one with the answer yes", got)
 		}
 		in.server.ResetRequests()
@@ -59,23 +59,23 @@ func TestAnIdleHourWritesNothingButRenewals(t *testing.T) {
 		if diff := cmp.Diff(map[string]int{}, writes); diff != "" {
 			t.Errorf("writes beside renewals (-want +got):\n%s", diff)
 		}
-		// One each retry period, which is two seconds.
+		// One renewal per retry period of two seconds.
 		if renewals < 1500 || renewals > 1801 || len(writers) != 1 {
 			t.Errorf("%d renewals in an hour by %d processes", renewals, len(writers))
 		}
 	})
 }
 
-// leading is a leader that only does what a test asks for.
-type leading struct {
+// leaderFunc is a leader that runs a function during its term.
+type leaderFunc struct {
 	do func(ctx context.Context, term *election.Term)
 }
 
-func (leading) Announce(context.Context, *election.Term) []uint64 { return nil }
-func (leading) Drain(context.Context, *election.Term)             {}
-func (l leading) Lead(ctx context.Context, t *election.Term)      { l.do(ctx, t) }
+func (leaderFunc) Announce(context.Context, *election.Term) []uint64 { return nil }
+func (leaderFunc) Drain(context.Context, *election.Term)             {}
+func (l leaderFunc) Lead(ctx context.Context, t *election.Term)      { l.do(ctx, t) }
 
-// lead makes the client win a term for the template and do something in it.
+// lead wins a term for the client and runs do in it.
 func (in *installation) lead(client string, do func(ctx context.Context, term *election.Term)) {
 	in.t.Helper()
 	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(in.t.Context(), tplName, metav1.GetOptions{})
@@ -86,7 +86,7 @@ func (in *installation) lead(client string, do func(ctx context.Context, term *e
 	defer stop()
 	e, err := election.New(election.SettingsFor(template, client),
 		core.CoordinationV1().Leases(namespace), haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace),
-		leading{func(ctx context.Context, term *election.Term) {
+		leaderFunc{func(ctx context.Context, term *election.Term) {
 			do(ctx, term)
 			stop()
 		}}, election.NewMetrics(prometheus.NewRegistry()))
@@ -94,27 +94,27 @@ func (in *installation) lead(client string, do func(ctx context.Context, term *e
 	in.must(e.Run(ctx))
 }
 
-func TestAnIntentIsRecordedWithTwoReadsAndOneReadModifyWrite(t *testing.T) {
+func TestRequests_RecordingIntentTakesThreeReadsAndOneWrite(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.set(version(1))
 		in.lead("c1", func(ctx context.Context, term *election.Term) {
-			// The elector renews once as soon as it leads, and next in two seconds.
+			// The elector renews immediately after winning, and then every two seconds.
 			pass(time.Second)
 			for _, plan := range []string{"0000000000000001", "0000000000000002"} {
 				in.server.ResetRequests()
 				if err := term.Record(ctx, fencing.Output{PlanID: plan, Checksum: plan}); err != nil {
 					t.Error(err)
 				}
-				var asked []string
+				var requests []string
 				for _, r := range in.server.Requests() {
-					asked = append(asked, text(r))
+					requests = append(requests, text(r))
 				}
 				want := []string{
 					"get leases web-leader",
 					"get leases " + retainedName, "update leases " + retainedName,
 					"get leases web-leader",
 				}
-				if diff := cmp.Diff(want, asked); diff != "" {
+				if diff := cmp.Diff(want, requests); diff != "" {
 					t.Errorf("recording %s (-want +got):\n%s", plan, diff)
 				}
 			}

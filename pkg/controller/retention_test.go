@@ -16,9 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// TestP49TamperingLeavesEventsOnTheTemplate: what is repaired within a minute is seen in
-// no view any more.
-func TestP49TamperingLeavesEventsOnTheTemplate(t *testing.T) {
+// Damage is repaired within a minute, after which only the events show that it happened.
+func TestRetention_ReportsTamperingInEvents(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
 		in.set(version(1))
@@ -47,14 +46,13 @@ func TestP49TamperingLeavesEventsOnTheTemplate(t *testing.T) {
 	})
 }
 
-// pruning leaves a field out of what is written, as a server does whose definition of
-// the kind lacks it.
-type pruning struct {
+// pruningTransport removes a field from writes, like an API server whose CRD lacks that field.
+type pruningTransport struct {
 	next  http.RoundTripper
 	field *atomic.Pointer[string]
 }
 
-func (p pruning) RoundTrip(req *http.Request) (*http.Response, error) {
+func (p pruningTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	field := p.field.Load()
 	if *field == "" || !strings.Contains(req.URL.Path, "/haproxycfgs") || req.Method != http.MethodPost && req.Method != http.MethodPut {
 		return p.next.RoundTrip(req)
@@ -73,9 +71,8 @@ func (p pruning) RoundTrip(req *http.Request) (*http.Response, error) {
 	return p.next.RoundTrip(req)
 }
 
-// TestP52ACheckpointThatCannotBeStoredIsReported: it costs few writes, and is stored once
-// the definition is corrected.
-func TestP52ACheckpointThatCannotBeStoredIsReported(t *testing.T) {
+// The retries cause few writes, and the checkpoint is stored once the CRD is corrected.
+func TestRetention_ReportsUnstorableCheckpoint(t *testing.T) {
 	for field, named := range map[string]string{
 		"spec.retainedPlan": "spec.retainedPlan", "status.retainedConfigs": "status.retainedConfigs", "status.auxiliaryFiles.mapFiles": "maps/hosts.map",
 	} {

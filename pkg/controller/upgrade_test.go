@@ -7,27 +7,26 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
-// leaveAsEarlierRelease puts the intent where 0.6 kept it, by a leader of that
-// release: on the leader-election Lease, without a holder, and no
-// retained-state Lease unless stale is what it should hold.
+// leaveAsEarlierRelease stores the intent as HAPTIC 0.6 did: on the leader election Lease and
+// without a holder. The retained-state Lease gets stale, or is deleted if stale is nil.
 func (in *installation) leaveAsEarlierRelease(intent fencing.Intent, stale *fencing.Intent) {
 	in.t.Helper()
 	lease := in.lease("web-leader")
-	l := record.ElectionLease(lease)
+	l := convert.ElectionLease(lease)
 	intent.Epoch, intent.Claim, intent.Holder, intent.Active = l.Epoch+1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ", "", nil
-	// It writes the epoch, but not the template's name beside it.
-	older := record.WithEpoch(record.WithIntent(lease, intent), intent.Epoch, l.Template)
-	delete(older.Annotations, record.AnnotationLeaderTemplate)
+	// That release writes the epoch without the template's name.
+	older := convert.WithEpoch(convert.WithIntent(lease, intent), intent.Epoch, l.Template)
+	delete(older.Annotations, convert.AnnotationLeaderTemplate)
 	in.update(older)
 	if stale == nil {
 		in.must(in.core.CoordinationV1().Leases(namespace).Delete(in.t.Context(), retainedName, metav1.DeleteOptions{}))
 		return
 	}
-	in.update(record.WithIntent(in.lease(retainedName), *stale))
+	in.update(convert.WithIntent(in.lease(retainedName), *stale))
 }
 
 // ADR-0033, "Upgrade": the intent is left where 0.6 kept it.
@@ -37,8 +36,8 @@ func TestUpgradedLeaderKeepsTheDeploymentIntentOfAnEarlierRelease(t *testing.T) 
 		// rolledBack leaves the record that a 0.7 leader wrote before the rollback.
 		rolledBack bool
 	}{
-		{name: "from a release that had no other record"},
-		{name: "after a rollback, whose older record stayed", rolledBack: true},
+		{name: "from a release without a retained-state Lease"},
+		{name: "after a rollback that left a stale retained-state Lease", rolledBack: true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -63,10 +62,10 @@ func TestUpgradedLeaderKeepsTheDeploymentIntentOfAnEarlierRelease(t *testing.T) 
 				if diff := cmp.Diff(before, old.loaded()); diff != "" {
 					t.Errorf("what the configured pod loaded (-want +got):\n%s", diff)
 				}
-				if l := record.ElectionLease(in.lease("web-leader")); l.Copy.Present {
-					t.Errorf("the leader-election lease still holds the copy %s", l.Copy.Text)
+				if l := convert.ElectionLease(in.lease("web-leader")); l.LegacyIntent.Present {
+					t.Errorf("the leader-election lease still holds the copy %s", l.LegacyIntent.Text)
 				}
-				if now := in.intent(); !now.Names(intent.PlanID, intent.Checksum) || now.Holder == "" {
+				if now := in.intent(); !now.Matches(intent.PlanID, intent.Checksum) || now.Holder == "" {
 					t.Errorf("the retained-state lease holds %+v, want plan %s and a holder", now, intent.PlanID)
 				}
 			})

@@ -1,7 +1,6 @@
-// Package registry is the REST storage of the views: one generic, read-only
-// storage over a view cache, and for each resource what differs: names, columns,
-// and the subresource config of retainedcheckpoints.
+// Package registry provides generic, read-only REST storage on top of a view cache.
+// Each resource has a subpackage with its names, table columns and subresources.
 //
-// Limits: it decides nothing about views. It keeps no state of its own, so a
-// list and the watch that follows it always come from the same history.
+// The storage has no state of its own, so a list and the watch that follows it are always served
+// from the same history.
 package registry

@@ -3,6 +3,8 @@ package registry
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -14,71 +16,68 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/warning"
 
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/inventory"
-	"github.com/holdfast-project/holdfast/pkg/viewcache"
+	"github.com/holdfast-project/holdfast/internal/views/viewcache"
 )
 
-// Storage serves views of one kind from a cache.
+// Resource describes an API resource whose objects have the type V.
+type Resource[V any] struct {
+	// GroupResource is the API group and the plural name.
+	GroupResource schema.GroupResource
+	// SingularName is the lowercase singular name.
+	SingularName string
+	// ShortNames are the abbreviations that kubectl accepts.
+	ShortNames []string
+	// NewList returns a list object with the given items and resource version.
+	NewList func(items []V, version string) runtime.Object
+	// Columns are the table columns that "kubectl get" shows.
+	Columns []metav1.TableColumnDefinition
+	// Cells returns a table row in the order of Columns. It must accept an empty view,
+	// because watch bookmarks are converted to rows too.
+	Cells func(view *V, age string) []any
+}
+
+// Coverage tells which views the server has, and whether they are current.
+type Coverage struct {
+	// Namespaces lists the served namespaces. Empty means all namespaces.
+	Namespaces []string
+	// CheckFresh must return an error while the views of a namespace are not ready or may be
+	// stale; an empty namespace means all of them. Requests then fail with 503 and open watches
+	// end, because clients would trust an incomplete or outdated response.
+	CheckFresh func(namespace string) error
+}
+
+// warning returns the Warning header for a request that includes namespaces that are not served,
+// or "". The kubectl plugin recognizes both texts by their beginning.
+func (c Coverage) warning(namespace string) string {
+	switch {
+	case len(c.Namespaces) == 0 || slices.Contains(c.Namespaces, namespace):
+		return ""
+	case namespace == "":
+		return "holdfast-apiserver serves only these namespaces: " + strings.Join(slices.Compact(slices.Sorted(slices.Values(c.Namespaces))), ", ")
+	}
+	// Do not name the other namespaces, because the client may not be allowed to see them.
+	return fmt.Sprintf("namespace %q is not served by holdfast-apiserver; add it to --namespaces to see its checkpoints", namespace)
+}
+
+// Storage serves get, list and watch requests for one resource from a view cache.
 type Storage[V any, P viewcache.View[V]] struct {
-	resource schema.GroupResource
-	singular string
-	// short are the abbreviations kubectl understands.
-	short []string
-	// newList makes a list of items that was true at a version.
-	newList func(items []V, version string) runtime.Object
-	// columns are what "kubectl get" shows.
-	columns []metav1.TableColumnDefinition
-	// cells must cope with an empty view, because bookmarks become rows too.
-	cells func(view P, age string) []any
-	cache *viewcache.Cache[V, P]
-	// current tells why there is nothing to show of a namespace, or of all, if so. As long
-	// as it does, data is refused: an empty, half-filled or old answer would look like the
-	// truth.
-	current func(namespace string) error
+	resource Resource[V]
+	cache    *viewcache.Cache[V, P]
+	coverage Coverage
 }
 
-// RetainedCheckpoints serve that resource.
-type RetainedCheckpoints = Storage[views.RetainedCheckpoint, *views.RetainedCheckpoint]
-
-// NewRetainedCheckpoints returns the storage of retainedcheckpoints.
-func NewRetainedCheckpoints(cache *viewcache.Cache[views.RetainedCheckpoint, *views.RetainedCheckpoint], current func(namespace string) error) *RetainedCheckpoints {
-	return &Storage[views.RetainedCheckpoint, *views.RetainedCheckpoint]{
-		resource: views.Resource("retainedcheckpoints"),
-		singular: "retainedcheckpoint",
-		short:    []string{"rckpt"},
-		newList: func(items []views.RetainedCheckpoint, version string) runtime.Object {
-			return &views.RetainedCheckpointList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
-		},
-		columns: inventory.CheckpointColumns,
-		cells:   inventory.CheckpointCells,
-		cache:   cache,
-		current: current,
-	}
+// NewStorage returns the storage for a resource.
+func NewStorage[V any, P viewcache.View[V]](resource Resource[V], cache *viewcache.Cache[V, P], coverage Coverage) *Storage[V, P] {
+	return &Storage[V, P]{resource: resource, cache: cache, coverage: coverage}
 }
 
-// NewDeploymentIntents returns the storage of deploymentintents.
-func NewDeploymentIntents(cache *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent], current func(namespace string) error) *Storage[views.DeploymentIntent, *views.DeploymentIntent] {
-	return &Storage[views.DeploymentIntent, *views.DeploymentIntent]{
-		resource: views.Resource("deploymentintents"),
-		singular: "deploymentintent",
-		short:    []string{"dintent"},
-		newList: func(items []views.DeploymentIntent, version string) runtime.Object {
-			return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
-		},
-		columns: inventory.IntentColumns,
-		cells:   inventory.IntentCells,
-		cache:   cache,
-		current: current,
-	}
-}
-
-// anyView stands for every view in the assertions below.
+// anyView is an arbitrary view type for the interface assertions below.
 type anyView = metav1.PartialObjectMetadata
 
-// What clients may do follows from this list alone: no verb that writes.
-// Without a category, "kubectl get all" never depends on this server.
+// The library derives the supported verbs from these interfaces, so the resources are read-only.
+// Storage deliberately has no categories, so that "kubectl get all" never depends on this server.
 var (
 	_ rest.Storage              = (*Storage[anyView, *anyView])(nil)
 	_ rest.Scoper               = (*Storage[anyView, *anyView])(nil)
@@ -89,27 +88,28 @@ var (
 	_ rest.Watcher              = (*Storage[anyView, *anyView])(nil)
 )
 
-// New returns an empty view.
+// New implements rest.Storage.
 func (s *Storage[V, P]) New() runtime.Object { return P(new(V)) }
 
-// NewList returns an empty list.
-func (s *Storage[V, P]) NewList() runtime.Object { return s.newList([]V{}, "") }
+// NewList implements rest.Lister.
+func (s *Storage[V, P]) NewList() runtime.Object { return s.resource.NewList([]V{}, "") }
 
-// Destroy has nothing to release: the cache belongs to who made it.
+// Destroy implements rest.Storage. It does not close the cache, which the caller owns.
 func (s *Storage[V, P]) Destroy() {}
 
-// NamespaceScoped is true for every view, as for what it is computed from.
+// NamespaceScoped implements rest.Scoper. Views are namespaced, like the objects they are computed
+// from.
 func (s *Storage[V, P]) NamespaceScoped() bool { return true }
 
-// GetSingularName returns the name for one object.
-func (s *Storage[V, P]) GetSingularName() string { return s.singular }
+// GetSingularName implements rest.SingularNameProvider.
+func (s *Storage[V, P]) GetSingularName() string { return s.resource.SingularName }
 
-// ShortNames returns the abbreviations kubectl understands.
-func (s *Storage[V, P]) ShortNames() []string { return s.short }
+// ShortNames implements rest.ShortNamesProvider.
+func (s *Storage[V, P]) ShortNames() []string { return s.resource.ShortNames }
 
-// Get returns one view.
+// Get implements rest.Getter.
 func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOptions) (runtime.Object, error) {
-	if err := s.available(ctx); err != nil {
+	if err := s.checkAvailable(ctx); err != nil {
 		return nil, err
 	}
 	if opts != nil {
@@ -119,39 +119,41 @@ func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOp
 	}
 	found := s.cache.Get(genericapirequest.NamespaceValue(ctx), name)
 	if found == nil {
-		return nil, apierrors.NewNotFound(s.resource, name)
+		return nil, apierrors.NewNotFound(s.resource.GroupResource, name)
 	}
 	return found, nil
 }
 
-// List returns all matching views.
+// List implements rest.Lister. It returns all matching views without pagination.
 func (s *Storage[V, P]) List(ctx context.Context, opts *metainternalversion.ListOptions) (runtime.Object, error) {
-	if err := s.available(ctx); err != nil {
+	if err := s.checkAvailable(ctx); err != nil {
 		return nil, err
 	}
 	items, version, err := s.cache.List(genericapirequest.NamespaceValue(ctx), opts)
 	if err != nil {
 		return nil, err
 	}
-	return s.newList(items, version), nil
+	return s.resource.NewList(items, version), nil
 }
 
-// Watch streams changes of matching views.
+// Watch implements rest.Watcher.
 func (s *Storage[V, P]) Watch(ctx context.Context, opts *metainternalversion.ListOptions) (watch.Interface, error) {
-	if err := s.available(ctx); err != nil {
+	if err := s.checkAvailable(ctx); err != nil {
 		return nil, err
 	}
-	return s.cache.Watch(ctx, genericapirequest.NamespaceValue(ctx), opts)
+	namespace := genericapirequest.NamespaceValue(ctx)
+	return s.cache.Watch(ctx, namespace, opts, func() error { return s.checkFresh(namespace) })
 }
 
-// ConvertToTable accepts a view, a list of them, or a bookmark.
+// ConvertToTable implements rest.TableConvertor. It accepts a view, a list of views or a watch
+// bookmark.
 func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions runtime.Object) (*metav1.Table, error) {
 	rows, err := metatable.MetaToTableRow(object, func(obj runtime.Object, _ metav1.Object, _, age string) ([]any, error) {
 		view, ok := obj.(P)
 		if !ok {
-			return nil, fmt.Errorf("a %T cannot be shown as a %s", obj, s.singular)
+			return nil, fmt.Errorf("cannot convert %T to a %s table row", obj, s.resource.SingularName)
 		}
-		return s.cells(view, age), nil
+		return s.resource.Cells(view, age), nil
 	})
 	if err != nil {
 		return nil, err
@@ -162,20 +164,33 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 	}
 
 	if opts, ok := tableOptions.(*metav1.TableOptions); !ok || !opts.NoHeaders {
-		table.ColumnDefinitions = s.columns
+		table.ColumnDefinitions = s.resource.Columns
 	}
 	return table, nil
 }
 
-// available turns "not yet" into an answer that clients wait for and repeat.
-func (s *Storage[V, P]) available(ctx context.Context) error {
-	if err := s.current(genericapirequest.NamespaceValue(ctx)); err != nil {
-		return unavailable(s.resource, "", "views are not available: "+err.Error())
+// checkAvailable adds a warning if the request includes namespaces that are not served, and then
+// calls checkFresh.
+func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
+	namespace := genericapirequest.NamespaceValue(ctx)
+	if text := s.coverage.warning(namespace); text != "" {
+		warning.AddWarning(ctx, "", text)
+	}
+	return s.checkFresh(namespace)
+}
+
+// checkFresh returns a retryable 503 error if the views of a namespace are not ready or may be
+// stale.
+func (s *Storage[V, P]) checkFresh(namespace string) error {
+	if err := s.coverage.CheckFresh(namespace); err != nil {
+		return NewUnavailable(s.resource.GroupResource, "", "views are not available: "+err.Error())
 	}
 	return nil
 }
 
-func unavailable(resource schema.GroupResource, name, message string) error {
+// NewUnavailable returns a 503 error that tells clients to retry after one second. name may
+// be empty.
+func NewUnavailable(resource schema.GroupResource, name, message string) error {
 	err := apierrors.NewServiceUnavailable(message)
 	err.ErrStatus.Details = &metav1.StatusDetails{Group: resource.Group, Kind: resource.Resource, Name: name, RetryAfterSeconds: 1}
 	return err

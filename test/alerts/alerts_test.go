@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// shipped is as much of a PrometheusRule as is looked at.
-type shipped struct {
+// prometheusRule holds the fields of a PrometheusRule that the tests inspect.
+type prometheusRule struct {
 	Spec struct {
 		Groups []struct {
 			Name  string `json:"name"`
@@ -28,27 +30,22 @@ type shipped struct {
 	} `json:"spec"`
 }
 
-func rules(t *testing.T) *shipped {
+func rules(t *testing.T) *prometheusRule {
 	t.Helper()
 	raw, err := os.ReadFile("../../manifests/components/monitoring/rules.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var found shipped
+	var found prometheusRule
 	if err := yaml.Unmarshal(raw, &found); err != nil {
 		t.Fatal(err)
 	}
 	return &found
 }
 
-// TestAlertsFireAndStaySilent runs the rules over series that are made up.
-func TestAlertsFireAndStaySilent(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil && os.Getenv("CI") != "" {
-		t.Fatal("promtool is not installed, and here it must be: hack/install-deps.sh says why")
-	} else if err != nil {
-		t.Skip("promtool is not installed: hack/install-deps.sh gets it where it can")
-	}
+// TestAlerts_FireOnlyOnTheirCause runs the promtool rule tests in testdata/alerts.yaml.
+func TestAlerts_FireOnlyOnTheirCause(t *testing.T) {
+	promtool := requires.Program(t, "promtool")
 	dir := t.TempDir()
 	raw, err := yaml.Marshal(rules(t).Spec)
 	if err != nil {
@@ -70,18 +67,19 @@ func TestAlertsFireAndStaySilent(t *testing.T) {
 	}
 }
 
-// TestP51EachAlertIsTestedAndLinked: an alert without a test, or over a metric that does
-// not exist, would never fire and never be missed.
-func TestP51EachAlertIsTestedAndLinked(t *testing.T) {
+// TestAlerts_HaveTestsRunbooksAndMetrics checks that every alert has rule tests and a valid
+// runbook link, and only uses metrics that exist. A broken alert never fires, so nobody would
+// notice it in production.
+func TestAlerts_HaveTestsRunbooksAndMetrics(t *testing.T) {
 	tests, err := os.ReadFile("testdata/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	metric := regexp.MustCompile(`\b(?:holdfast|haptic)_[a-z_]+`)
-	// A declaration names what follows namespace and subsystem.
+	// The source declares a metric name without its namespace and subsystem.
 	prefix := regexp.MustCompile(`^holdfast_(?:agent|apiserver|controller|issuer|recovery)_`)
 	source := sources(t)
-	_, absent, _ := strings.Cut(string(tests), "\n- name: nothing is there at all\n")
+	_, absent, _ := strings.Cut(string(tests), "\n- name: no series exist\n")
 	absent, _, _ = strings.Cut(absent, "\n- name:")
 	operations, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
@@ -89,30 +87,30 @@ func TestP51EachAlertIsTestedAndLinked(t *testing.T) {
 	}
 	for _, group := range rules(t).Spec.Groups {
 		for _, rule := range group.Rules {
-			if !slices.Contains(anchors(string(operations)), rule.Annotations["runbook_url"]) {
-				t.Errorf("alert %s: runbook_url %q is no section of docs/operations.md", rule.Alert, rule.Annotations["runbook_url"])
+			if !slices.Contains(sectionURLs(string(operations)), rule.Annotations["runbook_url"]) {
+				t.Errorf("alert %s: runbook_url %q is not a section of docs/operations.md", rule.Alert, rule.Annotations["runbook_url"])
 			}
 			text := string(tests)
 			if !regexp.MustCompile(`alertname: ` + rule.Alert + `\n\s+exp_alerts:\n`).MatchString(text) {
-				t.Errorf("alert %s fires in no test", rule.Alert)
+				t.Errorf("no test expects alert %s to fire", rule.Alert)
 			}
 			if !strings.Contains(text, "alertname: "+rule.Alert+", exp_alerts: []") {
-				t.Errorf("alert %s stays silent in no test", rule.Alert)
+				t.Errorf("no test expects alert %s to stay silent", rule.Alert)
 			}
 			if !strings.Contains(absent, "alertname: "+rule.Alert) {
-				t.Errorf("alert %s is not tried while nothing is there", rule.Alert)
+				t.Errorf("alert %s is missing from the test \"no series exist\"", rule.Alert)
 			}
 			for _, name := range metric.FindAllString(rule.Expr, -1) {
 				if !strings.Contains(source, `"`+prefix.ReplaceAllString(name, "")+`"`) {
-					t.Errorf("alert %s is over %s, which no binary registers", rule.Alert, name)
+					t.Errorf("alert %s uses %s, which no binary registers", rule.Alert, name)
 				}
 			}
 		}
 	}
 }
 
-// anchors are the addresses of a document's sections.
-func anchors(document string) (found []string) {
+// sectionURLs returns the URL of each section of docs/operations.md, given the document's text.
+func sectionURLs(document string) (found []string) {
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(document, -1) {
 		anchor := regexp.MustCompile(`[^a-z0-9 -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
 		found = append(found, "https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#"+strings.ReplaceAll(anchor, " ", "-"))
@@ -120,20 +118,23 @@ func anchors(document string) (found []string) {
 	return found
 }
 
-// sources is the text of the packages, which declare the metrics.
+// sources returns the concatenated non-test Go source of pkg and internal, where the metrics are
+// declared.
 func sources(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder
-	err := filepath.WalkDir("../../pkg", func(path string, entry os.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+	for _, dir := range []string{"../../pkg", "../../internal"} {
+		err := filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			raw, err := os.ReadFile(path)
+			text.Write(raw)
 			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		raw, err := os.ReadFile(path)
-		text.Write(raw)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 	return text.String()
 }

@@ -1,2 +1,2 @@
-// Package alerts tests the alerts that are shipped, with Prometheus's own tool.
+// Package alerts tests the Prometheus alerts in manifests/components/monitoring with promtool.
 package alerts

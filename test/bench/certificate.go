@@ -21,15 +21,15 @@ import (
 const (
 	serverName    = "holdfast-apiserver." + systemNamespace + ".svc"
 	servingSecret = "holdfast-apiserver-serving"
-	// apiServicePath is where the aggregator keeps whom it trusts.
+	// apiServicePath is the APIService whose caBundle the benchmark sets.
 	apiServicePath = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.retained.haproxy-haptic.org"
-	// certificateLife is much longer than any run.
-	certificateLife = 24 * time.Hour
+	// certificateLifetime is much longer than any benchmark run.
+	certificateLifetime = 24 * time.Hour
 )
 
-// certify issues the serving certificate and tells the aggregator to trust it.
-// It is its own authority, for nothing else needs one here.
-func (c *cluster) certify(ctx context.Context) error {
+// installServingCert creates a self-signed serving certificate and sets it as the APIService's
+// caBundle. The benchmarks need no separate CA.
+func (c *cluster) installServingCert(ctx context.Context) error {
 	certificate, key, err := selfSigned()
 	if err != nil {
 		return fmt.Errorf("issuing the serving certificate: %w", err)
@@ -44,11 +44,11 @@ func (c *cluster) certify(ctx context.Context) error {
 	}
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"caBundle": certificate}})
 	if err != nil {
-		return fmt.Errorf("encoding the authority: %w", err)
+		return fmt.Errorf("encoding the caBundle patch: %w", err)
 	}
 	err = c.core.Discovery().RESTClient().Patch(types.MergePatchType).AbsPath(apiServicePath).Body(patch).Do(ctx).Error()
 	if err != nil {
-		return fmt.Errorf("setting the authority of the API service: %w", err)
+		return fmt.Errorf("setting the APIService caBundle: %w", err)
 	}
 	c.ca = certificate
 	return nil
@@ -57,14 +57,14 @@ func (c *cluster) certify(ctx context.Context) error {
 func selfSigned() (certificate, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making a key: %w", err)
+		return nil, nil, fmt.Errorf("generating a private key: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber:          big.NewInt(1),
 		Subject:               pkix.Name{CommonName: serverName},
 		DNSNames:              []string{serverName},
 		NotBefore:             time.Now().Add(-time.Minute),
-		NotAfter:              time.Now().Add(certificateLife),
+		NotAfter:              time.Now().Add(certificateLifetime),
 		KeyUsage:              x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,

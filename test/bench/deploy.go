@@ -10,26 +10,27 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
 const (
 	deployPods   = 100
 	deployRounds = 5
-	// deploySeed makes the agents' latencies the same in every run.
+	// deploySeed makes the simulated agent latencies reproducible.
 	deploySeed = 20
-	// deployBound is a deployment's time over that of its slowest agent.
+	// deployBound is the maximum ratio of a deployment's duration to the latency of its slowest
+	// agent.
 	deployBound = 1.2
-	// deployLimit bounds one round; agents take a second and a half at most.
-	deployLimit = 30 * time.Second
+	// deployTimeout limits one round. A simulated agent takes at most 1.5 seconds.
+	deployTimeout = 30 * time.Second
 )
 
-// measureDeploy brings outputs to a fleet of agents that take their time, with
-// the controller's own code. Each round has its own latencies, and the worst one counts.
+// measureDeploy deploys outputs to simulated slow agents, using the controller's fleet package.
+// Each round has new latencies, and the worst round is reported.
 func measureDeploy(ctx context.Context, _ *cluster, _ settings, r *report) error {
 	outputs, err := newOutputs(ctx, largeShape)
 	if err != nil {
@@ -37,7 +38,7 @@ func measureDeploy(ctx context.Context, _ *cluster, _ settings, r *report) error
 	}
 	f := newSlowFleet()
 	deployer := fleet.New(fleet.Settings{Template: checkpoint.Template{UID: "bench"}},
-		fleet.Parts{Agents: f, Term: soleTerm{}, Sink: f, Pods: f.discovered}, fleet.NewMetrics(prometheus.NewRegistry()))
+		fleet.Dependencies{Agents: f, Term: soleTerm{}, Sink: f, Pods: f.discovered}, fleet.NewMetrics(prometheus.NewRegistry()))
 	running, stop := context.WithCancel(klog.NewContext(ctx, klog.Logger{}))
 	var ended sync.WaitGroup
 	ended.Go(func() { deployer.Run(running) })
@@ -53,19 +54,19 @@ func measureDeploy(ctx context.Context, _ *cluster, _ settings, r *report) error
 		if err != nil {
 			return fmt.Errorf("preparing round %d: %w", round+1, err)
 		}
-		slowest, done := f.begin(prepared)
+		slowest, done := f.beginRound(prepared)
 		started := time.Now()
 		deployer.Deploy(prepared)
 		select {
 		case <-done:
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(deployLimit):
-			return fmt.Errorf("round %d: %d of %d pods were not served within %s", round+1, f.missing(), deployPods, deployLimit)
+		case <-time.After(deployTimeout):
+			return fmt.Errorf("round %d: %d of %d pods did not acknowledge the output within %s", round+1, f.missing(), deployPods, deployTimeout)
 		}
 		took := time.Since(started)
 		ratio := took.Seconds() / slowest.Seconds()
-		say("  round %d: %d pods in %s, the slowest agent took %s, ratio %.3f",
+		logf("  round %d: %d pods in %s, the slowest agent took %s, ratio %.3f",
 			round+1, deployPods, took.Round(time.Millisecond), slowest.Round(time.Millisecond), ratio)
 		worst = max(worst, ratio)
 	}
@@ -73,31 +74,32 @@ func measureDeploy(ctx context.Context, _ *cluster, _ settings, r *report) error
 	return nil
 }
 
-// soleTerm is a term without a rival. It has no intent to recover from.
+// soleTerm is a fake term that never loses leadership. It has no intent, so recovery is not
+// possible.
 type soleTerm struct{ fleet.Term }
 
-func (soleTerm) Claim() string                                   { return "claim" }
-func (soleTerm) Epoch() uint64                                   { return 1 }
-func (soleTerm) Activate(context.Context, *fencing.Active) error { return nil }
+func (soleTerm) Claim() string                                                    { return "claim" }
+func (soleTerm) Epoch() uint64                                                    { return 1 }
+func (soleTerm) SetActiveRecovery(context.Context, *fencing.ActiveRecovery) error { return nil }
 
-// slowAgent answers as an agent whose HAProxy loads whatever it gets, after a
-// while.
+// slowAgent simulates an agent whose HAProxy accepts every output after a delay.
 type slowAgent struct {
 	mu    sync.Mutex
 	state api.State
-	// read and load are how long it takes to say its state and to load an output.
+	// read is the latency of a state request, and load that of an apply request.
 	read, load time.Duration
 }
 
-// slowFleet is pods, agents and sink of the benchmark.
+// slowFleet fakes the pod discovery, agent client and report sink that the fleet package depends
+// on.
 type slowFleet struct {
 	pods   []fleet.Pod
-	agents map[string]*slowAgent // by address
+	agents map[string]*slowAgent // keyed by address
 	random *rand.Rand
 
 	mu sync.Mutex
-	// waiting are the pods that do not run the round's output yet, and done is
-	// closed when there are none.
+	// waiting holds the UIDs of the pods that do not run the current output yet. done is closed
+	// when it becomes empty.
 	waiting map[string]bool
 	current *fleet.Prepared
 	done    chan struct{}
@@ -116,9 +118,9 @@ func newSlowFleet() *slowFleet {
 	return f
 }
 
-// begin draws the latencies of a round and tells the slowest pod's: most are
-// quick, and a few take long, as reloads do.
-func (f *slowFleet) begin(c *fleet.Prepared) (slowest time.Duration, done <-chan struct{}) {
+// beginRound picks random latencies and returns the highest one. As with real reloads, most are
+// short and a few are long.
+func (f *slowFleet) beginRound(c *fleet.Prepared) (slowest time.Duration, done <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting, f.current, f.done = map[string]bool{}, c, make(chan struct{})
@@ -140,11 +142,11 @@ func (f *slowFleet) missing() int {
 	return len(f.waiting)
 }
 
-// discovered are always the same pods.
+// discovered returns the fixed set of pods.
 func (f *slowFleet) discovered() ([]fleet.Pod, []string) { return f.pods, nil }
 
-// Served counts receipts.
-func (f *slowFleet) Served(report fleet.Report) {
+// OnReport records a receipt and completes the round after the last one.
+func (f *slowFleet) OnReport(report fleet.Report) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !report.Receipt || f.current == nil || report.Output != f.current || !f.waiting[report.Pod.UID] {
@@ -156,37 +158,38 @@ func (f *slowFleet) Served(report fleet.Report) {
 	}
 }
 
-// The rest is no news here.
-func (f *slowFleet) Living([]fleet.Pod)   {}
-func (f *slowFleet) Event(string, string) {}
-func (f *slowFleet) Health(string)        {}
-func (f *slowFleet) Close()               {}
+// The benchmark ignores the remaining notifications.
+func (f *slowFleet) OnPodsChanged([]fleet.Pod)    {}
+func (f *slowFleet) Event(string, string)         {}
+func (f *slowFleet) Health(string)                {}
+func (f *slowFleet) OnStoredOutputChecked(string) {}
+func (f *slowFleet) Close()                       {}
 
-// Announce is heard at once.
+// Announce succeeds immediately.
 func (f *slowFleet) Announce(_ context.Context, _ client.Target, epoch uint64) (api.Floor, error) {
 	return api.Floor{Floor: epoch}, nil
 }
 
-// State answers after the agent's latency.
+// State returns the agent's state after its read latency.
 func (f *slowFleet) State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
 	a := f.agents[target.Address]
 	a.mu.Lock()
-	state, pause := a.state, a.read
+	state, delay := a.state, a.read
 	a.mu.Unlock()
-	if err := wait(ctx, pause); err != nil {
+	if err := wait(ctx, delay); err != nil {
 		return nil, err
 	}
 	state.Verified = opts.Verify
 	return &state, nil
 }
 
-// Apply loads the output after the agent's latency.
+// Apply loads the output after the agent's load latency.
 func (f *slowFleet) Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
 	a := f.agents[target.Address]
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := wait(ctx, a.load); err != nil {
-		return nil, &client.UnansweredError{Pod: target.PodName, Err: err}
+		return nil, &client.NoResponseError{Pod: target.PodName, Err: err}
 	}
 	m := request.Manifest
 	if m.ExpectedPrevPlanID != a.state.AppliedPlanID || m.ExpectedPrevToken != a.state.AppliedToken {
@@ -206,8 +209,8 @@ func (f *slowFleet) Apply(ctx context.Context, target client.Target, request cli
 	}, nil
 }
 
-func wait(ctx context.Context, pause time.Duration) error {
-	timer := time.NewTimer(pause)
+func wait(ctx context.Context, delay time.Duration) error {
+	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

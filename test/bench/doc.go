@@ -1,19 +1,18 @@
-// Command bench measures the product against its performance targets, and ends
-// with one line for each target it covers:
+// Command bench measures Holdfast against its performance targets. It prints one line for each
+// target:
 //
 //	target NAME value V bound B ok
 //	target NAME value V bound B MISS
 //
-// It runs inside the network of a development cluster that holds the API server
-// and nothing else of the product; hack/bench.sh makes one. Stored objects are
-// made by the product's own renderer and checkpoint code, and are written as
-// they would be by a publisher, for a template without a controller.
+// It runs inside the network of a development cluster that hack/bench.sh creates, with the API
+// server as the only Holdfast component. The benchmarks build stored objects with the real
+// renderer and checkpoint code, and write them as the publisher would, for a template that has no
+// controller.
 //
-// Promises: all numbers of a run come from one machine in that run, and what is
-// compared runs under the same conditions, alternately. A missed target shows in
-// its line, not in the exit code, which says whether everything could be measured.
-// Before anything is measured the views must say that all checkpoints verify.
+// All results come from one run on one machine, and compared operations run alternately under the
+// same conditions. Measurement starts only after all checkpoints are verified. A missed target
+// does not affect the exit code, which is non-zero only if a benchmark could not run.
 //
-// Limits: a machine that is busy with other things changes latencies and memory
-// in use, and ratios less so. Client and servers share the machine.
+// The client and the servers share the machine. Other load on it distorts latency and memory
+// results, and to a lesser degree the ratios.
 package main

@@ -11,11 +11,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// fillers is how many checkpoints are written at once.
-const fillers = 8
+// fillWorkers is the number of checkpoints that are written concurrently.
+const fillWorkers = 8
 
-// fill stores the template and its checkpoints in a namespace, unless they are
-// there already.
+// fill creates the template and its checkpoints in a namespace. It does nothing if the namespace
+// was already filled.
 func (c *cluster) fill(ctx context.Context, namespace string, s shape) error {
 	if c.filled[namespace] {
 		return nil
@@ -34,14 +34,14 @@ func (c *cluster) fill(ctx context.Context, namespace string, s shape) error {
 	if err != nil {
 		return err
 	}
-	say("  storing %d checkpoints in %s: %d bytes of configuration, %d files", c.checkpoints, namespace, len(sample.Configuration), len(sample.Artifacts))
+	logf("  storing %d checkpoints in %s: %d bytes of configuration, %d files", c.checkpoints, namespace, len(sample.Configuration), len(sample.Artifacts))
 	writers, ctx := errgroup.WithContext(ctx)
-	writers.SetLimit(fillers)
+	writers.SetLimit(fillWorkers)
 	var done atomic.Int64
 	p := progress{what: "checkpoints stored", total: c.checkpoints}
 	for generation := range c.checkpoints {
-		// Written by this loop alone.
-		p.at(int(done.Load()))
+		// Report progress from this loop only, because progress is not safe for concurrent use.
+		p.update(int(done.Load()))
 		writers.Go(func() error {
 			defer done.Add(1)
 			return c.store(ctx, template, outputs, generation)
@@ -54,8 +54,8 @@ func (c *cluster) fill(ctx context.Context, namespace string, s shape) error {
 	return nil
 }
 
-// store writes one checkpoint as a publisher does: files, the object, and then
-// references and receipt in one status write.
+// store writes one checkpoint in the same order as the publisher: the files, the HAProxyCfg, and
+// then the references and receipt in one status update.
 func (c *cluster) store(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, outputs *outputs, generation int) error {
 	output, err := outputs.render(ctx, generation)
 	if err != nil {

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// intentRecords is how many records are counted; each must cost the same.
+// intentRecords is the number of intents to record. Each must cause the same API requests.
 const intentRecords = 20
 
-// measureIntent leads a real term and counts what its records ask of the API
-// server: 2 reads, and 1 read-modify-write, which is a read and a write.
+// measureIntent counts the API requests needed to record an intent in a real term. The target is
+// four: two reads, plus one read-modify-write of the retained-state Lease.
 func measureIntent(ctx context.Context, c *cluster, _ settings, r *report) error {
 	outputs, err := newOutputs(ctx, smallShape)
 	if err != nil {
@@ -29,8 +29,8 @@ func measureIntent(ctx context.Context, c *cluster, _ settings, r *report) error
 	var records [][]call
 	var durations []time.Duration
 	err = c.lead(ctx, template, func(ctx context.Context, term *election.Term) error {
-		asked := &tally{}
-		ctx = withTally(ctx, asked)
+		requests := &requestLog{}
+		ctx = withRequestLog(ctx, requests)
 		for i := range intentRecords {
 			started := time.Now()
 			name := fmt.Sprintf("%016x", i+1)
@@ -38,7 +38,7 @@ func measureIntent(ctx context.Context, c *cluster, _ settings, r *report) error
 				return err
 			}
 			durations = append(durations, time.Since(started))
-			records = append(records, asked.take())
+			records = append(records, requests.take())
 		}
 		return nil
 	})
@@ -47,17 +47,17 @@ func measureIntent(ctx context.Context, c *cluster, _ settings, r *report) error
 	}
 	for _, calls := range records[1:] {
 		if !slices.Equal(calls, records[0]) {
-			return fmt.Errorf("records differ: %v, and %v", records[0], calls)
+			return fmt.Errorf("intent records caused different requests: %v and %v", records[0], calls)
 		}
 	}
-	say("  each record: %v; median %s", records[0], median(durations))
+	logf("  requests per record: %v; median duration %s", records[0], median(durations))
 	retained := checkpoint.RetainedStateLeaseName(template.Name)
 	var reads, modified float64
-	for _, asked := range records[0] {
+	for _, requests := range records[0] {
 		switch {
-		case asked.method == http.MethodPut && asked.name == retained:
+		case requests.method == http.MethodPut && requests.name == retained:
 			modified++
-		case asked.method == http.MethodGet && asked.name != retained:
+		case requests.method == http.MethodGet && requests.name != retained:
 			reads++
 		}
 	}

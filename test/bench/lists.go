@@ -11,34 +11,36 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// Bounds of section 13 of the design.
+// Listing views must be at least this many times faster, and smaller, than listing the stored
+// objects.
 const (
 	listTimeRatioBound  = 10
 	listBytesRatioBound = 15
 )
 
-// The lists are read in turns, each some times in a row: kube-apiserver passes
-// the views on, and would otherwise still collect what it needed for the stored
-// objects.
+// The two lists are read alternately, listTurns times, with listRounds consecutive requests each.
+// Without the consecutive requests, kube-apiserver would still be collecting garbage from the
+// stored objects while it proxies the views.
 const (
 	listTurns  = 3
 	listRounds = 7
 )
 
-// listing is one list request and what its answers cost.
+// listing holds the measurements for one list URL.
 type listing struct {
 	path      string
 	durations []time.Duration
 	bytes     int64
 }
 
-// measureLists reads the views and the stored objects they are views of, both
-// from kube-apiserver: it passes the first on and answers the second itself. kubectl
-// and every informer ask for gzip and get it from both. A client that refuses it
-// waits for more, and has no target: what passes the views on asks for gzip in any
-// case, and unpacks it.
+// measureLists compares listing the views with listing the stored objects. Both requests go to
+// kube-apiserver, which proxies the first and serves the second itself.
+//
+// The targets apply to gzip responses, which kubectl and informers request. Uncompressed lists are
+// measured without a target, because the aggregator's proxy always requests gzip and has to
+// decompress it.
 func measureLists(ctx context.Context, c *cluster, _ settings, r *report) error {
-	if err := c.prepared(ctx, largeNamespace, largeShape); err != nil {
+	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return err
 	}
 	found, err := c.compareLists(ctx, true)
@@ -51,23 +53,23 @@ func measureLists(ctx context.Context, c *cluster, _ settings, r *report) error 
 	return err
 }
 
-// ratios are stored objects to views.
+// ratios are the cost of listing stored objects divided by the cost of listing views.
 type ratios struct {
 	time, bytes float64
 }
 
 func (c *cluster) compareLists(ctx context.Context, gzip bool) (ratios, error) {
 	config := rest.CopyConfig(c.config)
-	// The client must neither ask for compression by itself nor undo it.
+	// Prevent the transport from requesting gzip or decompressing responses.
 	config.DisableCompression = true
 	client, err := rest.HTTPClientFor(config)
 	if err != nil {
-		return ratios{}, fmt.Errorf("making a client: %w", err)
+		return ratios{}, fmt.Errorf("creating HTTP client: %w", err)
 	}
 	views := &listing{path: "/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/" + largeNamespace + "/retainedcheckpoints"}
 	stored := &listing{path: "/apis/haproxy-haptic.org/v1alpha1/namespaces/" + largeNamespace + "/haproxycfgs"}
 	for _, l := range []*listing{views, stored} {
-		if err := l.check(ctx, client, c.config.Host, c.checkpoints); err != nil {
+		if err := l.warmUp(ctx, client, c.config.Host, c.checkpoints); err != nil {
 			return ratios{}, err
 		}
 	}
@@ -96,22 +98,22 @@ func (c *cluster) compareLists(ctx context.Context, gzip bool) (ratios, error) {
 		kind = "gzip"
 	}
 	found := ratios{time: s.Seconds() / v.Seconds(), bytes: float64(stored.bytes) / float64(views.bytes)}
-	say("  %s: views %d bytes in %s, stored objects %d bytes in %s: %.1f times the time, %.1f times the bytes",
+	logf("  %s: views %d bytes in %s, stored objects %d bytes in %s: %.1f times the time, %.1f times the bytes",
 		kind, views.bytes, v.Round(time.Microsecond), stored.bytes, s.Round(time.Microsecond), found.time, found.bytes)
 	return found, nil
 }
 
-// check reads the list once, counts what is in it, and warms both servers up.
-func (l *listing) check(ctx context.Context, client *http.Client, host string, want int) error {
-	answer, err := l.ask(ctx, client, host, false)
+// warmUp reads the list once to warm up the servers, and checks the number of items.
+func (l *listing) warmUp(ctx context.Context, client *http.Client, host string, want int) error {
+	response, err := l.get(ctx, client, host, false)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	var list struct {
 		Items []json.RawMessage `json:"items"`
 	}
-	if err := json.NewDecoder(answer.Body).Decode(&list); err != nil {
+	if err := json.NewDecoder(response.Body).Decode(&list); err != nil {
 		return fmt.Errorf("reading %s: %w", l.path, err)
 	}
 	if len(list.Items) != want {
@@ -120,22 +122,22 @@ func (l *listing) check(ctx context.Context, client *http.Client, host string, w
 	return nil
 }
 
-// read takes the time from the request to the last byte of the answer.
+// read measures the time from sending the request to receiving the last byte of the response.
 func (l *listing) read(ctx context.Context, client *http.Client, host string, gzip bool) error {
 	started := time.Now()
-	answer, err := l.ask(ctx, client, host, gzip)
+	response, err := l.get(ctx, client, host, gzip)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if l.bytes, err = io.Copy(io.Discard, answer.Body); err != nil {
+	defer response.Body.Close()
+	if l.bytes, err = io.Copy(io.Discard, response.Body); err != nil {
 		return fmt.Errorf("reading %s: %w", l.path, err)
 	}
 	l.durations = append(l.durations, time.Since(started))
 	return nil
 }
 
-func (l *listing) ask(ctx context.Context, client *http.Client, host string, gzip bool) (*http.Response, error) {
+func (l *listing) get(ctx context.Context, client *http.Client, host string, gzip bool) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, host+l.path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", l.path, err)
@@ -144,13 +146,13 @@ func (l *listing) ask(ctx context.Context, client *http.Client, host string, gzi
 	if gzip {
 		request.Header.Set("Accept-Encoding", "gzip")
 	}
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", l.path, err)
 	}
-	if answer.StatusCode != http.StatusOK {
-		_ = answer.Body.Close()
-		return nil, fmt.Errorf("listing %s: %s", l.path, answer.Status)
+	if response.StatusCode != http.StatusOK {
+		_ = response.Body.Close()
+		return nil, fmt.Errorf("listing %s: %s", l.path, response.Status)
 	}
-	return answer, nil
+	return response, nil
 }

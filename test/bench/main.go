@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// settings are what flags can set. The defaults are those of the targets.
+// settings holds the command-line flags. The targets assume the default values.
 type settings struct {
 	only        string
 	checkpoints int
@@ -24,11 +24,11 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all but routes)")
-	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "checkpoints to store")
-	flag.IntVar(&s.rounds, "rounds", 200, "rounds of tampering")
-	flag.StringVar(&s.profiles, "profiles", "", "directory to write profiles of the API server to")
-	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "how long to soak")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes and apps)")
+	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
+	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
+	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
+	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -42,18 +42,18 @@ func main() {
 	}
 }
 
-// benchmark is one thing to measure.
+// benchmark is a named measurement.
 type benchmark struct {
 	name string
-	// measure gets the cluster, or nil if local.
+	// measure runs the benchmark. If local is true, it needs no cluster and c can be nil.
 	measure func(ctx context.Context, c *cluster, s settings, r *report) error
 	local   bool
-	// demo says that it measures the demo.
+	// demo is true if the benchmark runs against the demo installation.
 	demo bool
 }
 
-// benchmarks in the order in which they run: what needs the server fresh comes
-// first, and each finds the stored objects that the ones before it left.
+// benchmarks returns all benchmarks in execution order. Those that need a fresh API server come
+// first, and later ones reuse the stored objects.
 func benchmarks() []benchmark {
 	return []benchmark{
 		{name: "verification", measure: measureVerification, local: true},
@@ -78,7 +78,7 @@ func names() []string {
 	return all
 }
 
-// run goes on after a benchmark that failed: the others still tell something.
+// run executes the selected benchmarks. It continues after a failure and returns all errors.
 func run(ctx context.Context, s settings, r *report) error {
 	wanted := slices.DeleteFunc(names(), func(name string) bool { return name == "routes" || name == "apps" })
 	if s.only != "" {
@@ -86,7 +86,7 @@ func run(ctx context.Context, s settings, r *report) error {
 	}
 	for _, name := range wanted {
 		if !slices.Contains(names(), name) {
-			return fmt.Errorf("there is no benchmark %q, only %s", name, strings.Join(names(), ", "))
+			return fmt.Errorf("unknown benchmark %q: must be one of %s", name, strings.Join(names(), ", "))
 		}
 	}
 	var c *cluster
@@ -101,7 +101,7 @@ func run(ctx context.Context, s settings, r *report) error {
 				return errors.Join(append(errs, err)...)
 			}
 		}
-		say("measuring %s", b.name)
+		logf("measuring %s", b.name)
 		if err := b.measure(ctx, c, s, r); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", b.name, err))
 		}

@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// Bounds of section 13 of the design.
+// Memory targets: resident memory per checkpoint, and its independence from the size of the
+// content.
 const (
 	memoryBoundKiB = 24
-	// heapRatioBound allows for what differs with the content though it is not
-	// kept: the plans of the smaller configurations have fewer backends.
+	// heapRatioBound is the maximum heap ratio between large and small checkpoints. Content is not
+	// kept in memory, but the plans of large checkpoints have more backends.
 	heapRatioBound = 1.1
 )
 
-// measureMemory measures a process that saw the checkpoints come, and processes
-// that started over them. The target must hold for both.
+// measureMemory measures the API server's memory per checkpoint in two cases: the checkpoints are
+// created while it runs, or they exist when it starts. Both must meet the target.
 func measureMemory(ctx context.Context, c *cluster, _ settings, r *report) error {
 	grown, err := c.grownMemory(ctx)
 	if err != nil {
@@ -30,47 +31,47 @@ func measureMemory(ctx context.Context, c *cluster, _ settings, r *report) error
 			return err
 		}
 		if namespace != idleNamespace {
-			if err := c.verified(ctx, namespace); err != nil {
+			if err := c.waitVerified(ctx, namespace); err != nil {
 				return err
 			}
 		}
-		if after[i], err = c.settled(ctx, "restarted-"+namespace); err != nil {
+		if after[i], err = c.settledUsage(ctx, "restarted-"+namespace); err != nil {
 			return err
 		}
 	}
 	idle, small, large := after[0], after[1], after[2]
 	restarted := c.perCheckpoint(idle.resident, large.resident)
-	say("  after a restart: %.1f KiB resident a checkpoint of %d KiB, %.1f KiB of %d KiB; heap alone %.1f KiB and %.1f KiB",
+	logf("  after a restart: %.1f KiB resident per %d KiB checkpoint, %.1f KiB per %d KiB checkpoint; heap only %.1f KiB and %.1f KiB",
 		restarted, largeShape.configurationBytes>>10, c.perCheckpoint(idle.resident, small.resident), smallShape.configurationBytes>>10,
 		c.perCheckpoint(idle.heap, large.heap), c.perCheckpoint(idle.heap, small.heap))
 	r.add(target{name: "memory-per-checkpoint", value: max(grown, restarted), bound: memoryBoundKiB, unit: "KiB", relation: ceiling})
-	// Of the heap, because resident memory is not exact enough for a ratio.
+	// Use the heap for the ratio, because resident memory is too noisy.
 	r.add(target{name: "memory-large-to-small", value: (large.heap - idle.heap) / (small.heap - idle.heap), bound: heapRatioBound, unit: "x", relation: ceiling})
 	return nil
 }
 
-// grownMemory is the resident memory, in KiB, that one checkpoint adds to a
-// process that sees it being written.
+// grownMemory returns the resident memory, in KiB, that each checkpoint adds when it is created
+// while the API server runs.
 func (c *cluster) grownMemory(ctx context.Context) (float64, error) {
 	if c.filled[largeNamespace] {
-		return 0, fmt.Errorf("namespace %s is full already", largeNamespace)
+		return 0, fmt.Errorf("namespace %s is already filled", largeNamespace)
 	}
 	if err := c.serve(ctx, largeNamespace); err != nil {
 		return 0, err
 	}
-	before, err := c.settled(ctx, "empty")
+	before, err := c.settledUsage(ctx, "empty")
 	if err != nil {
 		return 0, err
 	}
-	if err := c.prepared(ctx, largeNamespace, largeShape); err != nil {
+	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return 0, err
 	}
-	after, err := c.settled(ctx, "grown")
+	after, err := c.settledUsage(ctx, "grown")
 	if err != nil {
 		return 0, err
 	}
 	grown := c.perCheckpoint(before.resident, after.resident)
-	say("  as they came: %.1f KiB resident a checkpoint, heap alone %.1f KiB", grown, c.perCheckpoint(before.heap, after.heap))
+	logf("  created while running: %.1f KiB resident per checkpoint, heap only %.1f KiB", grown, c.perCheckpoint(before.heap, after.heap))
 	return grown, nil
 }
 
@@ -79,23 +80,23 @@ func (c *cluster) perCheckpoint(before, after float64) float64 {
 }
 
 const (
-	settleLimit    = 3 * time.Minute
+	settleTimeout  = 3 * time.Minute
 	settleInterval = time.Second
-	// settledAfter is how many readings in a row must show no less memory.
+	// settledAfter is the number of consecutive samples without a decrease after which memory
+	// counts as settled.
 	settledAfter = 10
-	// settleStep is what counts as less.
+	// settleStep is the smallest decrease that counts, in bytes.
 	settleStep = 256 << 10
 )
 
-// settled is the memory of a process at rest. What it does by itself within some
-// minutes is made to happen now: garbage is collected, and the runtime gives
-// back to the system, at its own pace, what it does not plan to use again.
-func (c *cluster) settled(ctx context.Context, name string) (usage, error) {
+// settledUsage returns the memory usage of the idle API server. It forces garbage collection, then
+// waits until the Go runtime stops returning memory to the operating system.
+func (c *cluster) settledUsage(ctx context.Context, name string) (usage, error) {
 	first, err := c.server.usage(ctx)
 	if err != nil {
 		return usage{}, err
 	}
-	// Pools let go of their items in the second collection.
+	// It takes two collections to empty a sync.Pool.
 	for range 2 {
 		if err := c.profile(ctx, "heap?gc=1", name); err != nil {
 			return usage{}, err
@@ -105,14 +106,14 @@ func (c *cluster) settled(ctx context.Context, name string) (usage, error) {
 	if err != nil {
 		return usage{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	ticker := time.NewTicker(settleInterval)
 	defer ticker.Stop()
 	for still := 0; still < settledAfter; still++ {
 		select {
 		case <-ctx.Done():
-			return usage{}, fmt.Errorf("memory did not settle within %s: %w", settleLimit, ctx.Err())
+			return usage{}, fmt.Errorf("memory did not settle within %s: %w", settleTimeout, ctx.Err())
 		case <-ticker.C:
 		}
 		now, err := c.server.usage(ctx)
@@ -124,6 +125,6 @@ func (c *cluster) settled(ctx context.Context, name string) (usage, error) {
 		}
 	}
 	const mib = 1 << 20
-	say("  %s: %.1f MiB resident before it settled, %.1f MiB after, heap %.1f MiB", name, first.resident/mib, best.resident/mib, best.heap/mib)
+	logf("  %s: %.1f MiB resident before it settled, %.1f MiB after, heap %.1f MiB", name, first.resident/mib, best.resident/mib, best.heap/mib)
 	return best, nil
 }

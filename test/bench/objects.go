@@ -8,14 +8,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 )
 
-// compressionThreshold is the default of a template.
+// compressionThreshold matches the default of HAProxyTemplateConfig.
 const compressionThreshold = 1 << 20
 
-// storedSet is everything that a publisher stores for one checkpoint.
+// storedSet holds all objects that the publisher stores for one checkpoint.
 type storedSet struct {
 	checkpoint *v1alpha1.HAProxyCfg
 	maps       []*v1alpha1.HAProxyMapFile
@@ -23,7 +23,7 @@ type storedSet struct {
 	secrets    []*corev1.Secret
 }
 
-// newStoredSet is the set of an output that a pod has acknowledged.
+// newStoredSet builds the stored objects for an output, including a receipt from one pod.
 func newStoredSet(template *v1alpha1.HAProxyTemplateConfig, output *checkpoint.Output) (*storedSet, error) {
 	payload, err := checkpoint.EncodePayload(output)
 	if err != nil {
@@ -46,7 +46,7 @@ func newStoredSet(template *v1alpha1.HAProxyTemplateConfig, output *checkpoint.O
 	references.SetID = checkpoint.SetID(output.Descriptors(), checksums)
 
 	checksum := output.Checksum()
-	content, compressed := checkpoint.Store(output.Configuration, compressionThreshold)
+	content, compressed := checkpoint.EncodeContent(output.Configuration, compressionThreshold)
 	s.checkpoint = &v1alpha1.HAProxyCfg{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: template.Namespace,
@@ -72,11 +72,11 @@ func newStoredSet(template *v1alpha1.HAProxyTemplateConfig, output *checkpoint.O
 	return s, nil
 }
 
-// add makes the object of one artifact and returns the list that references it.
+// add builds the object for one artifact and returns the reference list that it belongs in.
 func (s *storedSet) add(
 	meta metav1.ObjectMeta, a *checkpoint.Artifact, checksum string, references *v1alpha1.AuxiliaryFileReferences,
 ) (*[]v1alpha1.FileReference, error) {
-	text, compressed := checkpoint.Store(a.Content, compressionThreshold)
+	text, compressed := checkpoint.EncodeContent(a.Content, compressionThreshold)
 	switch a.Family {
 	case checkpoint.Map:
 		s.maps = append(s.maps, &v1alpha1.HAProxyMapFile{ObjectMeta: meta, Spec: v1alpha1.HAProxyMapFileSpec{
@@ -101,11 +101,11 @@ func (s *storedSet) add(
 		}})
 		return &references.SSLCertificates, nil
 	default:
-		return nil, fmt.Errorf("the renderer made %s of family %s, which no benchmark stores", a.Path, a.Family)
+		return nil, fmt.Errorf("file %s has family %s, which the benchmarks do not support", a.Path, a.Family)
 	}
 }
 
-// childMeta is that of a file that checkpoints could share.
+// childMeta returns the metadata of a file object that checkpoints can share.
 func childMeta(template *v1alpha1.HAProxyTemplateConfig, d checkpoint.Descriptor, checksum string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Namespace:       template.Namespace,

@@ -3,17 +3,17 @@ package main
 import (
 	"testing"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// What is measured must be what the targets speak of.
-func TestStoredSetsAreSoundAndAsLargeAsWanted(t *testing.T) {
+// The benchmark data must have the size and structure that the targets assume.
+func TestStoredSet_VerifiesAndMatchesShape(t *testing.T) {
 	for _, s := range []shape{largeShape, smallShape} {
 		f, err := newSubject(t.Context(), s)
 		if err != nil {
 			t.Fatal(err)
 		}
-		verdict := f.bundle.Judge()
+		verdict := f.bundle.VerifyOnly()
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			t.Errorf("%d bytes: %s %s: %s, acknowledged %t", s.configurationBytes, verdict.State, verdict.Reason, verdict.Message, verdict.Acknowledged)
 		}
@@ -32,7 +32,7 @@ func TestStoredSetsAreSoundAndAsLargeAsWanted(t *testing.T) {
 	}
 }
 
-func TestGenerationsShareNothing(t *testing.T) {
+func TestStoredSet_GenerationsShareNoObjects(t *testing.T) {
 	outputs, err := newOutputs(t.Context(), smallShape)
 	if err != nil {
 		t.Fatal(err)

@@ -9,28 +9,28 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/controller/render"
 )
 
 //go:embed template.yaml
 var templateText []byte
 
-// shape is how large the outputs of one benchmark are.
+// shape describes the size of a benchmark's outputs.
 type shape struct {
 	configurationBytes int
 	backends           int
-	// blocked are the lines, of about 64 bytes, of one general file; more is how
-	// many further files like it there are.
-	blocked, more int
+	// blocklistLines is the number of lines, about 64 bytes each, in the blocklist file.
+	// extraFiles is the number of additional copies of that file.
+	blocklistLines, extraFiles int
 }
 
-// Shapes of stored checkpoints. Backends are so many that a plan is of usual
-// size for its configuration.
+// Shapes of the stored checkpoints. The backend counts give a plan size that is typical for the
+// configuration size.
 var (
-	largeShape = shape{configurationBytes: 64 << 10, backends: 64, blocked: 32}
-	smallShape = shape{configurationBytes: 16 << 10, backends: 16, blocked: 32}
+	largeShape = shape{configurationBytes: 64 << 10, backends: 64, blocklistLines: 32}
+	smallShape = shape{configurationBytes: 16 << 10, backends: 16, blocklistLines: 32}
 )
 
 // outputs renders the outputs of one shape.
@@ -40,7 +40,7 @@ type outputs struct {
 	rules    int
 }
 
-// newOutputs finds out how many rules make the configuration as large as wanted.
+// newOutputs calculates how many rules are needed to reach the configuration size of the shape.
 func newOutputs(ctx context.Context, s shape) (*outputs, error) {
 	template := &v1alpha1.HAProxyTemplateConfig{}
 	if err := yaml.UnmarshalStrict(templateText, template); err != nil {
@@ -60,16 +60,16 @@ func newOutputs(ctx context.Context, s shape) (*outputs, error) {
 	return o, nil
 }
 
-// render is the output of one generation.
+// render returns the output for a generation. Each generation has different content.
 func (o *outputs) render(ctx context.Context, generation int) (*checkpoint.Output, error) {
 	values, err := json.Marshal(map[string]int{
-		"generation": generation, "rules": o.rules, "backends": o.backends, "blocked": o.blocked,
+		"generation": generation, "rules": o.rules, "backends": o.backends, "blocked": o.blocklistLines,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encoding the values of generation %d: %w", generation, err)
 	}
 	template := o.template.DeepCopy()
-	for i := range o.more {
+	for i := range o.extraFiles {
 		template.Spec.Files[fmt.Sprintf("blocklist-%03d.acl", i)] = template.Spec.Files["blocklist.acl"]
 	}
 	template.Spec.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: values}

@@ -12,33 +12,32 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// publications is how many checkpoints are published, each of another output.
-// The first finds nothing, and from the third on one is collected.
+// publications is the number of distinct checkpoints to publish. The first starts from an empty
+// namespace. From the third on, each one garbage collects an older checkpoint.
 const publications = 5
 
-// Bounds of section 13 of the design, for each publication: creates and updates
-// beyond those of children, and lists of one child kind.
+// Targets for one publication: the number of writes other than to child objects, and the number of
+// list requests per child kind.
 const (
 	extraWritesBound = 4
 	childListsBound  = 2
 )
 
-// outputsResource is the one that stores checkpoints; every other resource that
-// a publication touches, but Leases, stores children.
+// outputsResource stores checkpoints. Apart from Leases, every other resource that a publication
+// accesses stores child objects.
 const (
 	outputsResource = "haproxycfgs"
 	leasesResource  = "leases"
 )
 
-// measurePublication publishes checkpoints with the real publisher of a real
-// term, and counts what that asks of the API server.
+// measurePublication counts the API requests that the real publisher makes for each checkpoint.
 func measurePublication(ctx context.Context, c *cluster, _ settings, r *report) error {
 	outputs, err := newOutputs(ctx, largeShape)
 	if err != nil {
@@ -48,7 +47,7 @@ func measurePublication(ctx context.Context, c *cluster, _ settings, r *report) 
 	if err != nil {
 		return err
 	}
-	p, err := c.newPublishing(template, outputs)
+	p, err := c.newPublicationRun(template, outputs)
 	if err != nil {
 		return err
 	}
@@ -57,7 +56,7 @@ func measurePublication(ctx context.Context, c *cluster, _ settings, r *report) 
 	}
 	var worst costs
 	for i, found := range p.costs {
-		say("  publication %d: %d children and %d other writes, at most %d lists of a child kind, %d reads of a child, %d deletions, in %s",
+		logf("  publication %d: %d children and %d other writes, at most %d lists of a child kind, %d reads of a child, %d deletions, in %s",
 			i+1, found.children, found.extraWrites, found.lists, found.childReads, found.deletes, p.durations[i].Round(time.Millisecond))
 		worst.extraWrites, worst.lists = max(worst.extraWrites, found.extraWrites), max(worst.lists, found.lists)
 		worst.childReads, worst.deletes = max(worst.childReads, found.childReads), worst.deletes+found.deletes
@@ -69,48 +68,49 @@ func measurePublication(ctx context.Context, c *cluster, _ settings, r *report) 
 	return nil
 }
 
-// publishing is a template's publications and what they cost.
-type publishing struct {
+// publicationRun holds the state and results of the publication benchmark.
+type publicationRun struct {
 	template  *v1alpha1.HAProxyTemplateConfig
 	outputs   *outputs
 	clients   publish.Clients
 	registry  *prometheus.Registry
 	costs     []costs
 	durations []time.Duration
-	// collected is how many objects the publisher says it deleted meanwhile.
+	// collected is the number of deletions during the measurement, according to the publisher's
+	// metrics.
 	collected float64
 }
 
-func (c *cluster) newPublishing(template *v1alpha1.HAProxyTemplateConfig, o *outputs) (*publishing, error) {
-	config := counting(c.config)
+func (c *cluster) newPublicationRun(template *v1alpha1.HAProxyTemplateConfig, o *outputs) (*publicationRun, error) {
+	config := recordingConfig(c.config)
 	core, err := kubernetes.NewForConfig(config)
 	if err != nil {
-		return nil, fmt.Errorf("making a counting client: %w", err)
+		return nil, fmt.Errorf("creating Kubernetes client: %w", err)
 	}
 	stored, err := versioned.NewForConfig(config)
 	if err != nil {
-		return nil, fmt.Errorf("making a counting client for stored objects: %w", err)
+		return nil, fmt.Errorf("creating Holdfast client: %w", err)
 	}
-	return &publishing{
+	return &publicationRun{
 		template: template, outputs: o, registry: prometheus.NewRegistry(),
 		clients: publish.NewClients(stored, core, template.Namespace),
 	}, nil
 }
 
-// discard takes reports of which the benchmark makes none.
+// discard ignores the publisher's notifications.
 type discard struct{}
 
-func (discard) Damaged(string)  {}
-func (discard) Repaired(string) {}
-func (discard) Retained(error)  {}
+func (discard) OnCheckpointDamaged(*v1alpha1.HAProxyCfg, string)  {}
+func (discard) OnCheckpointRepaired(*v1alpha1.HAProxyCfg, string) {}
+func (discard) OnCheckpointResult(error)                          {}
 
-func (p *publishing) publishAll(ctx context.Context, term *election.Term) error {
+func (p *publicationRun) publishAll(ctx context.Context, term *election.Term) error {
 	settings := publish.SettingsFor(p.template)
-	// Each publication is asked for when the one before is stored.
+	// Disable rate limiting. The benchmark waits for each publication before it starts the next.
 	settings.Interval = 0
 	publisher := publish.New(settings, p.clients, term, discard{}, publish.NewMetrics(p.registry))
-	asked := &tally{}
-	running, stop := context.WithCancel(klog.NewContext(withTally(ctx, asked), klog.Logger{}))
+	requests := &requestLog{}
+	running, stop := context.WithCancel(klog.NewContext(withRequestLog(ctx, requests), klog.Logger{}))
 	var ended sync.WaitGroup
 	ended.Go(func() { publisher.Run(running) })
 	defer ended.Wait()
@@ -120,36 +120,36 @@ func (p *publishing) publishAll(ctx context.Context, term *election.Term) error 
 		if err != nil {
 			return err
 		}
-		if err := p.publish(running, term, publisher, output, asked); err != nil {
+		if err := p.publish(running, term, publisher, output, requests); err != nil {
 			return fmt.Errorf("publication %d: %w", i+1, err)
 		}
 	}
 	return nil
 }
 
-// publish stores the ordinary output, which is not counted, and then the
-// checkpoint.
-func (p *publishing) publish(ctx context.Context, term *election.Term, publisher *publish.Publisher, o *checkpoint.Output, asked *tally) error {
+// publish stores the ordinary output and then the checkpoint. Only the requests for the checkpoint
+// are counted.
+func (p *publicationRun) publish(ctx context.Context, term *election.Term, publisher *publish.Publisher, o *checkpoint.Output, requests *requestLog) error {
 	if err := term.Record(ctx, fencing.Output{PlanID: o.Plan.ID, Checksum: o.Checksum()}); err != nil {
 		return err
 	}
 	sequence := uint64(len(p.costs) + 1)
-	publisher.Accepted(o, sequence)
+	publisher.EnqueueOutput(o, sequence)
 	if err := publisher.Flush(ctx); err != nil {
-		return fmt.Errorf("the ordinary output: %w", err)
+		return fmt.Errorf("publishing the ordinary output: %w", err)
 	}
-	asked.take()
+	requests.take()
 	before, err := p.deletedSoFar()
 	if err != nil {
 		return err
 	}
 	started := time.Now()
-	publisher.Deployed(o, sequence, checkpoint.PodEntry{
+	publisher.EnqueueReceipt(o, sequence, checkpoint.PodEntry{
 		PodName: "proxy-0", PodUID: "7b0f4f46-5d7c-4a2c-9c62-3e8a5d1f0000", PodRuntimeID: "1767225600000000-42",
 		Checksum: o.Checksum(), AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: v1alpha1.ModeReload,
 	})
 	if err := publisher.Flush(ctx); err != nil {
-		return fmt.Errorf("the checkpoint: %w", err)
+		return fmt.Errorf("publishing the checkpoint: %w", err)
 	}
 	p.durations = append(p.durations, time.Since(started))
 	after, err := p.deletedSoFar()
@@ -157,7 +157,7 @@ func (p *publishing) publish(ctx context.Context, term *election.Term, publisher
 		return err
 	}
 	p.collected += after - before
-	found := costsOf(asked.take())
+	found := costsOf(requests.take())
 	p.costs = append(p.costs, found)
 	if found.children != len(o.Artifacts) {
 		return fmt.Errorf("%d children were written, expected %d", found.children, len(o.Artifacts))
@@ -165,9 +165,9 @@ func (p *publishing) publish(ctx context.Context, term *election.Term, publisher
 	return nil
 }
 
-// deletedSoFar is what the publisher says it deleted, files of ordinary outputs
-// included. Before the first deletion the metric does not exist.
-func (p *publishing) deletedSoFar() (float64, error) {
+// deletedSoFar returns the publisher's count of deleted objects, including the files of ordinary
+// outputs. The metric does not exist before the first deletion.
+func (p *publicationRun) deletedSoFar() (float64, error) {
 	families, err := p.registry.Gather()
 	if err != nil {
 		return 0, fmt.Errorf("reading the publisher's metrics: %w", err)
@@ -184,21 +184,22 @@ func (p *publishing) deletedSoFar() (float64, error) {
 	return sum, nil
 }
 
-// costs are the requests of one publication.
+// costs counts the API requests of one publication.
 type costs struct {
-	// children are created or updated children, extraWrites all other creates and
+	// children counts the writes to child objects. extraWrites counts all other creates and
 	// updates.
 	children, extraWrites int
-	// lists is the most of any one child kind, childReads all reads of one child.
+	// lists is the highest number of list requests for any child kind. childReads counts the GET
+	// requests for individual children.
 	lists, childReads, deletes int
 }
 
 func costsOf(calls []call) costs {
 	var found costs
 	lists := map[string]int{}
-	for _, asked := range calls {
-		child := asked.resource != outputsResource && asked.resource != leasesResource
-		switch asked.method {
+	for _, request := range calls {
+		child := request.resource != outputsResource && request.resource != leasesResource
+		switch request.method {
 		case http.MethodPost, http.MethodPut, http.MethodPatch:
 			if child {
 				found.children++
@@ -209,9 +210,9 @@ func costsOf(calls []call) costs {
 			found.deletes++
 		case http.MethodGet:
 			switch {
-			case child && asked.name == "":
-				lists[asked.resource]++
-				found.lists = max(found.lists, lists[asked.resource])
+			case child && request.name == "":
+				lists[request.resource]++
+				found.lists = max(found.lists, lists[request.resource])
 			case child:
 				found.childReads++
 			}

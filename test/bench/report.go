@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// report collects results until the end, where they stand together.
+// report collects the results so that they can be printed together at the end.
 type report struct {
 	targets []target
 }
 
-// target is one measured value against its bound.
+// target is a measured value and the bound that it must meet.
 type target struct {
 	name string
-	// value and bound are in unit.
+	// value and bound are both measured in unit.
 	value, bound float64
 	unit         string
 	relation     relation
 }
 
-// relation is how a value must stand to its bound.
+// relation is the comparison that the value must satisfy against the bound.
 type relation string
 
 const (
@@ -35,7 +35,7 @@ const (
 
 func (r *report) add(t target) { r.targets = append(r.targets, t) }
 
-// met is false for a value that is no number.
+// met reports whether the value satisfies the bound. It is false for NaN.
 func (t target) met() bool {
 	switch t.relation {
 	case floor:
@@ -52,11 +52,11 @@ func (t target) String() string {
 	if t.met() {
 		verdict = "ok"
 	}
-	return fmt.Sprintf("target %s value %s%s bound %s%s%s %s", t.name, short(t.value), t.unit, t.relation, short(t.bound), t.unit, verdict)
+	return fmt.Sprintf("target %s value %s%s bound %s%s%s %s", t.name, formatValue(t.value), t.unit, t.relation, formatValue(t.bound), t.unit, verdict)
 }
 
-// short leaves out what a bound of few digits does not have.
-func short(v float64) string {
+// formatValue rounds to two decimal places and omits trailing zeros.
+func formatValue(v float64) string {
 	return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64)
 }
 
@@ -66,12 +66,12 @@ func (r *report) print(w io.Writer) {
 	}
 }
 
-// say is a line of progress or of detail.
-func say(format string, args ...any) {
+// logf prints a line of progress or detail.
+func logf(format string, args ...any) {
 	fmt.Printf("bench: "+format+"\n", args...)
 }
 
-// progress says how far a long work is, at most every few seconds.
+// progress logs the progress of a long operation, at most once per progressInterval.
 type progress struct {
 	what  string
 	total int
@@ -80,15 +80,15 @@ type progress struct {
 
 const progressInterval = 15 * time.Second
 
-func (p *progress) at(done int) {
+func (p *progress) update(done int) {
 	if now := time.Now(); now.Sub(p.last) >= progressInterval || done == p.total {
 		p.last = now
-		say("  %s: %d of %d", p.what, done, p.total)
+		logf("  %s: %d of %d", p.what, done, p.total)
 	}
 }
 
-// percentile is the nearest-rank one: a value that was measured, of which the
-// given share of all values is not above it.
+// percentile returns the nearest-rank percentile of values, which must not be empty. share is
+// between 0 and 1.
 func percentile[T cmp.Ordered](values []T, share float64) T {
 	sorted := slices.Sorted(slices.Values(values))
 	rank := int(math.Ceil(share * float64(len(sorted))))

@@ -14,27 +14,27 @@ func TestTargetLine(t *testing.T) {
 		want   string
 	}{
 		{
-			name:   "a floor that is reached exactly is met",
+			name:   "value equal to the lower bound",
 			target: target{name: "list-1000-time", value: 10, bound: 10, unit: "x", relation: floor},
 			want:   "target list-1000-time value 10x bound >=10x ok",
 		},
 		{
-			name:   "a value below its floor is missed",
+			name:   "value below the lower bound",
 			target: target{name: "list-1000-time", value: 9.5, bound: 10, unit: "x", relation: floor},
 			want:   "target list-1000-time value 9.5x bound >=10x MISS",
 		},
 		{
-			name:   "a value above its ceiling is missed",
+			name:   "value above the upper bound",
 			target: target{name: "memory-per-checkpoint", value: 24.126, bound: 24, unit: "KiB", relation: ceiling},
 			want:   "target memory-per-checkpoint value 24.13KiB bound <=24KiB MISS",
 		},
 		{
-			name:   "a count that must be exact is missed from below too",
+			name:   "value below an exact bound",
 			target: target{name: "intent-record-reads", value: 1, bound: 2, relation: equal},
 			want:   "target intent-record-reads value 1 bound =2 MISS",
 		},
 		{
-			name:   "what is no number meets nothing",
+			name:   "NaN never meets a bound",
 			target: target{name: "x", value: math.NaN(), bound: 1, relation: ceiling},
 			want:   "target x value NaN bound <=1 MISS",
 		},
@@ -60,9 +60,9 @@ func TestPercentile(t *testing.T) {
 		want   int
 	}{
 		{name: "the p99 of a hundred is the second largest", values: hundred, share: 0.99, want: 99},
-		{name: "everything is below the maximum", values: hundred, share: 1, want: 100},
-		{name: "nothing is below the minimum", values: hundred, share: 0, want: 1},
-		{name: "one value is every percentile", values: []int{7}, share: 0.5, want: 7},
+		{name: "p100 is the maximum", values: hundred, share: 1, want: 100},
+		{name: "p0 is the minimum", values: hundred, share: 0, want: 1},
+		{name: "single value", values: []int{7}, share: 0.5, want: 7},
 		{name: "the median of three is the middle one", values: []int{3, 1, 2}, share: 0.5, want: 2},
 	}
 	for _, tc := range tests {

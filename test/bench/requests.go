@@ -19,20 +19,20 @@ func (c call) String() string {
 	return strings.TrimSuffix(c.method+" "+c.resource+"/"+c.name, "/")
 }
 
-// tally is what was asked of the API server on behalf of one act.
-type tally struct {
+// requestLog records the API requests of one operation.
+type requestLog struct {
 	mu    sync.Mutex
 	calls []call
 }
 
-func (t *tally) add(c call) {
+func (t *requestLog) add(c call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.calls = append(t.calls, c)
 }
 
-// take returns what was asked so far, and starts over.
-func (t *tally) take() []call {
+// take returns the recorded requests and clears the log.
+func (t *requestLog) take() []call {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	taken := t.calls
@@ -40,34 +40,34 @@ func (t *tally) take() []call {
 	return taken
 }
 
-type tallyKey struct{}
+type requestLogKey struct{}
 
-// withTally makes requests with the context count in t.
-func withTally(ctx context.Context, t *tally) context.Context {
-	return context.WithValue(ctx, tallyKey{}, t)
+// withRequestLog returns a context whose requests are recorded in t.
+func withRequestLog(ctx context.Context, t *requestLog) context.Context {
+	return context.WithValue(ctx, requestLogKey{}, t)
 }
 
-// counting is a configuration whose clients count requests by the tally in their
-// context, so that what others do in between, such as the elector, is left out.
-func counting(config *rest.Config) *rest.Config {
+// recordingConfig returns a copy of config whose clients record each request in the requestLog of
+// its context. This excludes concurrent requests, such as those of leader election.
+func recordingConfig(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return counter{next} })
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return recordingTransport{next} })
 	return config
 }
 
-type counter struct {
+type recordingTransport struct {
 	next http.RoundTripper
 }
 
-// RoundTrip notes the request and passes it on.
-func (c counter) RoundTrip(request *http.Request) (*http.Response, error) {
-	if t, ok := request.Context().Value(tallyKey{}).(*tally); ok {
+// RoundTrip records the request and sends it.
+func (c recordingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	if t, ok := request.Context().Value(requestLogKey{}).(*requestLog); ok {
 		t.add(callOf(request))
 	}
 	return c.next.RoundTrip(request)
 }
 
-// callOf reads …/namespaces/NAMESPACE/RESOURCE[/NAME[/SUBRESOURCE]].
+// callOf parses a request path of the form .../namespaces/NAMESPACE/RESOURCE[/NAME[/SUBRESOURCE]].
 func callOf(request *http.Request) call {
 	found := call{method: request.Method}
 	parts := strings.Split(request.URL.Path, "/")

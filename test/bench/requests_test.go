@@ -16,7 +16,7 @@ func TestCallOf(t *testing.T) {
 		{name: "a list", path: "/api/v1/namespaces/n/secrets", want: call{"GET", "secrets", ""}},
 		{name: "an object", path: "/apis/haproxy-haptic.org/v1alpha1/namespaces/n/haproxycfgs/a", want: call{"GET", "haproxycfgs", "a"}},
 		{name: "a status", path: "/apis/haproxy-haptic.org/v1alpha1/namespaces/n/haproxycfgs/a/status", want: call{"GET", "haproxycfgs", "a"}},
-		{name: "something without a namespace", path: "/version", want: call{"GET", "", ""}},
+		{name: "a path without a namespace", path: "/version", want: call{"GET", "", ""}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

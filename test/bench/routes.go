@@ -14,20 +14,20 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/test/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
 	newHosts = 300
-	// routeMedianBound and routeTailBound are milliseconds from the API server's
-	// answer to the first 200.
+	// The bounds are in milliseconds, measured from the creation of the Ingress to the first 200
+	// response.
 	routeMedianBound = 70
 	routeTailBound   = 120
 	appMedianBound   = 100
-	routeLimit       = 10 * time.Second
+	routeTimeout     = 10 * time.Second
 )
 
-// measureRoutes creates Ingresses for a backend of the demo one after another.
+// measureRoutes measures how quickly a new Ingress for an existing demo backend is served.
 func measureRoutes(ctx context.Context, c *cluster, _ settings, r *report) error {
 	took, err := c.serveHosts(ctx, "new routes", []int{http.StatusNotFound}, func(host string) error { return c.createRoute(ctx, host, "blog") })
 	if err != nil {
@@ -38,8 +38,8 @@ func measureRoutes(ctx context.Context, c *cluster, _ settings, r *report) error
 	return nil
 }
 
-// measureApps does the same with a new Service for each, whose only endpoint is one of
-// the demo's. From HAProxy 3.4 on, no worker is replaced.
+// measureApps is like measureRoutes, but also creates a Service with demo endpoints for each
+// Ingress. With HAProxy 3.4 or later, no reload is expected.
 func measureApps(ctx context.Context, c *cluster, _ settings, r *report) error {
 	known, err := c.core.DiscoveryV1().EndpointSlices("web").List(ctx, metav1.ListOptions{LabelSelector: discoveryv1.LabelServiceName + "=blog"})
 	if err != nil || len(known.Items) == 0 {
@@ -49,7 +49,8 @@ func measureApps(ctx context.Context, c *cluster, _ settings, r *report) error {
 	if err != nil {
 		return err
 	}
-	// An Ingress may be read before its endpoints, which were created first.
+	// Allow 503: the controller can see an Ingress before its EndpointSlice, although that was
+	// created first.
 	took, err := c.serveHosts(ctx, "new apps", []int{http.StatusNotFound, http.StatusServiceUnavailable}, func(host string) error {
 		name := "app-" + strings.TrimSuffix(host, ".example")
 		meta := metav1.ObjectMeta{Name: name, Labels: map[string]string{discoveryv1.LabelServiceName: name}}
@@ -82,10 +83,11 @@ func measureApps(ctx context.Context, c *cluster, _ settings, r *report) error {
 	return nil
 }
 
-// workers are the runs of HAProxy's workers by pod, once all run the newest output.
+// workers waits until all proxies run the latest output, and returns the runtime ID of each pod's
+// HAProxy worker.
 func (c *cluster) workers(ctx context.Context) (map[string]string, error) {
 	var found map[string]string
-	err := owncluster.Poll(ctx, "the proxies to run the newest output", routeLimit, func(ctx context.Context) error {
+	err := owncluster.Poll(ctx, "the proxies to run the newest output", routeTimeout, func(ctx context.Context) error {
 		output, err := c.stored.HapticV1alpha1().HAProxyCfgs("edge").Get(ctx, "edge-haproxycfg", metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -102,16 +104,16 @@ func (c *cluster) workers(ctx context.Context) (map[string]string, error) {
 	return found, err
 }
 
-// serveHosts makes new hosts known one after another, and asks the proxies for each
-// until it is served. It returns the milliseconds to the first 200. Any answer but that
-// and those of a host that is not served yet is an error.
+// serveHosts creates hosts one at a time and polls the proxies until each is served. It returns
+// the milliseconds until the first 200 for each host. Any status other than 200 and those in
+// unserved is an error.
 func (c *cluster) serveHosts(ctx context.Context, what string, unserved []int, create func(host string) error) (took []float64, err error) {
 	pods, err := c.core.CoreV1().Pods("edge").List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=holdfast-proxy"})
 	if err != nil {
 		return nil, fmt.Errorf("listing proxies: %w", err)
 	}
 	if len(pods.Items) == 0 {
-		return nil, fmt.Errorf("there is no proxy: run hack/bench.sh demo")
+		return nil, fmt.Errorf("no proxy pods found; run hack/bench.sh demo")
 	}
 	var everywhere []float64
 	p := progress{what: what, total: newHosts}
@@ -125,9 +127,9 @@ func (c *cluster) serveHosts(ctx context.Context, what string, unserved []int, c
 			return nil, err
 		}
 		took, everywhere = append(took, first), append(everywhere, last)
-		p.at(i + 1)
+		p.update(i + 1)
 	}
-	say("  %s: served by every proxy after %.0f ms (median), %.0f ms (p95)", what, median(everywhere), percentile(everywhere, 0.95))
+	logf("  %s: served by every proxy after %.0f ms (median), %.0f ms (p95)", what, median(everywhere), percentile(everywhere, 0.95))
 	return took, nil
 }
 
@@ -151,13 +153,13 @@ func newRoute(host, service string) *networkingv1.Ingress {
 	}}
 }
 
-// awaitRoute asks the proxies in turn for a host until all serve it, and returns the
-// milliseconds to the first and to the last that does.
+// awaitRoute polls the proxies round-robin until all of them serve the host. It returns the
+// milliseconds until the first and the last proxy did.
 func awaitRoute(ctx context.Context, proxies []corev1.Pod, host string, unserved []int) (first, last float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, routeLimit)
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	created := time.Now()
-	// A client that asks without a pause slows the proxies down.
+	// Pace the requests, because polling in a tight loop slows down the proxies.
 	every := time.NewTicker(2 * time.Millisecond)
 	defer every.Stop()
 	for waiting := slices.Clone(proxies); ; <-every.C {
@@ -181,21 +183,21 @@ func awaitRoute(ctx context.Context, proxies []corev1.Pod, host string, unserved
 	}
 }
 
-// servesHost tells whether a proxy serves the host.
+// servesHost reports whether a proxy responds with 200 for the host.
 func servesHost(ctx context.Context, proxy *corev1.Pod, host string, unserved []int) (bool, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+proxy.Status.PodIP+":8080/", http.NoBody)
 	if err != nil {
-		return false, fmt.Errorf("asking for %s: %w", host, err)
+		return false, fmt.Errorf("creating a request for %s: %w", host, err)
 	}
 	request.Host = host
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return false, fmt.Errorf("asking proxy %s for %s: %w", proxy.Name, host, err)
+		return false, fmt.Errorf("sending a request to proxy %s for %s: %w", proxy.Name, host, err)
 	}
-	_, _ = io.Copy(io.Discard, answer.Body) // so that the connection is used again
-	_ = answer.Body.Close()
-	if answer.StatusCode != http.StatusOK && !slices.Contains(unserved, answer.StatusCode) {
-		return false, fmt.Errorf("proxy %s answers %s for %s, want %v and then 200", proxy.Name, answer.Status, host, unserved)
+	_, _ = io.Copy(io.Discard, response.Body) // drain the body so that the connection is reused
+	_ = response.Body.Close()
+	if response.StatusCode != http.StatusOK && !slices.Contains(unserved, response.StatusCode) {
+		return false, fmt.Errorf("proxy %s returned %s for %s, want %v and then 200", proxy.Name, response.Status, host, unserved)
 	}
-	return answer.StatusCode == http.StatusOK, nil
+	return response.StatusCode == http.StatusOK, nil
 }

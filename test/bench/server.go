@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
 
-	"github.com/holdfast-project/holdfast/test/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -28,20 +28,19 @@ const (
 	podSelector    = "app.kubernetes.io/name=holdfast-apiserver"
 	namespacesFlag = "--namespaces="
 	serverPort     = 6443
-	// serveLimit bounds a start of the API server. It is Ready after it has
-	// verified everything.
-	serveLimit = verifyLimit
+	// startTimeout limits the startup of the API server, which becomes Ready only after it has
+	// verified all checkpoints.
+	startTimeout = verifyTimeout
 )
 
-// server is one running process of the API server, reached past the aggregator.
+// server is a direct connection to one API server pod, bypassing the aggregator.
 type server struct {
 	pod, namespace string
 	base           string
 	client         *http.Client
 }
 
-// serve makes the API server serve one namespace, in a new process unless it is
-// the one that runs.
+// serve makes the API server serve the namespace. It restarts the server unless it already does.
 func (c *cluster) serve(ctx context.Context, namespace string) error {
 	if c.server != nil && c.server.namespace == namespace {
 		return nil
@@ -49,7 +48,7 @@ func (c *cluster) serve(ctx context.Context, namespace string) error {
 	return c.restart(ctx, namespace)
 }
 
-// restart replaces the API server gracefully.
+// restart gracefully replaces the API server with one that serves the namespace.
 func (c *cluster) restart(ctx context.Context, namespace string) error {
 	started := time.Now()
 	deployments := c.core.AppsV1().Deployments(systemNamespace)
@@ -64,7 +63,7 @@ func (c *cluster) restart(ctx context.Context, namespace string) error {
 		pod.Spec.Containers[0].Args = append(slices.DeleteFunc(args, func(arg string) bool {
 			return strings.HasPrefix(arg, namespacesFlag)
 		}), namespacesFlag+namespace)
-		// A new process even for the same namespace.
+		// Force a rollout even if the namespace is unchanged.
 		pod.Annotations = map[string]string{"bench/started": started.Format(time.RFC3339Nano)}
 		want, err = deployments.Update(ctx, d, metav1.UpdateOptions{})
 		return err
@@ -72,33 +71,33 @@ func (c *cluster) restart(ctx context.Context, namespace string) error {
 	if err != nil {
 		return fmt.Errorf("pointing the API server to %s: %w", namespace, err)
 	}
-	return c.served(ctx, namespace, want.Generation, started)
+	return c.waitForNewServer(ctx, namespace, want.Generation, started)
 }
 
-// kill ends the API server at once, and waits for the next one.
+// kill force-deletes the API server pod and waits for its replacement.
 func (c *cluster) kill(ctx context.Context, namespace string) error {
 	started := time.Now()
 	err := c.core.CoreV1().Pods(systemNamespace).Delete(ctx, c.server.pod, *metav1.NewDeleteOptions(0))
 	if err != nil {
 		return fmt.Errorf("killing the API server: %w", err)
 	}
-	return c.served(ctx, namespace, 0, started)
+	return c.waitForNewServer(ctx, namespace, 0, started)
 }
 
-// served waits until another process than before serves a namespace.
-func (c *cluster) served(ctx context.Context, namespace string, generation int64, started time.Time) error {
+// waitForNewServer waits until a new API server pod serves the namespace.
+func (c *cluster) waitForNewServer(ctx context.Context, namespace string, generation int64, started time.Time) error {
 	before := ""
 	if c.server != nil {
 		before = c.server.pod
 	}
-	err := owncluster.Poll(ctx, "API server for "+namespace, serveLimit, func(ctx context.Context) error {
+	err := owncluster.Poll(ctx, "API server for "+namespace, startTimeout, func(ctx context.Context) error {
 		d, err := c.core.AppsV1().Deployments(systemNamespace).Get(ctx, deployment, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
 		s := d.Status
 		if s.ObservedGeneration < generation || s.UpdatedReplicas != 1 || s.AvailableReplicas != 1 || s.Replicas != 1 {
-			return errors.New("its pod is not ready")
+			return errors.New("API server pod is not ready")
 		}
 		found, err := c.findServer(ctx, before, namespace)
 		if err != nil {
@@ -112,7 +111,7 @@ func (c *cluster) served(ctx context.Context, namespace string, generation int64
 	if err != nil {
 		return err
 	}
-	say("  API server serves %s, %.1f s after the change", namespace, time.Since(started).Seconds())
+	logf("  API server serves %s, %.1f s after the change", namespace, time.Since(started).Seconds())
 	return nil
 }
 
@@ -123,7 +122,7 @@ func (c *cluster) findServer(ctx context.Context, before, namespace string) (*se
 	}
 	pods.Items = slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool { return p.Status.PodIP == "" || p.Name == before })
 	if len(pods.Items) != 1 {
-		return nil, fmt.Errorf("it has %d new pods with an address", len(pods.Items))
+		return nil, fmt.Errorf("found %d new API server pods with an IP address, want 1", len(pods.Items))
 	}
 	s := &server{
 		pod: pods.Items[0].Name, namespace: namespace,
@@ -135,27 +134,27 @@ func (c *cluster) findServer(ctx context.Context, before, namespace string) (*se
 	return s, err
 }
 
-// get returns the body of an answer, which the caller closes.
+// get sends a GET request and returns the response body. The caller must close it.
 func (s *server) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.base+path, nil)
 	if err != nil {
-		return nil, fmt.Errorf("asking for %s: %w", path, err)
+		return nil, fmt.Errorf("GET %s: %w", path, err)
 	}
-	answer, err := s.client.Do(request)
+	response, err := s.client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("asking for %s: %w", path, err)
+		return nil, fmt.Errorf("GET %s: %w", path, err)
 	}
-	if answer.StatusCode != http.StatusOK {
-		_ = answer.Body.Close()
-		return nil, fmt.Errorf("asking for %s: %s", path, answer.Status)
+	if response.StatusCode != http.StatusOK {
+		_ = response.Body.Close()
+		return nil, fmt.Errorf("GET %s: %s", path, response.Status)
 	}
-	return answer.Body, nil
+	return response.Body, nil
 }
 
-// usage is what a process says of its memory, in bytes.
+// usage is the memory usage from the API server's metrics, in bytes.
 type usage struct {
 	resident float64
-	// heap is what the last collection found in use.
+	// heap is the live heap after the last garbage collection.
 	heap float64
 }
 
@@ -180,13 +179,13 @@ func (s *server) usage(ctx context.Context) (usage, error) {
 		}
 	}
 	if u.resident == 0 || u.heap == 0 {
-		return usage{}, errors.New("the API server does not tell its memory")
+		return usage{}, errors.New("the API server's metrics do not include memory usage")
 	}
 	return u, lines.Err()
 }
 
-// profile reads a profile to its end and keeps it if asked to. The heap profile
-// with gc=1 is also how to make a process collect its garbage.
+// profile fetches a pprof profile, and saves it if -profiles is set. Fetching the heap profile
+// with gc=1 also forces a garbage collection.
 func (c *cluster) profile(ctx context.Context, query, name string) error {
 	body, err := c.server.get(ctx, "/debug/pprof/"+query)
 	if err != nil {
@@ -197,7 +196,7 @@ func (c *cluster) profile(ctx context.Context, query, name string) error {
 	if c.profiles != "" {
 		file, err := os.Create(filepath.Join(c.profiles, name+".pprof"))
 		if err != nil {
-			return fmt.Errorf("keeping a profile: %w", err)
+			return fmt.Errorf("saving a profile: %w", err)
 		}
 		defer file.Close()
 		sink = file

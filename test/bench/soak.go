@@ -15,26 +15,26 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/test/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
-	// soakInterval is the mean pause between two acts.
+	// soakInterval is the mean delay between two changes.
 	soakInterval = 100 * time.Millisecond
-	// soakLife is how long an API server lives, unless the soak is too short for two
-	// to be replaced.
-	soakLife = time.Minute
-	// soakDeletes is after how many acts, in the mean, a checkpoint is deleted, so
-	// that a short soak sees that too.
+	// soakRestartInterval is the time between API server restarts. A short soak uses a shorter
+	// interval, so that it still has two restarts.
+	soakRestartInterval = time.Minute
+	// On average, one in soakDeletes changes deletes a checkpoint. That is often enough for a
+	// short soak to include deletions.
 	soakDeletes = 20
-	// soakSettle is how long after the end everything may take to be right.
-	soakSettle = 2 * time.Minute
+	// soakSettleTimeout is how long the views have to converge after the last change.
+	soakSettleTimeout = 2 * time.Minute
 )
 
-// measureSoak does random things for a while, with the API server replaced
-// meanwhile, and compares what an informer holds at the end with the truth.
+// measureSoak makes random changes while it restarts the API server. It then checks that an
+// informer's cache matches the expected state.
 func measureSoak(ctx context.Context, c *cluster, s settings, r *report) error {
-	if err := c.prepared(ctx, largeNamespace, largeShape); err != nil {
+	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -55,48 +55,48 @@ func measureSoak(ctx context.Context, c *cluster, s settings, r *report) error {
 	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 		return errors.New("the informer never synced")
 	}
-	soak := &soak{c: c, victims: victims, rand: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0)), gone: map[string]bool{}}
+	soak := &soak{c: c, victims: victims, rand: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0)), deleted: map[string]bool{}}
 	if err := soak.run(ctx, s.soak); err != nil {
 		return err
 	}
-	if soak.replaced == 0 || len(soak.gone) == 0 {
-		return fmt.Errorf("%s was too short: %d replaced servers, %d deleted checkpoints", s.soak, soak.replaced, len(soak.gone))
+	if soak.restarts == 0 || len(soak.deleted) == 0 {
+		return fmt.Errorf("soak of %s was too short: %d restarts, %d deleted checkpoints", s.soak, soak.restarts, len(soak.deleted))
 	}
-	err = owncluster.Poll(ctx, "the informer's store to equal the truth", soakSettle, func(ctx context.Context) error {
+	err = owncluster.Poll(ctx, "the informer cache to match the expected state", soakSettleTimeout, func(ctx context.Context) error {
 		return soak.compare(ctx, informer.GetStore())
 	})
 	if err != nil {
 		return err
 	}
-	say("  %s: %d changes of files, %d deleted checkpoints, %d replaced servers; the informer's store equals the truth", s.soak, soak.flips, len(soak.gone), soak.replaced)
+	logf("  %s: %d file changes, %d deleted checkpoints, %d restarts; the informer cache matches the expected state", s.soak, soak.flips, len(soak.deleted), soak.restarts)
 	r.add(target{name: "soak-differences", value: 0, bound: 0, relation: equal})
 	return nil
 }
 
-// soak is what was done so far.
+// soak tracks the changes made during the soak benchmark.
 type soak struct {
 	c       *cluster
 	victims []*victim
 	rand    *rand.Rand
-	gone    map[string]bool
+	deleted map[string]bool
 	flips   int
-	// replaced is how often the API server was ended.
-	replaced int
+	// restarts counts the API server restarts.
+	restarts int
 }
 
-// run changes objects while the API server is replaced, so that some change while
-// it is down.
+// run changes objects concurrently with the restarts, so that some changes happen while the API
+// server is down.
 func (k *soak) run(ctx context.Context, duration time.Duration) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return k.replace(ctx, duration) })
+	group.Go(func() error { return k.restartRepeatedly(ctx, duration) })
 	group.Go(func() error {
 		started := time.Now()
 		p := progress{what: "seconds of soaking", total: int(duration.Seconds())}
 		for time.Since(started) < duration {
-			if err := k.act(ctx); err != nil {
+			if err := k.changeRandomly(ctx); err != nil {
 				return err
 			}
-			p.at(int(time.Since(started).Seconds()))
+			p.update(int(time.Since(started).Seconds()))
 			if err := wait(ctx, time.Duration(k.rand.Int64N(int64(2*soakInterval)))); err != nil {
 				return err
 			}
@@ -106,46 +106,46 @@ func (k *soak) run(ctx context.Context, duration time.Duration) error {
 	return group.Wait()
 }
 
-// replace ends the API server again and again, suddenly and gracefully in turn.
-func (k *soak) replace(ctx context.Context, duration time.Duration) error {
-	life := min(soakLife, duration/3)
+// restartRepeatedly alternates between killing the API server and restarting it gracefully.
+func (k *soak) restartRepeatedly(ctx context.Context, duration time.Duration) error {
+	life := min(soakRestartInterval, duration/3)
 	started := time.Now()
 	for time.Since(started)+life < duration {
 		if err := wait(ctx, life); err != nil {
 			return err
 		}
 		end := k.c.kill
-		if k.replaced%2 == 1 {
+		if k.restarts%2 == 1 {
 			end = k.c.restart
 		}
 		if err := end(ctx, largeNamespace); err != nil {
 			return err
 		}
-		k.replaced++
+		k.restarts++
 	}
 	return nil
 }
 
-// act tampers with a file or repairs it, or at times deletes a checkpoint.
-func (k *soak) act(ctx context.Context) error {
+// changeRandomly corrupts or repairs a random file. Occasionally it deletes a checkpoint instead.
+func (k *soak) changeRandomly(ctx context.Context) error {
 	v := k.victims[k.rand.IntN(len(k.victims))]
 	switch {
-	case k.gone[v.checkpoint]:
+	case k.deleted[v.checkpoint]:
 		return nil
-	case k.rand.IntN(soakDeletes) == 0 && len(k.gone) < len(k.victims)/2:
+	case k.rand.IntN(soakDeletes) == 0 && len(k.deleted) < len(k.victims)/2:
 		err := k.c.stored.HapticV1alpha1().HAProxyCfgs(largeNamespace).Delete(ctx, v.checkpoint, metav1.DeleteOptions{})
 		if err != nil {
 			return fmt.Errorf("deleting checkpoint %s: %w", v.checkpoint, err)
 		}
-		k.gone[v.checkpoint] = true
+		k.deleted[v.checkpoint] = true
 		return nil
 	}
 	k.flips++
 	return k.c.flip(ctx, v)
 }
 
-// compare requires the informer to have what a list has, to the version, and
-// each view to say what was done to its checkpoint.
+// compare checks that each view has the expected verdict, and that the informer cache equals a
+// fresh list, including resourceVersions.
 func (k *soak) compare(ctx context.Context, store cache.Store) error {
 	list, err := k.c.stored.RetainedV1alpha1().RetainedCheckpoints(largeNamespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -160,7 +160,7 @@ func (k *soak) compare(ctx context.Context, store cache.Store) error {
 		held[v.Name] = v
 	}
 	for _, v := range k.victims {
-		if !k.gone[v.checkpoint] {
+		if !k.deleted[v.checkpoint] {
 			want[v.checkpoint] = metav1.ConditionTrue
 			if v.tampered {
 				want[v.checkpoint] = metav1.ConditionFalse
@@ -174,10 +174,10 @@ func (k *soak) compare(ctx context.Context, store cache.Store) error {
 		got[v.Name] = meta.FindStatusCondition(v.Status.Conditions, views.ConditionVerified).Status
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		return fmt.Errorf("verdicts (-as done +as listed):\n%s", diff)
+		return fmt.Errorf("verdicts (-want +listed):\n%s", diff)
 	}
 	if diff := cmp.Diff(listed, held); diff != "" {
-		return fmt.Errorf("objects (-listed +held by the informer):\n%s", diff)
+		return fmt.Errorf("objects (-listed +informer cache):\n%s", diff)
 	}
 	return nil
 }

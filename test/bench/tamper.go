@@ -16,22 +16,23 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// tamperBoundMillis is of section 13 of the design.
+// tamperBoundMillis is the target for the p99 delay between a change to a stored file and the
+// update of its view.
 const tamperBoundMillis = 50
 
-// tamperLimit bounds one round.
-const tamperLimit = 30 * time.Second
+// tamperTimeout limits one round.
+const tamperTimeout = 30 * time.Second
 
-// arrival is an event and when this process had it.
+// arrival is a watch event and the time at which it was received.
 type arrival struct {
 	watch.Event
 	at time.Time
 }
 
-// measureTamper changes one byte of a stored map, and compares when a watcher of
-// the maps and a watcher of the views hear of it; then repairs it.
+// measureTamper changes one byte of a stored map and then repairs it. It measures the delay
+// between the watch event for the map and the one for the view.
 func measureTamper(ctx context.Context, c *cluster, s settings, r *report) error {
-	if err := c.prepared(ctx, largeNamespace, largeShape); err != nil {
+	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -60,19 +61,19 @@ func measureTamper(ctx context.Context, c *cluster, s settings, r *report) error
 			return fmt.Errorf("round %d, repairing %s: %w", round, object, err)
 		}
 		repaired = append(repaired, lag)
-		p.at(round + 1)
+		p.update(round + 1)
 	}
-	say("  tampering: median %s, p90 %s, p99 %s, maximum %s after the raw event", median(tampered), percentile(tampered, 0.9), percentile(tampered, 0.99), percentile(tampered, 1))
-	say("  repairing: median %s, p90 %s, p99 %s, maximum %s after the raw event", median(repaired), percentile(repaired, 0.9), percentile(repaired, 0.99), percentile(repaired, 1))
+	logf("  tampering: median %s, p90 %s, p99 %s, maximum %s after the map event", median(tampered), percentile(tampered, 0.9), percentile(tampered, 0.99), percentile(tampered, 1))
+	logf("  repairing: median %s, p90 %s, p99 %s, maximum %s after the map event", median(repaired), percentile(repaired, 0.9), percentile(repaired, 0.99), percentile(repaired, 1))
 	r.add(target{name: "tamper-to-view-p99", value: percentile(tampered, 0.99).Seconds() * 1e3, bound: tamperBoundMillis, unit: "ms", relation: ceiling})
 	return nil
 }
 
-// tampering is the two watches and what they started from.
+// tampering holds the watches on maps and views, and the initial list of checkpoints.
 type tampering struct {
 	c           *cluster
 	checkpoints []views.RetainedCheckpoint
-	// version is that of the list they are from.
+	// version is the resourceVersion of the checkpoint list.
 	version     string
 	maps, views <-chan arrival
 }
@@ -98,13 +99,13 @@ func (c *cluster) newTampering(ctx context.Context) (*tampering, error) {
 		rawWatch.Stop()
 		return nil, fmt.Errorf("watching the views: %w", err)
 	}
-	t.maps, t.views = timed(ctx, rawWatch), timed(ctx, viewWatch)
+	t.maps, t.views = timestampEvents(ctx, rawWatch), timestampEvents(ctx, viewWatch)
 	return t, nil
 }
 
-// timed notes when events arrive, however late they are read. It ends with ctx or
-// the watch, and closes its channel then.
-func timed(ctx context.Context, w watch.Interface) <-chan arrival {
+// timestampEvents records the arrival time of each watch event, independent of when the caller
+// reads it. The channel is closed when ctx is done or the watch ends.
+func timestampEvents(ctx context.Context, w watch.Interface) <-chan arrival {
 	out := make(chan arrival, 64)
 	go func() {
 		defer close(out)
@@ -128,10 +129,10 @@ func timed(ctx context.Context, w watch.Interface) <-chan arrival {
 	return out
 }
 
-// mapOf is the object that stores the first map of a checkpoint, and its content.
+// mapOf returns the object name and content of a checkpoint's first map.
 func (t *tampering) mapOf(ctx context.Context, v *views.RetainedCheckpoint) (name, content string, err error) {
-	for i := range v.Status.Artifacts {
-		a := &v.Status.Artifacts[i]
+	for i := range v.Status.StoredFiles {
+		a := &v.Status.StoredFiles[i]
 		if a.Object == nil || a.Object.Kind != stored.KindMapFile {
 			continue
 		}
@@ -144,10 +145,9 @@ func (t *tampering) mapOf(ctx context.Context, v *views.RetainedCheckpoint) (nam
 	return "", "", fmt.Errorf("checkpoint %s has no map", v.Name)
 }
 
-// change writes a map and returns by how much the watcher of the views was later
-// than the watcher of the maps.
+// change writes a map and returns the delay between the map's watch event and the view's.
 func (t *tampering) change(ctx context.Context, checkpoint, object, entries string, want metav1.ConditionStatus) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, tamperLimit)
+	ctx, cancel := context.WithTimeout(ctx, tamperTimeout)
 	defer cancel()
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"entries": entries}})
 	if err != nil {
@@ -162,7 +162,7 @@ func (t *tampering) change(ctx context.Context, checkpoint, object, entries stri
 		return o.Name == object && o.Spec.Entries == entries
 	})
 	if err != nil {
-		return 0, fmt.Errorf("waiting for the raw event: %w", err)
+		return 0, fmt.Errorf("waiting for the map event: %w", err)
 	}
 	seen, err := await(ctx, t.views, func(o *views.RetainedCheckpoint) bool {
 		return o.Name == checkpoint && meta.IsStatusConditionPresentAndEqual(o.Status.Conditions, views.ConditionVerified, want)
@@ -175,7 +175,7 @@ func (t *tampering) change(ctx context.Context, checkpoint, object, entries stri
 
 var errWatchEnded = errors.New("the watch ended")
 
-// await skips events until one matches, and tells when that came.
+// await discards events until one matches, and returns its arrival time.
 func await[O any](ctx context.Context, events <-chan arrival, matches func(O) bool) (time.Time, error) {
 	for {
 		select {

@@ -1,6 +1,6 @@
-# The template of the benchmarks, without a controller. Its outputs differ by generation, in the
-# configuration and in each of the five files, so that no two checkpoints share
-# anything. The number of rules sets the size of the configuration.
+# The template for the benchmarks. No controller serves it. The configuration and all five files
+# depend on the generation, so checkpoints share no objects. The number of rules sets the
+# configuration size.
 apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig
 metadata:
@@ -38,7 +38,7 @@ spec:
         {{ printf "203.0.113.%d/32 # rule %08d of generation %08d" (mod $i 256) $i (int $.generation) }}
         {{- end }}
   sslCertificates:
-    # As large as a certificate with its chain and key, and nothing else of one.
+    # Filler with the size of a certificate, chain and key. It is not a valid certificate.
     site.pem:
       template: |
         -----BEGIN BENCHMARK-----

@@ -14,10 +14,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 )
 
-// termLimit bounds what is done in one term.
-const termLimit = 2 * time.Minute
+// termTimeout limits the duration of a benchmark's leadership term.
+const termTimeout = 2 * time.Minute
 
-// newTemplate stores a template of which only name and UID matter.
+// newTemplate creates a template. The benchmarks only use its name and UID.
 func (c *cluster) newTemplate(ctx context.Context, o *outputs, name string) (*v1alpha1.HAProxyTemplateConfig, error) {
 	template := o.template.DeepCopy()
 	template.Namespace, template.Name = termNamespace, name
@@ -28,43 +28,43 @@ func (c *cluster) newTemplate(ctx context.Context, o *outputs, name string) (*v1
 	return template, nil
 }
 
-// lead wins a real term for a template and does something in it, with requests
-// counted as in counting.
+// lead runs a real leader election for the template and calls do during the term. Its client
+// records requests; see recordingConfig.
 func (c *cluster) lead(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, do func(context.Context, *election.Term) error) error {
-	core, err := kubernetes.NewForConfig(counting(c.config))
+	core, err := kubernetes.NewForConfig(recordingConfig(c.config))
 	if err != nil {
-		return fmt.Errorf("making a counting client: %w", err)
+		return fmt.Errorf("creating Kubernetes client: %w", err)
 	}
-	ctx, stop := context.WithTimeout(ctx, termLimit)
+	ctx, stop := context.WithTimeout(ctx, termTimeout)
 	defer stop()
-	l := &leader{do: do, stop: stop, err: fmt.Errorf("no term within %s", termLimit)}
+	l := &leader{do: do, stop: stop, err: fmt.Errorf("leadership was not acquired within %s", termTimeout)}
 	e, err := election.New(election.SettingsFor(template, election.NewIdentity("bench")),
 		core.CoordinationV1().Leases(termNamespace), c.stored.HapticV1alpha1().HAProxyTemplateConfigs(termNamespace),
 		l, election.NewMetrics(prometheus.NewRegistry()))
 	if err != nil {
 		return err
 	}
-	// The election's own log lines are not about the measurement.
+	// Discard the election's logs, which are irrelevant to the measurement.
 	if err := e.Run(klog.NewContext(ctx, klog.Logger{})); err != nil {
 		return err
 	}
 	return l.err
 }
 
-// leader does one thing in its first term and stops the election.
+// leader runs one function in its first term and then stops the election.
 type leader struct {
 	do   func(context.Context, *election.Term) error
 	stop context.CancelFunc
 	err  error
 }
 
-// Announce has no agent to tell.
+// Announce does nothing, because there are no agents.
 func (*leader) Announce(context.Context, *election.Term) []uint64 { return nil }
 
-// Drain has nothing under way.
+// Drain does nothing, because no work is pending.
 func (*leader) Drain(context.Context, *election.Term) {}
 
-// Lead does it.
+// Lead runs the function and stops the election.
 func (l *leader) Lead(ctx context.Context, term *election.Term) {
 	defer l.stop()
 	l.err = l.do(ctx, term)

@@ -17,26 +17,27 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
 )
 
-// verificationBound is of section 13 of the design: the format needs two passes
-// of SHA-256, so 0.5 cannot be reached.
+// verificationBound is the minimum verification throughput relative to plain SHA-256. The format
+// requires two SHA-256 passes, so the ratio is always below 0.5.
 const verificationBound = 0.4
 
-// verificationRounds is how often each side is measured, in turns.
+// verificationRounds is the number of times that hashing and verification are each measured.
 const verificationRounds = 5
 
-// Shapes of the outputs that are verified: much content and a plan of usual size,
-// less of it, what the other benchmarks store, and the plan of a large fleet.
+// Shapes for the verification benchmark. contentShape has a lot of content and a typical plan, and
+// is the one with a target. smallerShape has fewer files. routesShape has the plan of a large
+// fleet.
 var (
-	contentShape = shape{configurationBytes: 960 << 10, backends: 64, blocked: 1024, more: 100}
-	smallerShape = shape{configurationBytes: 960 << 10, backends: 64, blocked: 1024}
-	routesShape  = shape{backends: 3000, blocked: 1}
+	contentShape = shape{configurationBytes: 960 << 10, backends: 64, blocklistLines: 1024, extraFiles: 100}
+	smallerShape = shape{configurationBytes: 960 << 10, backends: 64, blocklistLines: 1024}
+	routesShape  = shape{backends: 3000, blocklistLines: 1}
 )
 
-// measureVerification runs in this process, on one core.
+// measureVerification measures verification throughput in this process, on one core.
 func measureVerification(ctx context.Context, _ *cluster, s settings, r *report) error {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	content, err := newSubject(ctx, contentShape)
@@ -44,7 +45,7 @@ func measureVerification(ctx context.Context, _ *cluster, s settings, r *report)
 		return err
 	}
 	if content.plan >= 64<<10 {
-		return fmt.Errorf("the plan of the measured output has %d bytes, which the target does not allow", content.plan)
+		return fmt.Errorf("the plan has %d bytes, but the target assumes less than 64 KiB", content.plan)
 	}
 	stop, err := profileSelf(s.profiles, "verification")
 	if err != nil {
@@ -68,23 +69,23 @@ func measureVerification(ctx context.Context, _ *cluster, s settings, r *report)
 	if err != nil {
 		return err
 	}
-	times, err := processorTimes(func() { checkpoint.IngestCheckpoint(routes.payloadOnly) })
+	times, err := cpuTimes(func() { checkpoint.SummarizeCheckpoint(routes.payloadOnly) })
 	if err != nil {
 		return err
 	}
-	say("  payload of %d backends decoded at %.0f MB/s of %d bytes", routesShape.backends, float64(routes.payload)/times[0].Seconds()/1e6, routes.payload)
+	logf("  payload of %d backends decoded at %.0f MB/s of %d bytes", routesShape.backends, float64(routes.payload)/times[0].Seconds()/1e6, routes.payload)
 	r.add(target{name: "verification-throughput", value: ratio, bound: verificationBound, unit: "x", relation: floor})
 	return nil
 }
 
-// subject is a stored checkpoint to verify.
+// subject is a stored checkpoint whose verification is measured.
 type subject struct {
 	bundle checkpoint.Bundle
-	// content is the configuration and the artifacts but maps, uncompressed.
+	// content is the uncompressed configuration and all artifacts except maps.
 	content []byte
-	// plan is the size of the plan's JSON, payload that of plan and backend lines.
+	// plan is the size of the plan's JSON in bytes. payload also includes the backend lines.
 	plan, payload int64
-	// payloadOnly has the payload and next to nothing else.
+	// payloadOnly is a copy with minimal content, used to measure payload decoding alone.
 	payloadOnly *checkpoint.StoredCheckpoint
 }
 
@@ -105,16 +106,16 @@ func newSubject(ctx context.Context, s shape) (*subject, error) {
 	}
 	f := &subject{bundle: checkpoint.Bundle{
 		Template:   checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
-		Checkpoint: record.Checkpoint(set.checkpoint),
+		Checkpoint: convert.Checkpoint(set.checkpoint),
 	}}
 	for _, o := range set.maps {
-		f.bundle.Children = append(f.bundle.Children, record.MapFile(o))
+		f.bundle.Children = append(f.bundle.Children, convert.MapFile(o))
 	}
 	for _, o := range set.files {
-		f.bundle.Children = append(f.bundle.Children, record.GeneralFile(o))
+		f.bundle.Children = append(f.bundle.Children, convert.GeneralFile(o))
 	}
 	for _, o := range set.secrets {
-		f.bundle.Children = append(f.bundle.Children, record.Secret(o))
+		f.bundle.Children = append(f.bundle.Children, convert.Secret(o))
 	}
 	return f, f.measure(output)
 }
@@ -141,20 +142,21 @@ func (f *subject) measure(output *checkpoint.Output) error {
 	return nil
 }
 
-var errNotSound = errors.New("what is measured does not verify")
+var errNotVerified = errors.New("the benchmark checkpoint failed verification")
 
-// compare is the rate of verification to that of SHA-256, over the content.
+// compare returns the verification throughput divided by the SHA-256 throughput for the same
+// content.
 func (f *subject) compare() (float64, error) {
-	if verdict := f.bundle.Judge(); verdict.State != checkpoint.Verified {
-		return 0, fmt.Errorf("%w: %s: %s", errNotSound, verdict.Reason, verdict.Message)
+	if verdict := f.bundle.VerifyOnly(); verdict.State != checkpoint.Verified {
+		return 0, fmt.Errorf("%w: %s: %s", errNotVerified, verdict.Reason, verdict.Message)
 	}
 	size := float64(len(f.content))
 	var found, hashing, verifying, decoding []float64
 	for range verificationRounds {
-		times, err := processorTimes(
+		times, err := cpuTimes(
 			func() { sha256.Sum256(f.content) },
-			func() { f.bundle.Judge() },
-			func() { checkpoint.IngestCheckpoint(f.payloadOnly) },
+			func() { f.bundle.VerifyOnly() },
+			func() { checkpoint.SummarizeCheckpoint(f.payloadOnly) },
 		)
 		if err != nil {
 			return 0, err
@@ -164,24 +166,23 @@ func (f *subject) compare() (float64, error) {
 		decoding = append(decoding, times[2].Seconds()/times[1].Seconds())
 		found = append(found, times[0].Seconds()/times[1].Seconds())
 	}
-	say("  %d bytes with a plan of %d bytes: SHA-256 %.0f MB/s, verification %.0f MB/s (%.0f %% of it decodes the payload), ratio %.3f (%.3f to %.3f)",
+	logf("  %d bytes with a plan of %d bytes: SHA-256 %.0f MB/s, verification %.0f MB/s (%.0f %% of it decodes the payload), ratio %.3f (%.3f to %.3f)",
 		len(f.content), f.plan, median(hashing)/1e6, median(verifying)/1e6, median(decoding)*100, median(found), percentile(found, 0), percentile(found, 1))
 	return median(found), nil
 }
 
-// processorTimes are the processor times that each of the functions takes on
-// average, garbage collection included. They take turns, and what a busy machine
-// does in between does not count.
-func processorTimes(functions ...func()) ([]time.Duration, error) {
+// cpuTimes returns the average CPU time of each function, including garbage collection. The
+// functions run alternately. CPU time is less sensitive to other load than wall time.
+func cpuTimes(functions ...func()) ([]time.Duration, error) {
 	sums := make([]time.Duration, len(functions))
 	var failed error
 	result := testing.Benchmark(func(b *testing.B) {
 		clear(sums)
 		for b.Loop() {
 			for i, do := range functions {
-				before, err := processorTime()
+				before, err := cpuTime()
 				do()
-				after, err2 := processorTime()
+				after, err2 := cpuTime()
 				failed = errors.Join(failed, err, err2)
 				sums[i] += after - before
 			}
@@ -196,8 +197,8 @@ func processorTimes(functions ...func()) ([]time.Duration, error) {
 	return sums, failed
 }
 
-// processorTime is what this process has used so far.
-func processorTime() (time.Duration, error) {
+// cpuTime returns the user and system CPU time that this process has used.
+func cpuTime() (time.Duration, error) {
 	var used unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &used); err != nil {
 		return 0, fmt.Errorf("reading processor time: %w", err)
@@ -205,14 +206,15 @@ func processorTime() (time.Duration, error) {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano()), nil
 }
 
-// profileSelf profiles this process until stop is called, if a directory is given.
+// profileSelf writes a CPU profile of this process to dir until stop is called. It does nothing if
+// dir is empty.
 func profileSelf(dir, name string) (stop func(), err error) {
 	if dir == "" {
 		return func() {}, nil
 	}
 	file, err := os.Create(filepath.Join(dir, name+".pprof"))
 	if err != nil {
-		return nil, fmt.Errorf("keeping a profile: %w", err)
+		return nil, fmt.Errorf("saving a profile: %w", err)
 	}
 	if err := pprof.StartCPUProfile(file); err != nil {
 		return nil, errors.Join(fmt.Errorf("starting a profile: %w", err), file.Close())

@@ -22,29 +22,29 @@ import (
 const (
 	watcherCount     = 200
 	changesPerSecond = 50
-	// changesFloor is the part of them that must have been made.
+	// changesFloor is the fraction of changesPerSecond that must be achieved.
 	changesFloor    = 0.95
 	watchersChanges = 20 * changesPerSecond
-	// watchersVictims are changed in turn, so that no object is changed twice
-	// before every watcher has heard of the first time.
+	// watchersVictims is the number of checkpoints that are changed round-robin. It is large
+	// enough for every watcher to see a change before the same object changes again.
 	watchersVictims = 250
-	// arriveLimit is how long after the last change its events may come.
-	arriveLimit = time.Minute
-	// writers is how many changes may be on their way at once: those of a second.
+	// deliveryTimeout is how long to wait for events after the last change.
+	deliveryTimeout = time.Minute
+	// writers limits the concurrent writes to one second's worth.
 	writers = changesPerSecond
 )
 
-// victim is a checkpoint and a file of it to change.
+// victim is a checkpoint and the map file in it that gets corrupted and repaired.
 type victim struct {
 	checkpoint, object, entries string
 	tampered                    bool
 }
 
-// measureWatchers has many watchers of the views while files are tampered with
-// and repaired all the time. Every change of a file changes one view, so every
-// watcher must hear of every change exactly once.
+// measureWatchers opens many watches on the views while files are continuously corrupted and
+// repaired. Each file change updates one view, so every watcher must receive exactly one event for
+// it.
 func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) error {
-	if err := c.prepared(ctx, largeNamespace, largeShape); err != nil {
+	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -57,7 +57,7 @@ func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) err
 	if err != nil {
 		return err
 	}
-	watching := &watching{want: watchersChanges * watcherCount, heard: make(chan struct{})}
+	times := &eventTimes{want: watchersChanges * watcherCount, allReceived: make(chan struct{})}
 	var listeners sync.WaitGroup
 	defer listeners.Wait()
 	defer cancel()
@@ -68,29 +68,29 @@ func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) err
 		if err != nil {
 			return fmt.Errorf("opening watch %d: %w", i, err)
 		}
-		listeners.Go(func() { watching.listen(ctx, i, events) })
+		listeners.Go(func() { times.listen(ctx, i, events) })
 	}
-	listeners.Go(func() { watching.listenRaw(t.maps) })
+	listeners.Go(func() { times.listenRaw(t.maps) })
 	listeners.Go(func() {
-		for range t.views { // it must be read
+		for range t.views { // drain the unused watch
 		}
 	})
-	say("  %d watchers, %d changes a second", watcherCount, changesPerSecond)
+	logf("  %d watchers, %d changes a second", watcherCount, changesPerSecond)
 	rate, err := c.changeAll(ctx, victims, watchersChanges)
 	if err != nil {
 		return err
 	}
 	r.add(target{name: "watchers-200-changes", value: rate, bound: changesFloor * changesPerSecond, unit: "/s", relation: floor})
 	select {
-	case <-watching.heard:
-	case <-time.After(arriveLimit):
+	case <-times.allReceived:
+	case <-time.After(deliveryTimeout):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return watching.report(victims, r)
+	return times.report(victims, r)
 }
 
-// victims are checkpoints with the first map of each.
+// victims returns the first count checkpoints, each with its first map.
 func (t *tampering) victims(ctx context.Context, count int) ([]*victim, error) {
 	var found []*victim
 	for i := range count {
@@ -103,7 +103,7 @@ func (t *tampering) victims(ctx context.Context, count int) ([]*victim, error) {
 	return found, nil
 }
 
-// flip tampers with the file of a victim, or repairs it.
+// flip corrupts the victim's file, or repairs it if it is already corrupted.
 func (c *cluster) flip(ctx context.Context, v *victim) error {
 	entries := []byte(v.entries)
 	if !v.tampered {
@@ -121,7 +121,7 @@ func (c *cluster) flip(ctx context.Context, v *victim) error {
 	return nil
 }
 
-// changeAll flips victims in turn at the rate, and tells what became of it.
+// changeAll flips the victims round-robin at changesPerSecond, and returns the achieved rate.
 func (c *cluster) changeAll(ctx context.Context, victims []*victim, changes int) (perSecond float64, err error) {
 	ticker := time.NewTicker(time.Second / changesPerSecond)
 	defer ticker.Stop()
@@ -143,21 +143,21 @@ func (c *cluster) changeAll(ctx context.Context, victims []*victim, changes int)
 	return float64(changes) / time.Since(started).Seconds(), nil
 }
 
-// watching collects when events came: of the files, and of the views at every
-// watcher, in the order in which they came for each object.
-type watching struct {
-	mu       sync.Mutex
-	raw      map[string][]time.Time
-	seen     [watcherCount]map[string][]time.Time
-	versions [watcherCount]map[string]bool
-	doubled  int
-	ended    int
-	count    int
-	want     int
-	heard    chan struct{}
+// eventTimes records when the events for each object arrived, both for the map files and for the
+// views at every watcher.
+type eventTimes struct {
+	mu          sync.Mutex
+	raw         map[string][]time.Time
+	seen        [watcherCount]map[string][]time.Time
+	versions    [watcherCount]map[string]bool
+	duplicates  int
+	failures    int
+	count       int
+	want        int
+	allReceived chan struct{}
 }
 
-func (w *watching) listenRaw(events <-chan arrival) {
+func (w *eventTimes) listenRaw(events <-chan arrival) {
 	for e := range events {
 		if o, ok := e.Object.(*stored.HAProxyMapFile); ok && e.Type == watch.Modified {
 			w.mu.Lock()
@@ -170,9 +170,9 @@ func (w *watching) listenRaw(events <-chan arrival) {
 	}
 }
 
-// glimpse is as much of an event as is counted. What clients do beyond that would take
-// the machine from the servers: 200 that decode whole views need more than they.
-type glimpse struct {
+// partialEvent decodes only the event fields that are counted. Decoding whole views in 200 clients
+// would use more CPU than the servers under test.
+type partialEvent struct {
 	Type   watch.EventType `json:"type"`
 	Object struct {
 		Metadata struct {
@@ -182,7 +182,7 @@ type glimpse struct {
 	} `json:"object"`
 }
 
-func (w *watching) listen(ctx context.Context, i int, events io.ReadCloser) {
+func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 	defer events.Close()
 	seen, versions := map[string][]time.Time{}, map[string]bool{}
 	w.mu.Lock()
@@ -190,7 +190,7 @@ func (w *watching) listen(ctx context.Context, i int, events io.ReadCloser) {
 	w.mu.Unlock()
 	decoder := json.NewDecoder(events)
 	for {
-		var e glimpse
+		var e partialEvent
 		err := decoder.Decode(&e)
 		at := time.Now()
 		if ctx.Err() != nil {
@@ -200,14 +200,14 @@ func (w *watching) listen(ctx context.Context, i int, events io.ReadCloser) {
 		view := e.Object.Metadata
 		switch {
 		case err != nil || e.Type == watch.Error:
-			w.ended++
+			w.failures++
 		case versions[view.Version]:
-			w.doubled++
+			w.duplicates++
 		case e.Type == watch.Modified:
 			versions[view.Version] = true
 			seen[view.Name] = append(seen[view.Name], at)
 			if w.count++; w.count == w.want {
-				close(w.heard)
+				close(w.allReceived)
 			}
 		}
 		w.mu.Unlock()
@@ -217,7 +217,7 @@ func (w *watching) listen(ctx context.Context, i int, events io.ReadCloser) {
 	}
 }
 
-func (w *watching) report(victims []*victim, r *report) error {
+func (w *eventTimes) report(victims []*victim, r *report) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var delays []time.Duration
@@ -236,9 +236,9 @@ func (w *watching) report(victims []*victim, r *report) error {
 	if len(delays) == 0 {
 		return errors.New("no event reached any watcher")
 	}
-	say("  %d changes at %d watchers: %d events, %d lost, %d doubled, %d errors; delay after the raw event: median %s, p99 %s, maximum %s",
-		changes, watcherCount, w.count, lost, w.doubled, w.ended,
+	logf("  %d changes at %d watchers: %d events, %d lost, %d duplicated, %d errors; delay after the map event: median %s, p99 %s, maximum %s",
+		changes, watcherCount, w.count, lost, w.duplicates, w.failures,
 		percentile(delays, 0.5).Round(time.Microsecond), percentile(delays, 0.99).Round(time.Microsecond), percentile(delays, 1).Round(time.Microsecond))
-	r.add(target{name: "watchers-200-events-lost", value: float64(lost + w.doubled + w.ended), bound: 0, unit: "", relation: equal})
+	r.add(target{name: "watchers-200-events-lost", value: float64(lost + w.duplicates + w.failures), bound: 0, unit: "", relation: equal})
 	return nil
 }

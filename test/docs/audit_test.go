@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestTheAuditLogsPolicyIsMounted: the component builds over an overlay, and the policy
-// comes to where the flag looks for it.
-func TestTheAuditLogsPolicyIsMounted(t *testing.T) {
+// TestAuditLogComponent_MountsPolicy checks that the audit-log component builds on top of an
+// overlay, and that it mounts the policy at the path given in --audit-policy-file.
+func TestAuditLogComponent_MountsPolicy(t *testing.T) {
 	manifests, err := filepath.Abs("../../manifests")
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestTheAuditLogsPolicyIsMounted(t *testing.T) {
 		`- mountPath: /etc/holdfast/audit\n +name: audit\n`, `- configMap:\n +name: holdfast-apiserver-audit-[a-z0-9]+\n +name: audit\n`,
 	} {
 		if !regexp.MustCompile(want).Match(out) {
-			t.Errorf("the overlay has nothing like %s", want)
+			t.Errorf("the built overlay does not match %s", want)
 		}
 	}
 }

@@ -9,18 +9,18 @@ import (
 	"testing"
 )
 
-// Command is a line of a document's shell block, and where it stands.
+// Command is one line of a shell code block in the documentation.
 type Command struct {
-	// Document is the file's base name, Heading the last one above the block.
+	// Document is the file's base name. Heading is the closest heading above the block.
 	Document, Heading string
-	// Line is as a reader would type it, remarks included.
+	// Line is the command as written, including any trailing comment.
 	Line string
 }
 
 func (c Command) String() string { return c.Document + ": " + c.Line }
 
-// Commands are the lines of all shell blocks, document by document, below the root
-// of the repository.
+// Commands returns the lines of all shell code blocks in docs/*.md, README.md and CONTRIBUTING.md,
+// in document order. root is the repository root.
 func Commands(root string) ([]Command, error) {
 	documents, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil {
@@ -37,30 +37,51 @@ func Commands(root string) ([]Command, error) {
 	return found, nil
 }
 
-// Find returns the commands that are wanted, of which there must be one, for tests two
-// directories below the root.
+// Find returns the commands that match wanted, and fails the test if there are none. The working
+// directory must be inside the repository's root module.
 func Find(t testing.TB, wanted func(Command) bool) []Command {
 	t.Helper()
-	found, err := Commands("../..")
+	found, err := Commands(moduleRoot(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	found = slices.DeleteFunc(found, func(c Command) bool { return !wanted(c) })
 	if len(found) == 0 {
-		t.Fatal("no document has the commands that are to be tried")
+		t.Fatal("no matching command found in the documentation")
 	}
 	return found
 }
 
-// Below is for the commands under one heading of one document.
-func Below(document, heading string) func(Command) bool {
+// moduleRoot returns the closest directory, from the working directory upwards, that
+// contains a go.mod file.
+func moduleRoot(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return dir
+		}
+		parent := filepath.Dir(dir)
+		if parent == dir {
+			t.Fatal("found no go.mod above the working directory")
+		}
+		dir = parent
+	}
+}
+
+// UnderHeading returns a filter for Find that matches the commands under one heading of one
+// document.
+func UnderHeading(document, heading string) func(Command) bool {
 	return func(c Command) bool { return c.Document == document && c.Heading == heading }
 }
 
 func commandsOf(document, text string) []Command {
 	var found []Command
 	at := Command{Document: document}
-	fence := "" // the language of the block that a line is in, behind its fence
+	fence := "" // the opening fence of the current code block, or "" outside a block
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		switch {

@@ -9,22 +9,22 @@ import (
 	"testing"
 )
 
-// command is one kubectl command of a document, and where it stands.
+// command is a kubectl command and the document that contains it.
 type command struct {
 	where string
 	args  []string
 }
 
-// runElsewhere are plugins whose commands kubectl itself cannot parse. Those of
-// "kubectl retained" are run in cmd/kubectl-retained, each of them.
-var runElsewhere = map[string]bool{"retained": true, "krew": true}
+// plugins are the kubectl plugins, whose flags kubectl itself cannot parse. The tests in
+// cmd/kubectl-retained run every documented "kubectl retained" command.
+var plugins = map[string]bool{"retained": true, "krew": true}
 
 var (
-	between = regexp.MustCompile(`\|\||&&|[|;]`)
-	inText  = regexp.MustCompile("(?s)`kubectl ([^`]+)`")
+	shellSeparator = regexp.MustCompile(`\|\||&&|[|;]`)
+	inlineCommand  = regexp.MustCompile("(?s)`kubectl ([^`]+)`")
 )
 
-// commands are the kubectl commands of all documents, in code blocks and in the text.
+// commands returns the kubectl commands of all documents, from code blocks and inline code.
 func commands(t *testing.T) []command {
 	t.Helper()
 	lines, err := Commands("../..")
@@ -34,7 +34,7 @@ func commands(t *testing.T) []command {
 	var found []command
 	for _, c := range lines {
 		line, _, _ := strings.Cut(c.Line, " #")
-		for _, part := range between.Split(line, -1) {
+		for _, part := range shellSeparator.Split(line, -1) {
 			rest, isKubectl := strings.CutPrefix(strings.TrimSpace(part), "kubectl ")
 			if !isKubectl {
 				continue
@@ -53,14 +53,15 @@ func commands(t *testing.T) []command {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, match := range inText.FindAllStringSubmatch(string(raw), -1) {
+		for _, match := range inlineCommand.FindAllStringSubmatch(string(raw), -1) {
 			found = append(found, command{where: filepath.Base(document), args: strings.Fields(match[1])})
 		}
 	}
 	return found
 }
 
-// kubectl is the one of the development cluster, or any other.
+// kubectl returns the path of bin/kubectl, or else of the kubectl on PATH. It skips the test if
+// neither exists.
 func kubectl(t *testing.T) string {
 	t.Helper()
 	built, err := filepath.Abs("../../bin/kubectl")
@@ -72,14 +73,14 @@ func kubectl(t *testing.T) string {
 	}
 	path, err := exec.LookPath("kubectl")
 	if err != nil {
-		t.Skip("there is no kubectl: make build makes one")
+		t.Skip("kubectl not found; run make build to build bin/kubectl")
 	}
 	return path
 }
 
-// problem is what kubectl says of a command's flags, which it reads before it shows
-// the help.
-func problem(t *testing.T, kubectl string, args []string) string {
+// parseError returns kubectl's output if it rejects the command, and "" otherwise. It appends
+// --help, so kubectl parses the flags without running the command.
+func parseError(t *testing.T, kubectl string, args []string) string {
 	t.Helper()
 	run := exec.CommandContext(t.Context(), kubectl, append(append([]string{}, args...), "--help")...)
 	run.Env = append(os.Environ(), "KUBECONFIG="+os.DevNull)
@@ -91,18 +92,18 @@ func problem(t *testing.T, kubectl string, args []string) string {
 	return text
 }
 
-// TestEveryKubectlCommandParses: commands and flags that do not exist are found
-// before a reader finds them at night.
-func TestEveryKubectlCommandParses(t *testing.T) {
+// TestDocumentedCommands_Parse finds kubectl commands and flags in the documentation that do not
+// exist.
+func TestDocumentedCommands_Parse(t *testing.T) {
 	binary, tried, seen := kubectl(t), 0, map[string]bool{}
 	for _, c := range commands(t) {
-		if line := strings.Join(c.args, " "); runElsewhere[c.args[0]] || seen[line] {
+		if line := strings.Join(c.args, " "); plugins[c.args[0]] || seen[line] {
 			continue
 		} else {
 			seen[line] = true
 		}
 		tried++
-		if text := problem(t, binary, c.args); text != "" {
+		if text := parseError(t, binary, c.args); text != "" {
 			t.Errorf("%s: kubectl %s:\n%.300s", c.where, strings.Join(c.args, " "), text)
 		}
 	}
@@ -110,30 +111,31 @@ func TestEveryKubectlCommandParses(t *testing.T) {
 		t.Errorf("only %d commands were found", tried)
 	}
 	for _, wrong := range [][]string{{"get", "pods", "--none"}, {"frobnicate", "pods"}} {
-		if problem(t, binary, wrong) == "" {
-			t.Errorf("kubectl %v passes", wrong)
+		if parseError(t, binary, wrong) == "" {
+			t.Errorf("kubectl %v was accepted, so this test cannot detect errors", wrong)
 		}
 	}
 }
 
-// builtin are the resources of Kubernetes that documents name.
+// builtin lists the Kubernetes resources that the documentation mentions.
 var builtin = map[string]bool{
 	"all": true, "apiservice": true, "deployment": true, "events": true, "leases": true, "nodes": true, "ns": true,
 	"pod": true, "pods": true, "secrets": true, "namespace": true, "ingress": true, "endpointslices": true,
 	"lease": true, "secret": true, "configmap": true, "service": true, "crd": true, "job": true, "validatingwebhookconfiguration": true,
+	"rolebindings": true, "clusterrolebindings": true,
 }
 
-// TestResourcesAndFilesOfCommandsExist: our short names are declared, and what is
-// applied is in the repository.
-func TestResourcesAndFilesOfCommandsExist(t *testing.T) {
-	declared := resources(t)
+// TestDocumentedCommands_ResourcesAndFilesExist checks that every resource name in a documented
+// command is declared, and that every path under manifests/ exists.
+func TestDocumentedCommands_ResourcesAndFilesExist(t *testing.T) {
+	declared := resourceNames(t)
 	for _, c := range commands(t) {
 		where := c.where + ": kubectl " + strings.Join(c.args, " ")
 		if c.args[0] == "get" && len(c.args) > 1 && !strings.HasPrefix(c.args[1], "-") {
 			for name := range strings.SplitSeq(c.args[1], ",") {
 				name, _, _ = strings.Cut(name, "/")
 				if !builtin[name] && !declared[name] {
-					t.Errorf("%s: there is no resource %s", where, name)
+					t.Errorf("%s: unknown resource %s", where, name)
 				}
 			}
 		}
@@ -147,13 +149,13 @@ func TestResourcesAndFilesOfCommandsExist(t *testing.T) {
 	}
 }
 
-// resources are the names under which our kinds can be asked for.
-func resources(t *testing.T) map[string]bool {
+// resourceNames returns the plural, singular and short names of our CRDs and aggregated resources.
+func resourceNames(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
 	files, err := filepath.Glob("../../manifests/base/crd/*_*.yaml")
 	if err != nil || len(files) == 0 {
-		t.Fatal("no definitions", err)
+		t.Fatal("found no CRD manifests", err)
 	}
 	names := regexp.MustCompile(`(?m)^    (?:plural|singular): (\S+)$|^    - (\S+)$`)
 	for _, file := range files {
@@ -165,10 +167,10 @@ func resources(t *testing.T) map[string]bool {
 			found[match[1]+match[2]] = true
 		}
 	}
-	served := regexp.MustCompile(`(?:views\.Resource\(|singular: +|short: +\[\]string\{)"([a-z]+)"`)
-	files, err = filepath.Glob("../../pkg/registry/*.go")
+	served := regexp.MustCompile(`(?:views\.Resource\(|SingularName: +|ShortNames: +\[\]string\{)"([a-z]+)"`)
+	files, err = filepath.Glob("../../pkg/registry/*/storage.go")
 	if err != nil || len(files) == 0 {
-		t.Fatal("no storage", err)
+		t.Fatal("found no Go files in pkg/registry", err)
 	}
 	for _, file := range files {
 		raw, err := os.ReadFile(file)

@@ -13,20 +13,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/httpsource"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/views/viewfeed"
 	"github.com/holdfast-project/holdfast/pkg/controller"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/httpsource"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
-	"github.com/holdfast-project/holdfast/pkg/controller/render"
-	"github.com/holdfast-project/holdfast/pkg/viewfeed"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 const monitoring = "../../manifests/components/monitoring/"
 
-// describer is a registerer that notes the whole names of what is registered. A
-// registry would tell of a vector only what has been counted.
-type describer struct {
+// kubeletMetric reports the memory of HAProxy. The agent cannot, because it has its own PID
+// namespace.
+const kubeletMetric = "container_memory_working_set_bytes"
+
+// nameRecorder is a prometheus.Registerer that records the full names of registered metrics. A
+// real registry would omit vectors that have no samples yet.
+type nameRecorder struct {
 	names map[string]bool
 }
 
@@ -35,7 +40,7 @@ var (
 	histogram = []string{"_bucket", "_sum", "_count"}
 )
 
-func (d *describer) Register(c prometheus.Collector) error {
+func (d *nameRecorder) Register(c prometheus.Collector) error {
 	described := make(chan *prometheus.Desc, 16)
 	go func() { defer close(described); c.Describe(described) }()
 	_, isHistogram := c.(prometheus.Histogram)
@@ -49,7 +54,7 @@ func (d *describer) Register(c prometheus.Collector) error {
 	return nil
 }
 
-func (d *describer) MustRegister(all ...prometheus.Collector) {
+func (d *nameRecorder) MustRegister(all ...prometheus.Collector) {
 	for _, c := range all {
 		if err := d.Register(c); err != nil {
 			panic(err)
@@ -57,12 +62,12 @@ func (d *describer) MustRegister(all ...prometheus.Collector) {
 	}
 }
 
-func (d *describer) Unregister(prometheus.Collector) bool { return false }
+func (d *nameRecorder) Unregister(prometheus.Collector) bool { return false }
 
-// registered are the metrics of all binaries, by the names under which they are scraped.
-func registered(t *testing.T) map[string]bool {
+// registeredMetrics returns the metric names of all binaries, as Prometheus scrapes them.
+func registeredMetrics(t *testing.T) map[string]bool {
 	t.Helper()
-	d := &describer{names: map[string]bool{}}
+	d := &nameRecorder{names: map[string]bool{}}
 	controller.NewMetrics(d)
 	election.NewMetrics(d)
 	httpsource.NewMetrics(d)
@@ -70,14 +75,14 @@ func registered(t *testing.T) map[string]bool {
 	d.MustRegister(render.NewInputs(t.Context(), render.InputsConfig{}))
 	fleet.NewMetrics(d)
 	viewfeed.NewMetrics(d)
-	// Those of agents are made inside their package.
-	raw, err := os.ReadFile("../../pkg/agent/server/metrics.go")
+	// The agent's metrics constructor is not exported, so read the names from its source.
+	raw, err := os.ReadFile("../../internal/agent/server/metrics.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	agents := regexp.MustCompile(`(?:counter|gauge)\("([a-z_]+)"`).FindAllStringSubmatch(string(raw), -1)
 	if len(agents) < 8 || !strings.Contains(string(raw), `Namespace: "holdfast", Subsystem: "agent"`) {
-		t.Fatalf("the agent's metrics are declared in another way: %v", agents)
+		t.Fatalf("the agent's metrics.go no longer matches the pattern that this test expects; found %v", agents)
 	}
 	for _, match := range agents {
 		d.names["holdfast_agent_"+match[1]] = true
@@ -85,7 +90,7 @@ func registered(t *testing.T) map[string]bool {
 	return d.names
 }
 
-// panel is as much of a dashboard as is looked at.
+// panel holds the fields of a Grafana panel that the tests inspect.
 type panel struct {
 	ID      int    `json:"id"`
 	Title   string `json:"title"`
@@ -111,11 +116,11 @@ func panels(t *testing.T) []panel {
 	return dashboard.Panels
 }
 
-// TestTheDashboardShowsMetricsThatExist: every metric that is shown is registered by some
-// binary under its whole name. HAProxy's are compared with its own in package render.
-func TestTheDashboardShowsMetricsThatExist(t *testing.T) {
-	exists, ids := registered(t), map[int]bool{}
-	name := regexp.MustCompile(`\b(?:holdfast|haptic|haproxy)_[a-z_]+`)
+// TestDashboard_UsesRegisteredMetrics checks that some binary registers every metric that the
+// dashboard queries. The tests in internal/render check HAProxy's own metrics.
+func TestDashboard_UsesRegisteredMetrics(t *testing.T) {
+	exists, ids := registeredMetrics(t), map[int]bool{}
+	name := regexp.MustCompile(`\b(?:holdfast|haptic|haproxy|container)_[a-z_]+`)
 	queries := 0
 	for _, p := range panels(t) {
 		if ids[p.ID] {
@@ -123,17 +128,17 @@ func TestTheDashboardShowsMetricsThatExist(t *testing.T) {
 		}
 		ids[p.ID] = true
 		if p.GridPos.X+p.GridPos.W > 24 || p.Type != "row" && len(p.Targets) == 0 {
-			t.Errorf("panel %q is too wide or asks nothing", p.Title)
+			t.Errorf("panel %q is too wide or has no query", p.Title)
 		}
 		for _, target := range p.Targets {
 			queries++
 			found := name.FindAllString(target.Expr, -1)
 			if len(found) == 0 {
-				t.Errorf("panel %q asks for no metric: %s", p.Title, target.Expr)
+				t.Errorf("panel %q queries no known metric: %s", p.Title, target.Expr)
 			}
 			for _, metric := range found {
-				if !exists[metric] && !strings.HasPrefix(metric, "haproxy_") {
-					t.Errorf("panel %q shows %s, which nothing tells", p.Title, metric)
+				if !exists[metric] && !strings.HasPrefix(metric, "haproxy_") && metric != kubeletMetric {
+					t.Errorf("panel %q queries %s, which no binary registers", p.Title, metric)
 				}
 			}
 		}
@@ -143,14 +148,9 @@ func TestTheDashboardShowsMetricsThatExist(t *testing.T) {
 	}
 }
 
-// TestQueriesOfTheDashboardParse, with Prometheus's own tool.
-func TestQueriesOfTheDashboardParse(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil && os.Getenv("CI") != "" {
-		t.Fatal("promtool is not installed, and here it must be: hack/install-deps.sh says why")
-	} else if err != nil {
-		t.Skip("promtool is not installed: hack/install-deps.sh gets it where it can")
-	}
+// TestDashboard_QueriesParse validates the dashboard's PromQL with promtool.
+func TestDashboard_QueriesParse(t *testing.T) {
+	promtool := requires.Program(t, "promtool")
 	type rule struct {
 		Record string `json:"record"`
 		Expr   string `json:"expr"`
@@ -175,8 +175,9 @@ func TestQueriesOfTheDashboardParse(t *testing.T) {
 	}
 }
 
-// TestGrafanaFindsTheDashboard by the label that its sidecar looks for.
-func TestGrafanaFindsTheDashboard(t *testing.T) {
+// TestDashboard_HasGrafanaSidecarLabel checks that the dashboard's ConfigMap has the label by
+// which Grafana's sidecar discovers dashboards.
+func TestDashboard_HasGrafanaSidecarLabel(t *testing.T) {
 	raw, err := os.ReadFile(monitoring + "kustomization.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -194,6 +195,6 @@ func TestGrafanaFindsTheDashboard(t *testing.T) {
 	}
 	maps := component.ConfigMapGenerator
 	if len(maps) != 1 || maps[0].Options.Labels["grafana_dashboard"] != "1" || len(maps[0].Files) != 1 || maps[0].Files[0] != "holdfast.json=dashboard.json" {
-		t.Errorf("the ConfigMaps are %+v", maps)
+		t.Errorf("want one ConfigMap with dashboard.json and the label grafana_dashboard=1, got %+v", maps)
 	}
 }

@@ -1,2 +1,5 @@
-// Package docs holds what is written for people against the code.
+// Package docs checks the documentation, the manifests and the Grafana dashboard against the code.
+// It also extracts the shell commands from the documentation, so that other tests can run them.
+//
+// Tests that need kubectl are skipped unless bin/kubectl is built or kubectl is on PATH.
 package docs

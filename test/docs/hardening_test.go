@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// object is as much of an object as is looked at: who runs, and who may do what.
+// object holds the fields of workloads, NetworkPolicies and RBAC objects that the tests inspect.
 type object struct {
 	Kind     string            `json:"kind"`
 	Metadata metav1.ObjectMeta `json:"metadata"`
@@ -24,7 +24,7 @@ type object struct {
 		Replicas int32                   `json:"replicas"`
 		Template *corev1.PodTemplateSpec `json:"template"`
 		Selector metav1.LabelSelector    `json:"selector"`
-		// These two are a NetworkPolicy's.
+		// PodSelector and Ingress are NetworkPolicy fields.
 		PodSelector metav1.LabelSelector                    `json:"podSelector"`
 		Ingress     []networkingv1.NetworkPolicyIngressRule `json:"ingress"`
 	} `json:"spec"`
@@ -32,8 +32,8 @@ type object struct {
 	Subjects []rbacv1.Subject    `json:"subjects"`
 }
 
-// built is what an overlay comes to.
-func built(t *testing.T, overlay string) []object {
+// buildOverlay runs kustomize and returns the resulting objects.
+func buildOverlay(t *testing.T, overlay string) []object {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), kubectl(t), "kustomize", overlay).Output()
 	if err != nil {
@@ -50,12 +50,12 @@ func built(t *testing.T, overlay string) []object {
 	return all
 }
 
-// overlays are all that there are, by path.
+// overlays returns the directories of all overlays.
 func overlays(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob("../../manifests/overlays/*/kustomization.yaml")
 	if err != nil || len(found) < 3 {
-		t.Fatalf("the overlays are %q: %v", found, err)
+		t.Fatalf("found the overlays %q, want at least 3: %v", found, err)
 	}
 	for i := range found {
 		found[i] = filepath.Dir(found[i])
@@ -63,31 +63,31 @@ func overlays(t *testing.T) []string {
 	return found
 }
 
-// softness is what a pod may do beyond what it needs.
-func softness(pod *corev1.PodSpec) []string {
+// hardeningViolations lists the ways in which a pod has more privileges than it needs.
+func hardeningViolations(pod *corev1.PodSpec) []string {
 	var found []string
-	whole := pod.SecurityContext
-	if whole == nil {
-		whole = &corev1.PodSecurityContext{}
+	podContext := pod.SecurityContext
+	if podContext == nil {
+		podContext = &corev1.PodSecurityContext{}
 	}
 	if pod.HostNetwork || pod.HostPID || pod.HostIPC {
-		found = append(found, "the pod shares a namespace of its node")
+		found = append(found, "the pod uses a host namespace")
 	}
 	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
-		own := c.SecurityContext
-		if own == nil {
-			own = &corev1.SecurityContext{}
+		containerContext := c.SecurityContext
+		if containerContext == nil {
+			containerContext = &corev1.SecurityContext{}
 		}
-		profile := whole.SeccompProfile
-		if own.SeccompProfile != nil {
-			profile = own.SeccompProfile
+		profile := podContext.SeccompProfile
+		if containerContext.SeccompProfile != nil {
+			profile = containerContext.SeccompProfile
 		}
 		for problem, safe := range map[string]bool{
-			"may run as root":                                isTrue(own.RunAsNonRoot) || own.RunAsNonRoot == nil && isTrue(whole.RunAsNonRoot),
-			"may write its root file system":                 isTrue(own.ReadOnlyRootFilesystem),
-			"has another seccomp profile than the runtime's": profile != nil && profile.Type == corev1.SeccompProfileTypeRuntimeDefault,
-			"may gain privileges":                            own.AllowPrivilegeEscalation != nil && !*own.AllowPrivilegeEscalation && !isTrue(own.Privileged),
-			"keeps capabilities":                             own.Capabilities != nil && slices.Equal(own.Capabilities.Drop, []corev1.Capability{"ALL"}) && len(own.Capabilities.Add) == 0,
+			"may run as root":                                 isTrue(containerContext.RunAsNonRoot) || containerContext.RunAsNonRoot == nil && isTrue(podContext.RunAsNonRoot),
+			"may write its root file system":                  isTrue(containerContext.ReadOnlyRootFilesystem),
+			"does not use the RuntimeDefault seccomp profile": profile != nil && profile.Type == corev1.SeccompProfileTypeRuntimeDefault,
+			"may gain privileges":                             containerContext.AllowPrivilegeEscalation != nil && !*containerContext.AllowPrivilegeEscalation && !isTrue(containerContext.Privileged),
+			"keeps capabilities":                              containerContext.Capabilities != nil && slices.Equal(containerContext.Capabilities.Drop, []corev1.Capability{"ALL"}) && len(containerContext.Capabilities.Add) == 0,
 		} {
 			if !safe {
 				found = append(found, fmt.Sprintf("container %s %s", c.Name, problem))
@@ -100,15 +100,15 @@ func softness(pod *corev1.PodSpec) []string {
 
 func isTrue(b *bool) bool { return b != nil && *b }
 
-// exempt are the demo's web applications: they stand for a user's own, and are in no
-// other overlay.
-const exempt = "web"
+// demoAppNamespace holds the demo's web applications. They stand in for a user's workloads and
+// appear in no other overlay, so the checks skip them.
+const demoAppNamespace = "web"
 
-// TestEveryPodIsAsHardAsTheDocumentSays: docs/security.md says it of every pod.
-func TestEveryPodIsAsHardAsTheDocumentSays(t *testing.T) {
+// TestManifests_PodsAreHardened checks every pod for the hardening that docs/security.md promises.
+func TestManifests_PodsAreHardened(t *testing.T) {
 	seen := map[string]bool{}
 	for _, overlay := range overlays(t) {
-		all := built(t, overlay)
+		all := buildOverlay(t, overlay)
 		granted := map[string]bool{}
 		for _, o := range all {
 			for _, s := range o.Subjects {
@@ -116,15 +116,15 @@ func TestEveryPodIsAsHardAsTheDocumentSays(t *testing.T) {
 			}
 		}
 		for _, o := range all {
-			if o.Spec.Template == nil || len(o.Spec.Template.Spec.Containers) == 0 || o.Metadata.Namespace == exempt {
+			if o.Spec.Template == nil || len(o.Spec.Template.Spec.Containers) == 0 || o.Metadata.Namespace == demoAppNamespace {
 				continue
 			}
 			seen[o.Metadata.Name] = true
 			pod := &o.Spec.Template.Spec
-			found := softness(pod)
+			found := hardeningViolations(pod)
 			account := o.Metadata.Namespace + "/" + pod.ServiceAccountName
 			if !granted[account] && (pod.AutomountServiceAccountToken == nil || *pod.AutomountServiceAccountToken) {
-				found = append(found, "it gets a token of account "+account+", which has no rights")
+				found = append(found, "the pod mounts a token for ServiceAccount "+account+", which has no permissions")
 			}
 			for _, problem := range found {
 				t.Errorf("%s: %s %s: %s", filepath.Base(overlay), o.Kind, o.Metadata.Name, problem)
@@ -133,16 +133,16 @@ func TestEveryPodIsAsHardAsTheDocumentSays(t *testing.T) {
 	}
 	for _, name := range []string{"holdfast-apiserver", "holdfast-controller", "holdfast-issuer", "holdfast-fleet-issuer", "proxy"} {
 		if !seen[name] {
-			t.Errorf("no overlay has a pod of %s", name)
+			t.Errorf("no overlay has the workload %s", name)
 		}
 	}
 }
 
-// TestNoRoleGrantsEverything: rights are named one by one.
-func TestNoRoleGrantsEverything(t *testing.T) {
+// TestManifests_RolesHaveNoWildcards checks that no RBAC rule contains "*".
+func TestManifests_RolesHaveNoWildcards(t *testing.T) {
 	rules := 0
 	for _, overlay := range overlays(t) {
-		for _, o := range built(t, overlay) {
+		for _, o := range buildOverlay(t, overlay) {
 			for _, rule := range o.Rules {
 				rules++
 				if named := fmt.Sprint(rule.Verbs, rule.APIGroups, rule.Resources, rule.NonResourceURLs); regexp.MustCompile(`\*`).MatchString(named) {
@@ -156,26 +156,31 @@ func TestNoRoleGrantsEverything(t *testing.T) {
 	}
 }
 
-// TestPoliciesOpenWhatPodsListenOn, and nothing else.
-func TestPoliciesOpenWhatPodsListenOn(t *testing.T) {
+// TestManifests_NetworkPoliciesMatchContainerPorts checks that each NetworkPolicy opens exactly
+// the ports that its pods listen on.
+func TestManifests_NetworkPoliciesMatchContainerPorts(t *testing.T) {
 	policies := 0
 	for _, overlay := range overlays(t) {
-		all := built(t, overlay)
+		all := buildOverlay(t, overlay)
 		for _, policy := range all {
 			if policy.Kind != "NetworkPolicy" {
 				continue
 			}
 			policies++
-			listening := portsOf(all, policy.Metadata.Namespace, policy.Spec.PodSelector.MatchLabels)
+			listening, named := portsOf(all, policy.Metadata.Namespace, policy.Spec.PodSelector.MatchLabels)
 			var open []int32
 			for _, rule := range policy.Spec.Ingress {
 				for _, port := range rule.Ports {
-					open = append(open, port.Port.IntVal)
+					number := port.Port.IntVal
+					if port.Port.StrVal != "" {
+						number = named[port.Port.StrVal]
+					}
+					open = append(open, number)
 				}
 			}
 			slices.Sort(open)
 			if !slices.Equal(open, listening) {
-				t.Errorf("%s: policy %s opens %v, and the pods listen on %v", filepath.Base(overlay), policy.Metadata.Name, open, listening)
+				t.Errorf("%s: policy %s opens %v, but the pods listen on %v", filepath.Base(overlay), policy.Metadata.Name, open, listening)
 			}
 		}
 	}
@@ -184,9 +189,10 @@ func TestPoliciesOpenWhatPodsListenOn(t *testing.T) {
 	}
 }
 
-// portsOf are the ports of the pods with these labels, sorted.
-func portsOf(all []object, namespace string, labels map[string]string) []int32 {
-	var ports []int32
+// portsOf returns the sorted container ports of the pods with the given labels, and the same ports
+// by name.
+func portsOf(all []object, namespace string, labels map[string]string) (ports []int32, named map[string]int32) {
+	named = map[string]int32{}
 	for _, o := range all {
 		if o.Spec.Template == nil || o.Metadata.Namespace != namespace {
 			continue
@@ -201,9 +207,10 @@ func portsOf(all []object, namespace string, labels map[string]string) []int32 {
 		for _, c := range slices.Concat(o.Spec.Template.Spec.InitContainers, o.Spec.Template.Spec.Containers) {
 			for _, port := range c.Ports {
 				ports = append(ports, port.ContainerPort)
+				named[port.Name] = port.ContainerPort
 			}
 		}
 	}
 	slices.Sort(ports)
-	return ports
+	return ports, named
 }

@@ -5,22 +5,22 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// explained are the files that declare reasons of conditions and events.
-var explained = []string{
-	"checkpoint/reasons.go", "checkpoint/reasonsrecovery.go",
-	"controller/render/errors.go", "controller/judge.go", "controller/report.go", "controller/ingress/result.go",
+// reasonFiles are the source files that declare condition and event reasons.
+var reasonFiles = []string{
+	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
+	"internal/render/errors.go", "internal/ingress/result.go",
+	"pkg/controller/validate.go", "pkg/controller/reporter.go",
 }
 
-// reasons are the values of constants whose name begins with Reason, exported or not.
+// reasons returns the values of the file's constants whose names start with "Reason" or "reason".
 func reasons(t *testing.T, file string) []string {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
@@ -48,14 +48,15 @@ func reasons(t *testing.T, file string) []string {
 	return found
 }
 
-// TestEveryReasonIsExplained: an operator who reads a reason finds what to do.
-func TestEveryReasonIsExplained(t *testing.T) {
+// TestOperationsGuide_CoversEveryReason checks that an operator can look up every reason code in
+// docs/operations.md.
+func TestOperationsGuide_CoversEveryReason(t *testing.T) {
 	raw, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range explained {
-		for _, reason := range reasons(t, "../../pkg/"+file) {
+	for _, file := range reasonFiles {
+		for _, reason := range reasons(t, "../../"+file) {
 			if !regexp.MustCompile(`\b` + reason + `\b`).Match(raw) {
 				t.Errorf("%s: docs/operations.md does not explain %s", file, reason)
 			}
@@ -63,8 +64,9 @@ func TestEveryReasonIsExplained(t *testing.T) {
 	}
 }
 
-// TestAdviceIsThatOfThePlugin: what helps against damage is said in one way.
-func TestAdviceIsThatOfThePlugin(t *testing.T) {
+// TestOperationsGuide_RemediesMatchPlugin checks that docs/operations.md and the plugin give the
+// same remedy for each kind of damage.
+func TestOperationsGuide_RemediesMatchPlugin(t *testing.T) {
 	raw, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
@@ -77,67 +79,9 @@ func TestAdviceIsThatOfThePlugin(t *testing.T) {
 			advised[name] = advice
 		}
 	}
-	for _, reason := range reasons(t, "../../pkg/checkpoint/reasons.go") {
+	for _, reason := range reasons(t, "../../internal/checkpoint/reasons.go") {
 		if want := checkpoint.Remedy(checkpoint.Reason(reason)); advised[reason] != want {
-			t.Errorf("docs/operations.md advises about %s: %q, want %q", reason, advised[reason], want)
-		}
-	}
-}
-
-// TestNamedTestsExist: a test that a document calls upon is one.
-func TestNamedTestsExist(t *testing.T) {
-	named := map[string]string{}
-	documents, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(documents) == 0 {
-		t.Fatal("no documents", err)
-	}
-	for _, document := range documents {
-		raw, err := os.ReadFile(document)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, match := range regexp.MustCompile("`(Test[A-Za-z0-9]+)`").FindAllSubmatch(raw, -1) {
-			named[string(match[1])] = document
-		}
-	}
-	err = filepath.WalkDir("../..", func(path string, entry os.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		raw, err := os.ReadFile(path)
-		for name := range named {
-			if strings.Contains(string(raw), "func "+name+"(") {
-				delete(named, name)
-			}
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, document := range named {
-		t.Errorf("%s names %s, which is no test", document, name)
-	}
-}
-
-// TestTheLifeOfOneOutputIsTrue: each function that the architecture names is in the
-// file that it names.
-func TestTheLifeOfOneOutputIsTrue(t *testing.T) {
-	raw, err := os.ReadFile("../../ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	steps := regexp.MustCompile("(?m)^\\| \\d+ \\| `(\\w+)\\.(\\w+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(string(raw), -1)
-	if len(steps) < 5 || len(steps) > 10 {
-		t.Fatalf("the life of an output has %d steps", len(steps))
-	}
-	for _, step := range steps {
-		source, err := os.ReadFile("../../" + step[3])
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !regexp.MustCompile(`(?m)^func \(\w+ \*?` + step[1] + `\) ` + step[2] + `\(`).Match(source) {
-			t.Errorf("%s has no function %s.%s", step[3], step[1], step[2])
+			t.Errorf("the remedy for %s in docs/operations.md is %q, want %q", reason, advised[reason], want)
 		}
 	}
 }

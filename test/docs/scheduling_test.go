@@ -8,23 +8,24 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// TestP57KubernetesIsToldWhatTheFleetIs: every container asks for what it needs, and what
-// runs more than once is spread, and evicted one pod after the other.
-func TestP57KubernetesIsToldWhatTheFleetIs(t *testing.T) {
+// TestManifests_SetResourcesAndDisruptionBudgets checks that every container sets resource
+// requests and a memory limit. A Deployment with several replicas must also have a
+// PodDisruptionBudget, topology spread constraints and a PriorityClass.
+func TestManifests_SetResourcesAndDisruptionBudgets(t *testing.T) {
 	for _, overlay := range overlays(t) {
-		all := built(t, overlay)
+		all := buildOverlay(t, overlay)
 		for _, o := range all {
-			if o.Kind != "Deployment" || o.Metadata.Namespace == exempt {
+			if o.Kind != "Deployment" || o.Metadata.Namespace == demoAppNamespace {
 				continue
 			}
 			name := filepath.Base(overlay) + ": Deployment " + o.Metadata.Name
 			pod := o.Spec.Template
 			for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 				if c.Resources.Requests.Cpu().IsZero() || c.Resources.Requests.Memory().IsZero() || c.Resources.Limits.Memory().IsZero() {
-					t.Errorf("%s, container %s: resources are %+v, expected requests of CPU and memory, and a limit of memory", name, c.Name, c.Resources)
+					t.Errorf("%s, container %s: resources are %+v, want CPU and memory requests and a memory limit", name, c.Name, c.Resources)
 				}
 				if c.Lifecycle != nil && c.Lifecycle.PreStop.Sleep != nil && *pod.Spec.TerminationGracePeriodSeconds-c.Lifecycle.PreStop.Sleep.Seconds < 25 {
-					t.Errorf("%s, container %s: fewer than 25 s of the grace of %d s are left for connections", name, c.Name, *pod.Spec.TerminationGracePeriodSeconds)
+					t.Errorf("%s, container %s: the preStop delay leaves less than 25 s of the %d s grace period to drain connections", name, c.Name, *pod.Spec.TerminationGracePeriodSeconds)
 				}
 			}
 			if o.Spec.Replicas < 2 {
@@ -36,43 +37,79 @@ func TestP57KubernetesIsToldWhatTheFleetIs(t *testing.T) {
 			}) {
 				t.Errorf("%s has no PodDisruptionBudget", name)
 			}
-			for _, key := range []string{corev1.LabelHostname, corev1.LabelTopologyZone} {
-				if !slices.ContainsFunc(pod.Spec.TopologySpreadConstraints, func(c corev1.TopologySpreadConstraint) bool {
-					return c.TopologyKey == key && c.LabelSelector.MatchLabels["app.kubernetes.io/name"] == label
-				}) {
-					t.Errorf("%s is not spread by %s", name, key)
-				}
+			// The scheduler ignores all constraints for a node that lacks one of their labels, and only
+			// the hostname label is on every node.
+			if c := pod.Spec.TopologySpreadConstraints; len(c) != 1 || c[0].TopologyKey != corev1.LabelHostname || c[0].LabelSelector.MatchLabels["app.kubernetes.io/name"] != label {
+				t.Errorf("%s has the topology spread constraints %v, want only one, for its own pods by hostname", name, c)
+			}
+			if a := pod.Spec.Affinity; a == nil || a.PodAntiAffinity == nil || !slices.ContainsFunc(a.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution, func(w corev1.WeightedPodAffinityTerm) bool {
+				return w.PodAffinityTerm.TopologyKey == corev1.LabelTopologyZone && w.PodAffinityTerm.LabelSelector.MatchLabels["app.kubernetes.io/name"] == label
+			}) {
+				t.Errorf("%s does not prefer different zones", name)
 			}
 			if !slices.ContainsFunc(all, func(p object) bool { return p.Kind == "PriorityClass" && p.Metadata.Name == pod.Spec.PriorityClassName }) {
-				t.Errorf("%s has priority %q, which the overlay does not define", name, pod.Spec.PriorityClassName)
+				t.Errorf("%s has PriorityClass %q, which the overlay does not define", name, pod.Spec.PriorityClassName)
 			}
 		}
 	}
 }
 
-// TestP69TwoAPIServersByDefault: while one is gone the other answers, also to tools that
-// read the whole API.
-func TestP69TwoAPIServersByDefault(t *testing.T) {
-	for _, o := range built(t, "../../manifests/overlays/full") {
+// TestManifests_RunTwoAPIServersByDefault checks the full overlay's replica count. While an
+// aggregated API is down, tools that read the whole API fail.
+//
+// See argoproj/argo-cd#22757 and kyverno/kyverno#17216.
+func TestManifests_RunTwoAPIServersByDefault(t *testing.T) {
+	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
 		if o.Kind == "Deployment" && o.Metadata.Name == "holdfast-apiserver" && o.Spec.Replicas != 2 {
-			t.Errorf("%d API servers, expected 2", o.Spec.Replicas)
+			t.Errorf("%d API server replicas, want 2", o.Spec.Replicas)
 		}
 	}
 }
 
-// TestP55ProxiesAreReadyWithoutTheirAgents: a pod serves on while its agent is busy, hangs
-// or cannot be reached. No connection from another pod stands between agent and kubelet.
-func TestP55ProxiesAreReadyWithoutTheirAgents(t *testing.T) {
-	for _, o := range built(t, "../../manifests/overlays/full") {
+// TestManifests_ProxyReadinessIgnoresAgent checks that a proxy pod stays Ready while its agent is
+// busy, hung or unreachable. The agent's other probes must use exec, so that connections from
+// other pods cannot make them fail.
+func TestManifests_ProxyReadinessIgnoresAgent(t *testing.T) {
+	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
 		if o.Kind != "Deployment" || o.Metadata.Name != "proxy" {
 			continue
 		}
 		i := slices.IndexFunc(o.Spec.Template.Spec.Containers, func(c corev1.Container) bool { return c.Name == "agent" })
 		agent := o.Spec.Template.Spec.Containers[i]
 		if agent.ReadinessProbe != nil || agent.StartupProbe.Exec == nil || agent.LivenessProbe.Exec == nil {
-			t.Errorf("probes of the agent: readiness %v, startup %v, liveness %v; expected none, exec and exec", agent.ReadinessProbe, agent.StartupProbe, agent.LivenessProbe)
+			t.Errorf("probes of the agent: readiness %v, startup %v, liveness %v; want none, exec and exec", agent.ReadinessProbe, agent.StartupProbe, agent.LivenessProbe)
 		}
 		return
 	}
-	t.Error("there are no proxies")
+	t.Error("the overlay has no proxy Deployment")
+}
+
+// TestManifests_ReplaceProxiesOfFailedNodes checks the proxies' tolerations. Kubernetes needs up to
+// 55 s to report a lost node, and a replacement must serve within a minute. A node that is only not
+// ready, as during a restart of its container runtime, still has working proxies.
+func TestManifests_ReplaceProxiesOfFailedNodes(t *testing.T) {
+	all := buildOverlay(t, "../../manifests/overlays/full")
+	proxy := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "Deployment" && o.Metadata.Name == "proxy" })]
+	for taint, want := range map[string]bool{corev1.TaintNodeUnreachable: true, corev1.TaintNodeNotReady: false} {
+		if got := slices.ContainsFunc(proxy.Spec.Template.Spec.Tolerations, func(c corev1.Toleration) bool {
+			return c.Key == taint && c.Effect == corev1.TaintEffectNoExecute && c.TolerationSeconds != nil && *c.TolerationSeconds < 5
+		}); got != want {
+			t.Errorf("toleration of less than 5 s for %s: got %t, want %t", taint, got, want)
+		}
+	}
+}
+
+// TestManifests_APIServerUsesKubeletPort checks the port that the control plane connects to. The
+// firewall of a private GKE cluster allows only 443 and 10250.
+//
+// See kubernetes-sigs/metrics-server#45.
+func TestManifests_APIServerUsesKubeletPort(t *testing.T) {
+	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
+		if o.Kind != "Deployment" || o.Metadata.Name != "holdfast-apiserver" {
+			continue
+		}
+		if c := o.Spec.Template.Spec.Containers[0]; c.Ports[0].ContainerPort != 10250 || !slices.Contains(c.Args, "--secure-port=10250") {
+			t.Errorf("ports are %v and arguments %v, want port 10250 in both", c.Ports, c.Args)
+		}
+	}
 }

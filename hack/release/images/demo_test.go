@@ -17,9 +17,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// TestTheDemoGoesIntoAClusterThatIsThere: it shows a checkpoint there, its pods run images
-// that were pushed, and it is taken away again without a trace.
-func TestTheDemoGoesIntoAClusterThatIsThere(t *testing.T) {
+// TestDemo_InstallsIntoExistingCluster checks that `make demo CONTEXT=...` shows a checkpoint,
+// runs the pushed images, and that demo-down removes everything.
+func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		t.Skip("needs HOLDFAST_BIN: run make test-release")
@@ -35,7 +35,7 @@ func TestTheDemoGoesIntoAClusterThatIsThere(t *testing.T) {
 	run(t, repository, "devcluster", "up", "--bin", bin)
 	before := objects(t, repository)
 
-	const shown = "$ kubectl get retainedcheckpoints -A\nNAMESPACE "
+	const shown = " Recoverable "
 	if out := run(t, repository, "make", "-C", "../../..", "demo", "CONTEXT=devcluster"); !strings.Contains(out, shown) {
 		t.Errorf("the demo shows no checkpoint:\n%s", out)
 	}
@@ -56,17 +56,17 @@ func TestTheDemoGoesIntoAClusterThatIsThere(t *testing.T) {
 	}
 
 	run(t, repository, "make", "-C", "../../..", "demo-down", "CONTEXT=devcluster")
-	// The control plane forgets the groups of deleted definitions a moment later.
+	// Discovery lists the API groups of deleted CRDs for a moment longer.
 	after := objects(t, repository)
 	for deadline := time.Now().Add(time.Minute); after != before && time.Now().Before(deadline); {
 		after = objects(t, repository)
 	}
 	if diff := cmp.Diff(strings.Split(before, "\n"), strings.Split(after, "\n")); diff != "" {
-		t.Errorf("the demo left a trace (-before +after):\n%s", diff)
+		t.Errorf("the demo left objects behind (-before +after):\n%s", diff)
 	}
 }
 
-// objects are the names of everything in the cluster but events.
+// objects returns the names of all objects in the cluster except events.
 func objects(t *testing.T, repository string) string {
 	t.Helper()
 	kinds := strings.Fields(run(t, repository, "kubectl", "api-resources", "--verbs=list", "-o", "name"))

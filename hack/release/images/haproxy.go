@@ -24,13 +24,13 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// errGone says that a mirror has no pinned package any more.
+// errGone reports that the mirror no longer has a pinned package.
 var errGone = errors.New("replaced by a newer package")
 
-// pkg is a package of Debian, as hack/haproxy-lock.sh pins it.
+// pkg is a Debian package pinned by hack/haproxy-lock.sh.
 type pkg struct{ arch, name, version, sha256, path string }
 
-// readLock gives the packages of each architecture.
+// readLock parses a lock file into packages by architecture.
 func readLock(file string) (map[string][]pkg, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -47,14 +47,14 @@ func readLock(file string) (map[string][]pkg, error) {
 	return packages, nil
 }
 
-// What HAProxy needs to run, and the licenses.
+// These patterns select HAProxy, its libraries and licenses, and the public CA certificates.
 var (
 	needed      = regexp.MustCompile(`^usr/sbin/haproxy$|^(usr/)?lib(64)?((/[^/]+)?/[^/]+\.so[.0-9]*)?$|^usr/lib/os-release$|^usr/share/doc/[^/]+(/copyright)?$`)
 	authorities = regexp.MustCompile(`^usr/share/ca-certificates/.*\.crt$`)
 )
 
-// haproxy is a layer with HAProxy, its libraries, the certificates that the public
-// trusts, and for scanners the state of each package.
+// haproxy builds a layer with HAProxy, its libraries and the public CA bundle. It includes the
+// dpkg status of each package for vulnerability scanners.
 func (o options) haproxy(packages []pkg) (v1.Layer, error) {
 	if len(packages) == 0 {
 		return nil, fmt.Errorf("%s pins no packages for this architecture", o.lock)
@@ -73,30 +73,30 @@ func (o options) haproxy(packages []pkg) (v1.Layer, error) {
 		if err := writeFile(w, "etc/ssl/certs/ca-certificates.crt", 0o644, trusted.Bytes()); err != nil {
 			return err
 		}
-		// Where OpenSSL looks.
+		// OpenSSL's default certificate directory.
 		return w.WriteHeader(&tar.Header{Name: "usr/lib/ssl/certs", Typeflag: tar.TypeSymlink, Linkname: "/etc/ssl/certs", Mode: 0o777, ModTime: time.Unix(0, 0)})
 	})
 }
 
-// fetch gets a package from the cache or the mirror, and checks what either gives.
+// fetch returns a package from the cache or the mirror and verifies its checksum.
 func (o options) fetch(p pkg) ([]byte, error) {
 	file := filepath.Join(o.cache, path.Base(p.path))
 	if deb, err := os.ReadFile(file); err == nil && hexSum(deb) == p.sha256 {
 		return deb, nil
 	}
 	url := strings.TrimSuffix(o.mirror, "/") + "/" + p.path
-	answer, err := http.Get(url)
+	response, err := http.Get(url)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode == http.StatusNotFound {
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusNotFound {
 		return nil, fmt.Errorf("%s: %w", url, errGone)
 	}
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", url, answer.Status)
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", url, response.Status)
 	}
-	deb, err := io.ReadAll(answer.Body)
+	deb, err := io.ReadAll(response.Body)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", url, err)
 	}
@@ -114,7 +114,7 @@ func hexSum(content []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// unpack writes what is needed of a package, and adds authorities to trusted.
+// unpack writes the needed files of a package to w and appends its CA certificates to trusted.
 func unpack(w *tar.Writer, p pkg, deb []byte, trusted *bytes.Buffer) error {
 	members := ar.NewReader(bytes.NewReader(deb))
 	for {
@@ -172,7 +172,7 @@ func unpackArchive(w *tar.Writer, p pkg, archive *tar.Reader, trusted *bytes.Buf
 	}
 }
 
-// writeSBOM lists the packages.
+// writeSBOM writes a CycloneDX SBOM of the packages.
 func writeSBOM(file string, packages []pkg) error {
 	components := make([]cdx.Component, 0, len(packages))
 	for _, p := range packages {

@@ -1,6 +1,5 @@
-// Command images puts static binaries, and HAProxy out of Debian's packages where one is
-// needed, into images of the Open Container Initiative's format. It needs neither a Docker
-// daemon nor a base image, and writes the same bytes for the same input.
+// Command images builds reproducible OCI images from static binaries and, where needed, Debian's
+// HAProxy packages. It needs neither a Docker daemon nor a base image.
 package main
 
 import (
@@ -26,7 +25,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// withHAProxy asks HAProxy whether an output would load.
+// withHAProxy is the binary whose image also contains HAProxy, to run `haproxy -c`.
 const withHAProxy = "holdfast-controller"
 
 type options struct {
@@ -37,13 +36,13 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.binaries, "binaries", "", "directory with one of binaries for each architecture")
-	flag.StringVar(&o.out, "out", "", "directory for layout, digests.txt and sbom")
+	flag.StringVar(&o.binaries, "binaries", "", "directory with one subdirectory of binaries per architecture")
+	flag.StringVar(&o.out, "out", "", "output directory for layout/, digests.txt and sbom/")
 	flag.StringVar(&o.version, "version", "", "tag of the images")
-	flag.Int64Var(&o.created, "created", 0, "when they were made, in seconds since 1970")
-	flag.StringVar(&o.registry, "registry", "", "where to push them; empty pushes nothing")
+	flag.Int64Var(&o.created, "created", 0, "image creation time, in seconds since the Unix epoch")
+	flag.StringVar(&o.registry, "registry", "", "registry to push to; if empty, nothing is pushed")
 	flag.StringVar(&o.lock, "haproxy", "", "lock file with the packages of HAProxy")
-	flag.StringVar(&o.mirror, "mirror", "", "URL below which a Debian mirror has debian/ and debian-security/")
+	flag.StringVar(&o.mirror, "mirror", "", "base URL of a Debian mirror that serves debian/ and debian-security/")
 	flag.StringVar(&o.cache, "cache", "", "directory for downloaded packages")
 	flag.Parse()
 	if err := o.run(); err != nil {
@@ -112,11 +111,13 @@ func (o options) run() error {
 	return o.write(images)
 }
 
-// image runs the command it is named after, without root.
+// image builds a non-root image whose entrypoint is the command of the same name.
 func (o options) image(name, arch string, layers []v1.Layer) (v1.Image, error) {
-	command := name
+	command, stopSignal := name, ""
 	if name == "holdfast-haproxy" {
-		command = "haproxy"
+		// HAProxy closes all connections on SIGTERM, the default stop signal. On
+		// SIGUSR1 it stops listening and lets requests in flight finish.
+		command, stopSignal = "haproxy", "SIGUSR1"
 	}
 	image, err := mutate.ConfigFile(mutate.MediaType(empty.Image, types.OCIManifestSchema1), &v1.ConfigFile{
 		OS: "linux", Architecture: arch, Created: v1.Time{Time: time.Unix(o.created, 0).UTC()},
@@ -125,6 +126,7 @@ func (o options) image(name, arch string, layers []v1.Layer) (v1.Image, error) {
 			User:       "65532:65532",
 			Env:        []string{"PATH=/usr/local/bin:/usr/sbin"},
 			Entrypoint: []string{command},
+			StopSignal: stopSignal,
 			Labels: map[string]string{
 				"org.opencontainers.image.source":  "https://github.com/holdfast-project/holdfast",
 				"org.opencontainers.image.version": o.version,
@@ -137,7 +139,7 @@ func (o options) image(name, arch string, layers []v1.Layer) (v1.Image, error) {
 	return mutate.AppendLayers(mutate.ConfigMediaType(image, types.OCIConfigJSON), layers...)
 }
 
-// write writes the layout and digests.txt, and pushes.
+// write writes the OCI layout and digests.txt, and pushes the images if a registry is set.
 func (o options) write(images map[string]v1.ImageIndex) error {
 	dir := filepath.Join(o.out, "layout")
 	if err := os.RemoveAll(dir); err != nil {
@@ -186,7 +188,7 @@ func binaryLayer(file string) (v1.Layer, error) {
 	})
 }
 
-// newLayer is what write puts into an archive.
+// newLayer returns a layer with the files that write adds.
 func newLayer(write func(*tar.Writer) error) (v1.Layer, error) {
 	var content bytes.Buffer
 	w := tar.NewWriter(&content)
@@ -201,7 +203,7 @@ func newLayer(write func(*tar.Writer) error) (v1.Layer, error) {
 	}, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
-// writeFile fixes owner and time, so that equal contents are equal layers.
+// writeFile adds a file with a fixed owner and time, so that layers are reproducible.
 func writeFile(w *tar.Writer, name string, mode int64, content []byte) error {
 	if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content)), ModTime: time.Unix(0, 0)}); err != nil {
 		return err

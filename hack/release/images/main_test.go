@@ -22,10 +22,10 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// TestReleaseRuns makes a release with a registry on loopback, pulls its images, and starts
-// what comes back with nothing else in sight, as its user. The chart and the install files
-// name these images.
-func TestReleaseRuns(t *testing.T) {
+// TestRelease_ImagesRun pushes a release to a registry on loopback, pulls each image and runs it
+// in a chroot as the image's user. It also checks that the chart and the install files reference
+// these images and that the build is reproducible.
+func TestRelease_ImagesRun(t *testing.T) {
 	if os.Getenv("HOLDFAST_BIN") == "" || os.Getuid() != 0 {
 		t.Skip("needs HOLDFAST_BIN with helm, and root for chroot: run make test-release")
 	}
@@ -52,7 +52,7 @@ func TestReleaseRuns(t *testing.T) {
 			if image != "holdfast-haproxy" && image != "holdfast-controller" {
 				return
 			}
-			// As the controller's gate asks.
+			// Run the same check as the controller.
 			check := "defaults\n mode http\n timeout connect 1s\n timeout client 1s\n timeout server 1s\n" +
 				"listen l\n bind 127.0.0.1:8080\n server s 192.0.2.1:443 ssl verify required ca-file @system-ca\n"
 			if err := os.WriteFile(filepath.Join(root, "haproxy.cfg"), []byte(check), 0o644); err != nil {
@@ -60,13 +60,16 @@ func TestReleaseRuns(t *testing.T) {
 			}
 			config.Entrypoint = []string{"haproxy"}
 			start(t, root, config, "-c", "-dr", "-f", "/haproxy.cfg")
+			if image == "holdfast-haproxy" {
+				t.Run("stop signal lets a request finish", func(t *testing.T) { testGracefulStop(t, root, config) })
+			}
 		})
 	}
 
 	for _, mode := range []string{"audit", "full"} {
 		for _, match := range regexp.MustCompile(`(?m)^ +image: (.*)$`).FindAllStringSubmatch(read(t, out, "install-"+mode+".yaml"), -1) {
 			if !strings.Contains(images, match[1]+"\n") {
-				t.Errorf("install-%s.yaml names %s, which is not of this release", mode, match[1])
+				t.Errorf("install-%s.yaml references %s, which is not an image of this release", mode, match[1])
 			}
 		}
 	}
@@ -79,7 +82,7 @@ func TestReleaseRuns(t *testing.T) {
 	again := t.TempDir()
 	run(t, repository, "../../images.sh", "v0.0.1", again)
 	if diff := cmp.Diff(images, read(t, again, "digests.txt")); diff != "" {
-		t.Errorf("the same source came to other images (-first +second):\n%s", diff)
+		t.Errorf("the image build is not reproducible (-first +second):\n%s", diff)
 	}
 }
 
@@ -117,7 +120,7 @@ func pull(t *testing.T, ref name.Reference) (string, v1.Config) {
 		t.Fatal(err)
 	}
 	root := t.TempDir()
-	// The user of the image enters it.
+	// The image's user must be able to enter the directory.
 	for dir := root; dir != os.TempDir() && dir != "/"; dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -133,7 +136,20 @@ func pull(t *testing.T, ref name.Reference) (string, v1.Config) {
 	return root, file.Config
 }
 
+// start runs the image's entrypoint to completion and returns its output.
 func start(t *testing.T, root string, config v1.Config, args ...string) string {
+	t.Helper()
+	command := entrypoint(t, root, config, args...)
+	out, err := command.CombinedOutput()
+	if err != nil {
+		t.Errorf("%s: %v\n%s", command, err, out)
+	}
+	return string(out)
+}
+
+// entrypoint returns the image's entrypoint as a command that runs in a chroot, as the
+// image's user.
+func entrypoint(t *testing.T, root string, config v1.Config, args ...string) *exec.Cmd {
 	t.Helper()
 	if config.User != "65532:65532" {
 		t.Errorf("the image runs as user %q, expected 65532:65532", config.User)
@@ -144,13 +160,8 @@ func start(t *testing.T, root string, config v1.Config, args ...string) string {
 			path = filepath.Join(dir, config.Entrypoint[0])
 		}
 	}
-	command := &exec.Cmd{
+	return &exec.Cmd{
 		Path: path, Args: append(config.Entrypoint, args...), Env: config.Env, Dir: "/",
 		SysProcAttr: &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: 65532, Gid: 65532}},
 	}
-	out, err := command.CombinedOutput()
-	if err != nil {
-		t.Errorf("%s %s: %v\n%s", path, strings.Join(args, " "), err, out)
-	}
-	return string(out)
 }

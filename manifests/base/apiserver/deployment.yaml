@@ -1,10 +1,11 @@
-# While the API server is down, deleted namespaces of the whole cluster wait.
+# The API server has a high priority because namespace deletion stalls in the whole cluster while
+# an aggregated API is unavailable.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
   name: holdfast-apiserver
 value: 900000
-description: The aggregated API server, without which no namespace goes away.
+description: The Holdfast API server. Namespace deletion stalls while it is unavailable.
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -14,7 +15,8 @@ metadata:
   labels:
     app.kubernetes.io/name: holdfast-apiserver
 spec:
-  # A client's list and watch must meet the same history, so there is one.
+  # A client's list and watch must reach the same process. The high-availability component adds a
+  # standby replica.
   replicas: 1
   strategy:
     type: Recreate
@@ -28,6 +30,23 @@ spec:
     spec:
       serviceAccountName: holdfast-apiserver
       priorityClassName: holdfast-apiserver
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector: &replicas
+          matchLabels:
+            app.kubernetes.io/name: holdfast-apiserver
+        matchLabelKeys: [pod-template-hash]
+      # Zones are not a second constraint, because the scheduler ignores all constraints for a node
+      # that lacks the label of one of them.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
+              labelSelector: *replicas
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -41,11 +60,14 @@ spec:
         command: [holdfast-apiserver]
         args:
         - --bind-address=$(POD_IP)
-        - --secure-port=6443
+        # Firewalls between the control plane and the nodes, as in private GKE clusters, allow the
+        # kubelet's port. With hostNetwork, choose another one.
+        - --secure-port=10250
         - --tls-cert-file=/etc/holdfast/serving/tls.crt
         - --tls-private-key-file=/etc/holdfast/serving/tls.key
         env:
-        # Below the limit, so that garbage is collected before the kernel ends the process.
+        # Stay below the memory limit, so that Go collects garbage before the container is
+        # OOM-killed.
         - name: GOMEMLIMIT
           value: 440MiB
         - name: POD_IP
@@ -54,7 +76,7 @@ spec:
               fieldPath: status.podIP
         ports:
         - name: https
-          containerPort: 6443
+          containerPort: 10250
         readinessProbe:
           httpGet:
             scheme: HTTPS
@@ -62,7 +84,8 @@ spec:
             port: https
           periodSeconds: 2
           failureThreshold: 2
-        # Generous on purpose: a slow first verification must not end the process.
+        # The thresholds are high so that a slow initial verification does not restart the
+        # container.
         livenessProbe:
           httpGet:
             scheme: HTTPS
@@ -90,7 +113,7 @@ spec:
       - name: serving
         secret:
           secretName: holdfast-apiserver-serving
-          # Where one is missing the pod waits for it.
+          # Listing the keys makes the pod wait until the issuer has written them.
           items:
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}

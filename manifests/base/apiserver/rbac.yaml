@@ -4,7 +4,7 @@ metadata:
   name: holdfast-apiserver
   namespace: holdfast-system
 ---
-# Ask the cluster who a token belongs to and what its owner may do.
+# Allows delegated authentication and authorization (TokenReview, SubjectAccessReview).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -18,7 +18,7 @@ subjects:
   name: holdfast-apiserver
   namespace: holdfast-system
 ---
-# Read the front-proxy CA, live.
+# Allows watching the front-proxy CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

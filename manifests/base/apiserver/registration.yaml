@@ -1,6 +1,7 @@
-# The APIService is in no manifest, because while it leads to no server no deleted
-# namespace of the cluster goes. holdfast-issuer creates it once the API server answers,
-# by these rights. It belongs to the binding, and is deleted with it.
+# The APIService is not part of any manifest, because an unavailable APIService stalls namespace
+# deletion in the whole cluster. holdfast-issuer uses these permissions to create it once the API
+# server responds. The ClusterRoleBinding owns the APIService, so deleting the binding deletes it
+# too.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

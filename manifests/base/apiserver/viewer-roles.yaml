@@ -1,5 +1,5 @@
-# What is retained and whether it verifies, without any content. Part of the
-# built-in view role.
+# Shows what is retained and whether it verifies, but no content. Aggregated into the built-in
+# view role.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,8 +11,8 @@ rules:
   resources: [retainedcheckpoints, deploymentintents]
   verbs: [get, list, watch]
 ---
-# The configuration text too, and auxiliary files that are no secret. Part of no
-# built-in role: configurations can hold credentials.
+# Also allows reading the configuration text and auxiliary files that are not secret. It is not
+# aggregated into any built-in role, because a configuration can contain credentials.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -25,19 +25,25 @@ rules:
   resources: [retainedcheckpoints/config]
   verbs: [get]
 ---
-# What "kubectl retained verify" reads: the stored objects themselves, keys in Secrets
-# too. Bind it in one namespace, with a RoleBinding.
+# Also allows reading events, and the stored objects that "kubectl retained verify" checks. It
+# grants nothing on Secrets, which hold private keys, so verify reports certificates as Unknown.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: retained-auditor
 rules:
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints, deploymentintents]
+  verbs: [get, list, watch]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config]
+  verbs: [get]
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
-  verbs: [get, list]
+  verbs: [get, list, watch]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, list]
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [get]
+  verbs: [get, list, watch]
+- apiGroups: ["", events.k8s.io]
+  resources: [events]
+  verbs: [get, list, watch]

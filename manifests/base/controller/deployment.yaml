@@ -24,12 +24,16 @@ spec:
           matchLabels:
             app.kubernetes.io/name: holdfast-controller
         matchLabelKeys: [pod-template-hash]
-      - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector: *controllers
-        matchLabelKeys: [pod-template-hash]
-      # Longer than the drain's bound of 15 s and the publication after it.
+      # Zones are not a second constraint, because the scheduler ignores all constraints for a node
+      # that lacks the label of one of them.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
+              labelSelector: *controllers
+      # Longer than the 15 s drain timeout plus the final checkpoint publication.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -41,7 +45,7 @@ spec:
       - name: controller
         image: holdfast-controller
         command: [holdfast-controller]
-        # Why a controller refused to start is shown by kubectl describe pod too.
+        # Makes kubectl describe pod show why a controller did not start.
         terminationMessagePolicy: FallbackToLogsOnError
         args:
         - --template=$(HOLDFAST_TEMPLATE)
@@ -49,8 +53,8 @@ spec:
         env:
         - name: HOLDFAST_TEMPLATE
           value: edge
-        # With thousands of routes a quarter of each render was garbage collection. The
-        # second value keeps this below the memory limit.
+        # With thousands of routes, the default GOGC spent a quarter of each render on garbage
+        # collection. GOMEMLIMIT keeps the larger heap below the memory limit.
         - name: GOGC
           value: "300"
         - name: GOMEMLIMIT
@@ -107,7 +111,7 @@ spec:
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
           - {key: ca.crt, path: ca.crt}
-      # The gate lays complete outputs out here, keys included, for the time of a check.
+      # The controller writes each output here, private keys included, while haproxy -c checks it.
       - name: tmp
         emptyDir:
           medium: Memory

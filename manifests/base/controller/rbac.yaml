@@ -3,8 +3,8 @@ kind: ServiceAccount
 metadata:
   name: holdfast-controller
 ---
-# Everything of one installation lives in the template's namespace, and so do
-# the controller's rights. What its templates watch elsewhere is granted there.
+# The controller writes only in the template's namespace. Permissions for resources that a
+# template watches in other namespaces are granted separately.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -25,7 +25,8 @@ rules:
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxymapfiles/status, haproxygeneralfiles/status, haproxycrtlistfiles/status]
   verbs: [update, patch]
-# Owner references that block deletion need this where the API server checks it.
+# Required for blockOwnerDeletion when the OwnerReferencesPermissionEnforcement admission plugin
+# is enabled.
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs/finalizers, haproxycfgs/finalizers]
   verbs: [update]
@@ -35,7 +36,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-# Whether more pods could be created. Without these a rehearsed recovery leaves it out.
+# Optional. The recovery rehearsal uses these to check whether more proxy pods could be created.
 - apiGroups: [apps]
   resources: [replicasets]
   verbs: [get, list]

@@ -27,8 +27,10 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          HAProxyCfg is one output: the ordinary one of a template, a refused render,
-          or a checkpoint (which has spec.retainedPlan and a label).
+          HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one
+          of three roles: the current output of a template, a render that HAProxy rejected, or a
+          checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be
+          started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.
         properties:
           apiVersion:
             description: |-
@@ -48,28 +50,32 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec is the output as it belongs on disk.
+            description: spec holds the path and content of the configuration file.
             properties:
               checksum:
-                description: 'checksum is the content checksum over configuration
-                  and files: 16 lower-case hex digits.'
+                description: |-
+                  checksum is the content checksum, which covers the configuration and its auxiliary files. It
+                  has 16 lower-case hex digits.
                 minLength: 1
                 type: string
               compressed:
-                description: compressed says that content is zstd and base64.
+                description: compressed is true if content is zstd-compressed and
+                  base64-encoded.
                 type: boolean
               content:
-                description: content is the configuration text, or its zstd and base64
-                  form if compressed is true.
+                description: |-
+                  content is the text of the configuration. If compressed is true, it is zstd-compressed and
+                  base64-encoded.
                 minLength: 1
                 type: string
               path:
-                description: path is where the configuration belongs on disk.
+                description: path is the path of the configuration file.
                 minLength: 1
                 type: string
               retainedPlan:
-                description: 'retainedPlan is present on checkpoints only: the encoded
-                  plan and artifact descriptors.'
+                description: |-
+                  retainedPlan is the encoded plan of the configuration, with the descriptors of its auxiliary
+                  files. It is set only on checkpoints.
                 type: string
             required:
             - checksum
@@ -79,26 +85,28 @@ spec:
             x-kubernetes-preserve-unknown-fields: true
           status:
             description: |-
-              status holds the references to its files, the pods that run it and, on the
-              ordinary output, the checkpoint pointers.
+              status references the auxiliary files and lists the pods that run the configuration. On a
+              template's current output, it also references the checkpoints.
             properties:
               auxiliaryFiles:
-                description: auxiliaryFiles are the references of the committed set.
+                description: auxiliaryFiles references the objects that store the
+                  configuration's auxiliary files.
                 properties:
                   crtListFiles:
-                    description: crtListFiles are HAProxyCRTListFile objects.
+                    description: crtListFiles references HAProxyCRTListFile objects.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -107,19 +115,20 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   generalFiles:
-                    description: generalFiles are HAProxyGeneralFile objects.
+                    description: generalFiles references HAProxyGeneralFile objects.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -128,19 +137,20 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   mapFiles:
-                    description: mapFiles are HAProxyMapFile objects.
+                    description: mapFiles references HAProxyMapFile objects.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -149,20 +159,22 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   secretFiles:
-                    description: secretFiles are Secrets that hold a file which is
-                      stored nowhere else.
+                    description: |-
+                      secretFiles references Secrets that each hold a file whose content is stored only in that
+                      Secret.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -171,23 +183,26 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   setID:
-                    description: setID identifies the set; equal to the annotation
-                      on the output.
+                    description: |-
+                      setID identifies this set of files. It equals the HAProxyCfg's
+                      haproxy-haptic.org/auxiliary-set-id annotation.
                     type: string
                   sslCaFiles:
-                    description: sslCaFiles are Secrets that hold a CA bundle.
+                    description: sslCaFiles references Secrets that each hold a CA
+                      bundle.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -196,20 +211,21 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   sslCertificates:
-                    description: sslCertificates are Secrets that hold a certificate
-                      with its key.
+                    description: sslCertificates references Secrets that each hold
+                      a certificate and its private key.
                     items:
-                      description: FileReference names one stored file.
+                      description: FileReference references the object that stores
+                        an auxiliary file.
                       properties:
                         kind:
-                          description: kind of the object that stores the file.
+                          description: kind is the kind of the object.
                           type: string
                         name:
-                          description: name of that object.
+                          description: name is the name of the object.
                           type: string
                         namespace:
-                          description: namespace of that object; equal to the output's
-                            own.
+                          description: namespace is the namespace of the object. It
+                            must equal that of the HAProxyCfg.
                           type: string
                       required:
                       - kind
@@ -220,7 +236,8 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               conditions:
-                description: conditions are standard conditions.
+                description: conditions are the latest observations of the object's
+                  state.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -281,30 +298,33 @@ spec:
                 x-kubernetes-list-type: map
               deployedToPods:
                 description: |-
-                  deployedToPods has one entry per pod that runs the output; on a checkpoint
-                  exactly one, the receipt.
+                  deployedToPods has one entry for each pod that runs the configuration. A checkpoint has
+                  exactly one entry: the receipt of the pod that acknowledged it.
                 items:
                   description: |-
-                    PodDeploymentStatus is one pod's account of an output. On a checkpoint it is
-                    the receipt (ADR-0033): history, not membership.
+                    PodDeploymentStatus describes the deployment of a configuration or file to one pod. On a
+                    checkpoint it is the receipt (ADR-0033): a historical record, which does not imply that the pod
+                    still exists or still runs the configuration.
                   properties:
                     appliedPlanID:
-                      description: appliedPlanID is the last plan the pod accepted.
+                      description: appliedPlanID is the ID of the last plan that the
+                        pod accepted.
                       type: string
                     checksum:
-                      description: 'checksum of what the pod was given: the content
-                        checksum on an output, the file checksum on a file.'
+                      description: checksum is the spec.checksum of the configuration
+                        or file that was sent to the pod.
                       type: string
                     consecutiveErrors:
-                      description: consecutiveErrors counts failed attempts since
-                        the last success.
+                      description: consecutiveErrors is the number of failed deployments
+                        since the last successful one.
                       minimum: 0
                       type: integer
                     lastError:
-                      description: lastError is the last failed attempt.
+                      description: lastError is the error message of the last failed
+                        deployment.
                       type: string
                     mode:
-                      description: mode is how the output was applied.
+                      description: mode is how the pod applied the configuration.
                       enum:
                       - runtime
                       - file_only
@@ -314,29 +334,33 @@ spec:
                       - rejected
                       type: string
                     podName:
-                      description: podName is the pod's name and the key of the list.
+                      description: podName is the name of the pod. It is the key of
+                        the list.
                       type: string
                     podRuntimeID:
-                      description: podRuntimeID tells runs of the proxy container
-                        apart.
+                      description: |-
+                        podRuntimeID identifies one run of the proxy container. It changes when the container
+                        restarts.
                       type: string
                     podUID:
-                      description: podUID tells incarnations of one pod name apart.
+                      description: podUID is the UID of the pod. It distinguishes
+                        pods that had the same name.
                       type: string
                     reasons:
-                      description: reasons say why that mode was chosen.
+                      description: reasons explains why that mode was chosen.
                       items:
                         type: string
                       maxItems: 8
                       type: array
                       x-kubernetes-list-type: atomic
                     runningPlanID:
-                      description: runningPlanID is the plan the worker was loaded
-                        with.
+                      description: runningPlanID is the ID of the plan that the HAProxy
+                        worker loaded when it started.
                       type: string
                     workerOpsPlanID:
-                      description: workerOpsPlanID is the plan the worker reached
-                        by runtime operations.
+                      description: |-
+                        workerOpsPlanID is the ID of the plan that the HAProxy worker reached through runtime API
+                        operations.
                       type: string
                   required:
                   - podName
@@ -346,25 +370,25 @@ spec:
                 - podName
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: observedGeneration is the generation last processed.
+                description: observedGeneration is the metadata.generation that the
+                  controller last processed.
                 format: int64
                 type: integer
               retainedConfigs:
                 description: |-
-                  retainedConfigs are the committed checkpoint pointers, newest first. Only
-                  meaningful on the ordinary output.
+                  retainedConfigs references the committed checkpoints, newest first. It is used only on a
+                  template's current output.
                 items:
-                  description: RetainedConfigReference points at one checkpoint.
+                  description: RetainedConfigReference references a checkpoint.
                   properties:
                     checksum:
-                      description: checksum is the content checksum the checkpoint
-                        must have.
+                      description: checksum is the expected spec.checksum of the checkpoint.
                       type: string
                     name:
-                      description: name of the checkpoint's HAProxyCfg.
+                      description: name is the name of the checkpoint's HAProxyCfg.
                       type: string
                     uid:
-                      description: uid of the checkpoint's HAProxyCfg.
+                      description: uid is the UID of the checkpoint's HAProxyCfg.
                       type: string
                   required:
                   - checksum
@@ -374,8 +398,8 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               validationError:
-                description: validationError is HAProxy's message, on refused renders
-                  only.
+                description: validationError is HAProxy's error message. It is set
+                  only on rejected renders.
                 type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true

@@ -33,7 +33,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: HAProxyCRTListFile is one stored crt-list.
+        description: HAProxyCRTListFile stores a rendered HAProxy crt-list file. It
+          is written by the controller.
         properties:
           apiVersion:
             description: |-
@@ -53,30 +54,34 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec is the crt-list as it belongs on disk.
+            description: spec holds the path and content of the crt-list.
             properties:
               checksum:
-                description: 'checksum is the file checksum of the original bytes:
-                  sha256: and 64 hex digits.'
+                description: checksum is the SHA-256 of the uncompressed content,
+                  as "sha256:" followed by 64 hex digits.
                 minLength: 1
                 type: string
               compressed:
-                description: compressed says that entries is zstd and base64.
+                description: compressed is true if entries is zstd-compressed and
+                  base64-encoded.
                 type: boolean
               empty:
-                description: empty marks a file of zero bytes.
+                description: empty is true if the file has zero bytes. In that case
+                  entries is omitted.
                 type: boolean
               entries:
-                description: entries is the file content, or its zstd and base64 form
-                  if compressed is true.
+                description: |-
+                  entries is the content of the file. If compressed is true, it is zstd-compressed and
+                  base64-encoded.
                 minLength: 1
                 type: string
               listName:
-                description: listName is the base name of the path.
+                description: listName is the base name of path.
                 minLength: 1
                 type: string
               path:
-                description: path is the full path as rendered.
+                description: path is the path of the file, as the rendered configuration
+                  references it.
                 minLength: 1
                 type: string
             required:
@@ -94,10 +99,11 @@ spec:
               rule: '!(has(self.empty) && self.empty) || (!(has(self.compressed) &&
                 self.compressed) && self.checksum == ''sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'')'
           status:
-            description: status has one entry per pod that holds the file.
+            description: status lists the pods that have the file.
             properties:
               conditions:
-                description: conditions are standard conditions.
+                description: conditions are the latest observations of the object's
+                  state.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -157,29 +163,33 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deployedToPods:
-                description: deployedToPods has one entry per pod that holds the file.
+                description: deployedToPods has one entry for each pod that has the
+                  file.
                 items:
                   description: |-
-                    PodDeploymentStatus is one pod's account of an output. On a checkpoint it is
-                    the receipt (ADR-0033): history, not membership.
+                    PodDeploymentStatus describes the deployment of a configuration or file to one pod. On a
+                    checkpoint it is the receipt (ADR-0033): a historical record, which does not imply that the pod
+                    still exists or still runs the configuration.
                   properties:
                     appliedPlanID:
-                      description: appliedPlanID is the last plan the pod accepted.
+                      description: appliedPlanID is the ID of the last plan that the
+                        pod accepted.
                       type: string
                     checksum:
-                      description: 'checksum of what the pod was given: the content
-                        checksum on an output, the file checksum on a file.'
+                      description: checksum is the spec.checksum of the configuration
+                        or file that was sent to the pod.
                       type: string
                     consecutiveErrors:
-                      description: consecutiveErrors counts failed attempts since
-                        the last success.
+                      description: consecutiveErrors is the number of failed deployments
+                        since the last successful one.
                       minimum: 0
                       type: integer
                     lastError:
-                      description: lastError is the last failed attempt.
+                      description: lastError is the error message of the last failed
+                        deployment.
                       type: string
                     mode:
-                      description: mode is how the output was applied.
+                      description: mode is how the pod applied the configuration.
                       enum:
                       - runtime
                       - file_only
@@ -189,29 +199,33 @@ spec:
                       - rejected
                       type: string
                     podName:
-                      description: podName is the pod's name and the key of the list.
+                      description: podName is the name of the pod. It is the key of
+                        the list.
                       type: string
                     podRuntimeID:
-                      description: podRuntimeID tells runs of the proxy container
-                        apart.
+                      description: |-
+                        podRuntimeID identifies one run of the proxy container. It changes when the container
+                        restarts.
                       type: string
                     podUID:
-                      description: podUID tells incarnations of one pod name apart.
+                      description: podUID is the UID of the pod. It distinguishes
+                        pods that had the same name.
                       type: string
                     reasons:
-                      description: reasons say why that mode was chosen.
+                      description: reasons explains why that mode was chosen.
                       items:
                         type: string
                       maxItems: 8
                       type: array
                       x-kubernetes-list-type: atomic
                     runningPlanID:
-                      description: runningPlanID is the plan the worker was loaded
-                        with.
+                      description: runningPlanID is the ID of the plan that the HAProxy
+                        worker loaded when it started.
                       type: string
                     workerOpsPlanID:
-                      description: workerOpsPlanID is the plan the worker reached
-                        by runtime operations.
+                      description: |-
+                        workerOpsPlanID is the ID of the plan that the HAProxy worker reached through runtime API
+                        operations.
                       type: string
                   required:
                   - podName
@@ -221,7 +235,8 @@ spec:
                 - podName
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: observedGeneration is the generation last processed.
+                description: observedGeneration is the metadata.generation that the
+                  controller last processed.
                 format: int64
                 type: integer
             type: object

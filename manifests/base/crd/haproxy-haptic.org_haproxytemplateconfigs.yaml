@@ -31,9 +31,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          HAProxyTemplateConfig says which resources are watched, which pods are fed,
-          and how the output is rendered. Its UID is the root of trust for everything
-          that is stored for it.
+          HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration
+          from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if
+          they belong to this object's UID.
         properties:
           apiVersion:
             description: |-
@@ -53,87 +53,100 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec is what the controller renders and where it goes.
+            description: spec defines the templates, their inputs and the target pods.
             properties:
               controller:
-                description: controller tunes leader election and publication.
+                description: controller configures leader election and how outputs
+                  are stored.
                 properties:
                   configPublishing:
-                    description: configPublishing tunes what is stored.
+                    description: configPublishing configures how outputs are stored
+                      in the cluster.
                     properties:
                       compressionThreshold:
                         description: |-
-                          compressionThreshold is the size in bytes above which content is stored
-                          compressed; 0 never compresses. Default 1048576.
+                          compressionThreshold is the size in bytes above which content is stored compressed. 0
+                          disables compression. Defaults to 1048576 (1 MiB).
                         format: int64
                         minimum: 0
                         type: integer
                     type: object
                   leaderElection:
-                    description: leaderElection tunes the leader-election Lease.
+                    description: leaderElection configures leader election among the
+                      controller replicas.
                     properties:
                       enabled:
                         default: true
-                        description: enabled is true unless a single controller runs
-                          alone.
+                        description: enabled turns leader election on. Set it to false
+                          only if a single controller replica runs.
                         type: boolean
                       leaseDuration:
-                        description: leaseDuration is how long a silent leader keeps
-                          the Lease. Default 15s.
+                        description: |-
+                          leaseDuration is how long other replicas wait after the last renewal before they take over
+                          the Lease. Defaults to 15s.
                         type: string
                       leaseName:
-                        description: leaseName defaults to the template's name followed
-                          by -leader.
+                        description: |-
+                          leaseName is the name of the leader-election Lease. Defaults to the name of the
+                          HAProxyTemplateConfig with the suffix "-leader".
                         type: string
                       renewDeadline:
-                        description: renewDeadline is how long a leader tries to renew
-                          before it gives up. Default 10s.
+                        description: |-
+                          renewDeadline is how long the leader keeps trying to renew the Lease before it stops
+                          leading. Defaults to 10s.
                         type: string
                       retryPeriod:
-                        description: retryPeriod is the time between attempts. Default
-                          2s.
+                        description: retryPeriod is the time between attempts to acquire
+                          or renew the Lease. Defaults to 2s.
                         type: string
                     type: object
                 type: object
               dataplane:
-                description: dataplane tunes deployment to the proxy pods.
+                description: dataplane configures how outputs are deployed to the
+                  HAProxy pods.
                 properties:
                   configPublishInterval:
-                    description: configPublishInterval throttles publication. Default
-                      10s.
+                    description: |-
+                      configPublishInterval is the minimum time between two writes of the output to its
+                      HAProxyCfg. Defaults to 10s.
                     type: string
                   deploymentTimeout:
-                    description: deploymentTimeout bounds one deployment to one pod.
-                      Default 30s.
+                    description: deploymentTimeout is the time limit for one deployment
+                      to one pod. Defaults to 30s.
                     type: string
                   driftPreventionInterval:
-                    description: driftPreventionInterval is how often pods are read
-                      and re-verified. Default 60s.
+                    description: |-
+                      driftPreventionInterval is how often the controller verifies that each pod still runs the
+                      desired configuration. Defaults to 60s.
                     type: string
                   minDeploymentInterval:
-                    description: minDeploymentInterval is the shortest time between
-                      two deployments. Default 2s.
+                    description: |-
+                      minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
+                      that need no reload are not delayed. Defaults to 2s.
                     type: string
                 type: object
               files:
                 additionalProperties:
-                  description: Template is the text of one Go template.
+                  description: Template holds a Go template.
                   properties:
                     template:
-                      description: template is the text.
+                      description: template is the template text, in Go text/template
+                        syntax.
                       minLength: 1
                       type: string
                   required:
                   - template
                   type: object
-                description: files are general files such as error pages, by file
-                  name.
+                description: files are the templates of general files such as error
+                  pages, keyed by file name.
                 type: object
               haproxyConfig:
-                description: haproxyConfig is the main configuration.
+                description: haproxyConfig is the template of the main HAProxy configuration
+                  file.
                 properties:
                   template:
-                    description: template is the text.
+                    description: template is the template text, in Go text/template
+                      syntax.
                     minLength: 1
                     type: string
                 required:
@@ -142,24 +155,24 @@ spec:
               httpResources:
                 additionalProperties:
                   description: |-
-                    HTTPResource is a document that is fetched again and again. New content is
-                    used once a complete output with it has passed HAProxy's check; until then,
-                    and while the document cannot be fetched, the last content that did stays.
+                    HTTPResource is a document that the controller fetches periodically. New content takes effect
+                    once an output rendered from it has passed HAProxy's configuration check. Until then, and while
+                    the document cannot be fetched, the last accepted content stays in use.
                   properties:
                     acceptAfter:
                       description: |-
-                        acceptAfter is how long a document must stay the same, but for comments, to be used
-                        although it lost more than maxLossPercent. Default 1h.
+                        acceptAfter is how long a response that violates maxLossPercent must stay unchanged,
+                        ignoring comment lines, before it is accepted anyway. Defaults to 1h.
                       type: string
                     allowEmpty:
                       description: |-
-                        allowEmpty takes an empty document for one that says nothing. Otherwise it is
-                        refused as no document.
+                        allowEmpty accepts a response that is empty or contains only whitespace. By default such a
+                        response is rejected.
                       type: boolean
                     allowRedirectsTo:
                       description: |-
-                        allowRedirectsTo names other hosts that the document's server may redirect to.
-                        Loopback and link-local addresses are never followed to.
+                        allowRedirectsTo lists the hosts, other than the host of url, to which the server may
+                        redirect. Redirects to loopback and link-local addresses are never followed.
                       items:
                         type: string
                       maxItems: 16
@@ -167,142 +180,256 @@ spec:
                       x-kubernetes-list-type: set
                     critical:
                       description: |-
-                        critical makes it a render failure that the document was never fetched.
-                        Otherwise its content is empty until it was.
+                        critical makes rendering fail until the document has been fetched once. If false, the
+                        document is treated as empty until then.
                       type: boolean
                     interval:
-                      description: interval is the time between two fetches. Default
-                        60s, at least 1s.
+                      description: interval is the time between fetches. It must be
+                        at least 1s. Defaults to 60s.
                       type: string
                     maxBytes:
-                      description: maxBytes bounds the document; a larger one is refused.
-                        Default 1048576.
+                      description: |-
+                        maxBytes is the maximum size of the document. A larger response is rejected. Defaults to
+                        1048576 (1 MiB).
                       format: int64
                       maximum: 8388608
                       minimum: 1
                       type: integer
                     maxLossPercent:
                       description: |-
-                        maxLossPercent is by how much the document may be smaller than the one that
-                        was accepted last. Without it, by any amount.
+                        maxLossPercent rejects a response that is more than this percentage smaller than the last
+                        accepted content. If unset, the document may shrink by any amount.
                       format: int32
                       maximum: 99
                       minimum: 1
                       type: integer
                     minBytes:
-                      description: minBytes is the least size of the document; a smaller
-                        one is refused.
+                      description: minBytes is the minimum size of the document. A
+                        smaller response is rejected.
                       format: int64
                       maximum: 8388608
                       minimum: 1
                       type: integer
+                    retain:
+                      description: |-
+                        retain stores the last accepted content in a Secret, so that a new leader can render while
+                        the URL is unreachable. Set it to false if outdated content is worse than no new
+                        configuration. Defaults to true.
+                      type: boolean
                     timeout:
-                      description: timeout bounds one fetch, redirects included. Default
-                        5s, at most 1m.
+                      description: |-
+                        timeout is the time limit for one fetch, including redirects. It must be at most 1m.
+                        Defaults to 5s.
                       type: string
                     url:
                       description: |-
-                        url is where the document is, over http or https. Its user information and
-                        query never appear in messages.
+                        url is the http or https URL of the document. Its user information and query are never shown
+                        in logs, events or conditions.
                       maxLength: 2048
                       pattern: ^https?://
                       type: string
                   required:
                   - url
                   type: object
-                description: httpResources are documents fetched over HTTP, by the
-                  name templates use.
+                description: |-
+                  httpResources are documents that the controller fetches over HTTP, keyed by the name that
+                  templates use for them.
                 maxProperties: 32
                 type: object
               maps:
                 additionalProperties:
-                  description: Template is the text of one Go template.
+                  description: Template holds a Go template.
                   properties:
                     template:
-                      description: template is the text.
+                      description: template is the template text, in Go text/template
+                        syntax.
                       minLength: 1
                       type: string
                   required:
                   - template
                   type: object
-                description: maps are HAProxy map files, by file name.
+                description: maps are the templates of HAProxy map files, keyed by
+                  file name.
                 type: object
               podSelector:
-                description: podSelector selects the proxy pods, in the template's
-                  namespace.
+                description: |-
+                  podSelector selects the HAProxy pods that receive the configuration. They must be in the
+                  same namespace as this object.
                 properties:
                   matchLabels:
                     additionalProperties:
                       type: string
-                    description: matchLabels must all be present on a proxy pod.
+                    description: matchLabels are the labels that a pod must have to
+                      be selected. All of them must match.
                     minProperties: 1
                     type: object
                 required:
                 - matchLabels
                 type: object
+              recovery:
+                description: recovery configures what the controller does when the
+                  newest inputs are invalid.
+                properties:
+                  strict:
+                    description: |-
+                      strict disables the fallback to the last known good template and to stored HTTP content.
+                      While the newest inputs cannot be rendered, the proxies then receive no changes, not even
+                      endpoint changes, and new proxies start from the checkpoint. Invalid objects are
+                      quarantined in both modes. Defaults to false.
+                    type: boolean
+                type: object
+              rollout:
+                description: |-
+                  rollout configures how a change to this template is tested on one pod, the canary, before
+                  the other pods receive it.
+                properties:
+                  probes:
+                    description: |-
+                      probes are requests that the canary pod sends to itself just before and just after it loads
+                      the output of a changed template. If a probe passes before and fails afterwards, the pod
+                      restores its previous configuration and the change is rejected. A probe that already failed
+                      before the change is ignored.
+                    items:
+                      description: RolloutProbe is a request to a port of the canary
+                        pod. It cannot be sent to any other address.
+                      properties:
+                        expectedStatus:
+                          description: |-
+                            expectedStatus is the status code that the response must have. By default, any code from
+                            200 to 399 passes.
+                          format: int32
+                          maximum: 599
+                          minimum: 200
+                          type: integer
+                        host:
+                          description: |-
+                            host is sent as the Host header and as the TLS server name (SNI). It must be a lower-case
+                            DNS name without a port, and it is never resolved. By default, the Host header is the pod's
+                            address and no server name is sent.
+                          maxLength: 253
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                        name:
+                          description: name identifies the probe in conditions, events
+                            and logs. It must be a DNS label.
+                          maxLength: 63
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        path:
+                          description: |-
+                            path is the URL-encoded path of the request, optionally followed by a query. It must start
+                            with a slash. Defaults to "/".
+                          maxLength: 256
+                          pattern: ^/([-A-Za-z0-9._~!$&()*+,;=:@/?]|%[0-9A-Fa-f][0-9A-Fa-f])*$
+                          type: string
+                        port:
+                          description: port is the port on which HAProxy listens in
+                            the pod, not the port of a Service.
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        protocol:
+                          description: |-
+                            protocol is the kind of request. A TCP probe passes if the port accepts a connection. HTTP
+                            and HTTPS probes send a GET request and check the status code. They do not follow redirects,
+                            and HTTPS probes do not verify the certificate.
+                          enum:
+                          - TCP
+                          - HTTP
+                          - HTTPS
+                          type: string
+                      required:
+                      - name
+                      - port
+                      - protocol
+                      type: object
+                      x-kubernetes-validations:
+                      - message: host, path and expectedStatus must not be set for
+                          a TCP probe
+                        rule: self.protocol != 'TCP' || !(has(self.host) || has(self.path)
+                          || has(self.expectedStatus))
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
               sslCertificates:
                 additionalProperties:
-                  description: Template is the text of one Go template.
+                  description: Template holds a Go template.
                   properties:
                     template:
-                      description: template is the text.
+                      description: template is the template text, in Go text/template
+                        syntax.
                       minLength: 1
                       type: string
                   required:
                   - template
                   type: object
-                description: sslCertificates are PEM bundles of certificate and key,
-                  by file name.
+                description: |-
+                  sslCertificates are the templates of PEM files that contain a certificate and its private
+                  key, keyed by file name.
                 type: object
               templateSnippets:
                 additionalProperties:
-                  description: Template is the text of one Go template.
+                  description: Template holds a Go template.
                   properties:
                     template:
-                      description: template is the text.
+                      description: template is the template text, in Go text/template
+                        syntax.
                       minLength: 1
                       type: string
                   required:
                   - template
                   type: object
-                description: templateSnippets are named templates that the others
-                  include.
+                description: templateSnippets are reusable templates that other templates
+                  can include by name.
                 type: object
               templatingSettings:
-                description: templatingSettings are values the templates can read.
+                description: templatingSettings provides additional values to the
+                  templates.
                 properties:
                   extraContext:
-                    description: extraContext is merged into the templates' top-level
-                      values.
+                    description: |-
+                      extraContext is an arbitrary object whose fields become top-level template values. For
+                      example, a field maxConnections is available as .maxConnections. The name "template" is
+                      reserved.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               watchedResources:
                 additionalProperties:
-                  description: WatchedResource is one kind of input.
+                  description: |-
+                    WatchedResource selects Kubernetes objects that templates can read. The controller needs RBAC
+                    permission to list and watch them.
                   properties:
                     apiVersion:
-                      description: apiVersion is the group and version, such as networking.k8s.io/v1.
+                      description: apiVersion is the API group and version of the
+                        resource, such as networking.k8s.io/v1.
                       minLength: 1
                       type: string
                     fieldSelector:
-                      description: fieldSelector limits the watch by fields the resource
-                        supports.
+                      description: |-
+                        fieldSelector restricts the watch to objects with matching fields, such as
+                        type=kubernetes.io/tls. The resource must support the fields.
                       type: string
                     indexBy:
-                      description: indexBy are the JSONPath expressions by whose values
-                        templates look objects up.
+                      description: |-
+                        indexBy is a list of JSONPath expressions. The lookup template function finds objects by the
+                        values of these expressions, in this order.
                       items:
                         type: string
                       type: array
                       x-kubernetes-list-type: atomic
                     labelSelector:
-                      description: labelSelector limits the watch to objects with
-                        matching labels.
+                      description: labelSelector restricts the watch to objects with
+                        matching labels, such as expose=yes.
                       type: string
                     namespaces:
-                      description: namespaces limits the watch; empty means the template's
-                        own namespace, "*" all of them.
+                      description: |-
+                        namespaces are the namespaces to watch. Defaults to the namespace of the
+                        HAProxyTemplateConfig. Use ["*"] to watch all namespaces.
                       items:
                         type: string
                       type: array
@@ -316,8 +443,9 @@ spec:
                   - apiVersion
                   - resources
                   type: object
-                description: watchedResources are the inputs of the templates, by
-                  the name templates use.
+                description: |-
+                  watchedResources are the Kubernetes resources that templates can read, keyed by the name
+                  that templates use for them.
                 type: object
             required:
             - haproxyConfig
@@ -325,11 +453,12 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            description: status tells how the last render went.
+            description: status reports the result of the last render.
             properties:
               conditions:
-                description: conditions are standard conditions; Validated tells whether
-                  the last render passed.
+                description: |-
+                  conditions are the latest observations of the template's state. The Validated condition
+                  indicates whether the last render succeeded and passed HAProxy's configuration check.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -389,7 +518,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: observedGeneration is the generation last rendered.
+                description: observedGeneration is the metadata.generation that was
+                  last rendered.
                 format: int64
                 type: integer
             type: object

@@ -1,8 +1,8 @@
-# Of proxies and their controllers, in all namespaces: ahead of the applications that are
-# reached through them. It is here because pods that name it are refused without it.
+# Proxies and controllers are scheduled ahead of the applications that depend on them. The class
+# is installed with the CRDs, because pods that reference it are rejected until it exists.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
   name: holdfast-fleet
 value: 1000000
-description: Proxies, through which applications are reached, and their controllers.
+description: Holdfast's HAProxy pods and their controllers.

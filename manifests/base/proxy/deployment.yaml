@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/name: holdfast-proxy
 spec:
   replicas: 2
-  # While new pods stay empty, those that serve stay too.
+  # Keep every serving pod until its replacement has received a configuration.
   strategy:
     rollingUpdate:
       maxUnavailable: 0
@@ -31,18 +31,26 @@ spec:
       topologySpreadConstraints:
       - topologyKey: kubernetes.io/hostname
         maxSkew: 1
-        # A replacement on a shared node is better than none.
+        # A replacement pod on a shared node is better than no replacement.
         whenUnsatisfiable: ScheduleAnyway
         labelSelector: &proxies
           matchLabels:
             app.kubernetes.io/name: holdfast-proxy
         matchLabelKeys: [pod-template-hash]
-      - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector: *proxies
-        matchLabelKeys: [pod-template-hash]
-      # The sleep of HAProxy's preStop hook, and 25 s for its connections: docs/install.md.
+      # Zones are not a second constraint, because the scheduler ignores all constraints for a node
+      # that lacks the label of one of them.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
+              labelSelector: *proxies
+      # Replace a proxy as soon as its node is reported as failed, which already takes up to 55 s.
+      # The default would add five minutes.
+      tolerations:
+      - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 2}
+      # 35 s for HAProxy's preStop sleep, plus 25 s for open connections. See docs/install.md.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -89,8 +97,9 @@ spec:
       containers:
       - name: haproxy
         image: haproxy:3.2
-        # -dr because the gate judges with -dr too: a name that does not resolve
-        # must not be fatal in one place and fine in the other.
+        # The controller validates with -dr too, so a host name that does not resolve is accepted
+        # in both places. A custom image must set STOPSIGNAL SIGUSR1: on SIGTERM HAProxy cuts all
+        # requests.
         command:
         - haproxy
         - -W
@@ -116,7 +125,7 @@ spec:
             path: /ready
             port: status
           periodSeconds: 1
-          # One that is busy is no better replaced by none.
+          # A long timeout keeps an overloaded proxy in service.
           timeoutSeconds: 5
           failureThreshold: 3
         livenessProbe:
@@ -128,11 +137,11 @@ spec:
           failureThreshold: 6
         lifecycle:
           preStop:
-            # Until the last load balancer sends no client here: from then on it accepts
-            # nothing. 5 s for the nodes, and three checks of 10 s.
+            # Keep accepting connections until external load balancers have removed this pod: 5 s
+            # for kube-proxy plus three health checks of 10 s each.
             sleep:
               seconds: 35
-        # Room for the connections, and for workers of earlier configurations.
+        # The limit covers open connections and the old workers that remain after reloads.
         resources:
           requests:
             cpu: 100m
@@ -149,7 +158,7 @@ spec:
         args:
         - --dir=/var/lib/holdfast
         - --tls-dir=/etc/holdfast/tls
-        # As many as fit into HAProxy's memory.
+        # The number of old workers that fit into HAProxy's memory limit.
         - --max-old-workers=8
         env: *env
         ports:
@@ -157,15 +166,15 @@ spec:
           containerPort: 9444
         - name: health
           containerPort: 9445
-        # No readiness probe: HAProxy serves on while its agent is busy or hangs. Asked
-        # over the local socket, which no other pod reaches.
+        # The agent has no readiness probe, because HAProxy keeps serving while the agent is busy
+        # or hung. These probes use a local socket, which other pods cannot flood.
         startupProbe:
           exec: &alive
             command: [holdfast-agent, alive]
           periodSeconds: 1
           timeoutSeconds: 5
           failureThreshold: 60
-        # Its restart makes the pod unready for a moment, so that it comes late.
+        # Restarting the agent makes the pod briefly NotReady, so the threshold is high.
         livenessProbe:
           exec: *alive
           periodSeconds: 30
@@ -173,8 +182,8 @@ spec:
           failureThreshold: 10
         lifecycle:
           preStop:
-            # It answers for HAProxy until that has ended. No sidecar in Kubernetes'
-            # sense: HAProxy must be able to start without it.
+            # Keep the agent running until HAProxy has exited. It is not a native sidecar, because
+            # HAProxy must be able to start without it.
             exec:
               command: [holdfast-agent, drain, --bound=5m]
         resources: *agent
@@ -202,7 +211,7 @@ metadata:
   name: proxy
 spec:
   maxUnavailable: 1
-  # A node can be drained of pods that do not serve.
+  # Allows draining a node whose proxy pods are NotReady.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

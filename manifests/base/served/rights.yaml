@@ -1,4 +1,4 @@
-# What the API server reads of the fleet it shows. It never writes there.
+# The API server reads these objects in a served namespace. It never writes there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

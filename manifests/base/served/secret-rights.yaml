@@ -1,4 +1,4 @@
-# Certificates lie in Secrets. They are hashed as they arrive and never kept.
+# Checkpoints store certificates in Secrets. The API server hashes their content and discards it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

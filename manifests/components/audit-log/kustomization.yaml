@@ -1,5 +1,5 @@
-# The API server's own audit log, on standard output; its log is on standard error. A file
-# needs a volume, and --audit-log-maxsize and --audit-log-maxbackup to bound it.
+# Writes the API server's audit log to standard output. Its ordinary log goes to standard error.
+# To write a file instead, add a volume and set --audit-log-maxsize and --audit-log-maxbackup.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

@@ -2,7 +2,7 @@ apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
-# Who asked for which object. Levels above this one would write what was answered.
+# Records who requested which object. Higher levels would also record the response body.
 - level: Metadata
   resources:
   - group: retained.haproxy-haptic.org

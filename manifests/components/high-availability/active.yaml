@@ -1,6 +1,6 @@
-# What the active replica writes into these is in none of the fields here, so applying
-# this again changes nothing. The Lease's label is there for managedFields: of an object
-# that was applied without any field they would not tell who writes.
+# These manifests set none of the fields that the active replica writes, so applying them again is
+# harmless. The Lease has a label because Kubernetes does not track managedFields for an object
+# that was applied without any fields.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:
@@ -9,8 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: holdfast-apiserver
 ---
-# Where IP addresses of pods are of version 6, patch addressType before the first
-# use; it cannot be changed later.
+# In an IPv6 cluster, patch addressType before the first apply. The field is immutable.
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata:
@@ -22,5 +21,5 @@ metadata:
 addressType: IPv4
 ports:
 - name: https
-  port: 6443
+  port: 10250
   protocol: TCP

@@ -1,6 +1,5 @@
-# Two API servers, of which clients reach one; the other is warm and takes over
-# within seconds. For overlays that have the API server. Coming from one replica,
-# see docs/install.md: the endpoints of the Service must be cleared once.
+# Runs two API server replicas: one is active and the other is a warm standby. When you switch
+# from one replica, delete the Service's old endpoints once. See docs/install.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -23,21 +22,6 @@ patches:
           maxUnavailable: 0
           maxSurge: 1
     - op: add
-      path: /spec/template/spec/topologySpreadConstraints
-      value:
-      - topologyKey: kubernetes.io/hostname
-        maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector: &replicas
-          matchLabels:
-            app.kubernetes.io/name: holdfast-apiserver
-        matchLabelKeys: [pod-template-hash]
-      - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector: *replicas
-        matchLabelKeys: [pod-template-hash]
-    - op: add
       path: /spec/template/spec/containers/0/env/-
       value:
         name: POD_NAMESPACE
@@ -53,7 +37,8 @@ patches:
     - op: add
       path: /spec/template/spec/containers/0/args/-
       value: --active-namespace=$(POD_NAMESPACE)
-# Without a selector the active replica alone says where requests go.
+# The Service has no selector, because the active replica writes its own address into the
+# EndpointSlice.
 - target:
     kind: Service
     name: holdfast-apiserver

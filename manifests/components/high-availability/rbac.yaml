@@ -1,5 +1,5 @@
-# All that the API server ever writes, each by its name. Creation is for the case that
-# one is deleted; by name it is a right to update, or to apply, what is not there.
+# The only objects that the API server writes. "create" lets it restore a deleted one. With
+# resourceNames, that verb works only through update or server-side apply.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -13,6 +13,11 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   resourceNames: [holdfast-apiserver-active]
+  verbs: [get, update, patch, create]
+# The aggregator of Kubernetes 1.33 and earlier reads Endpoints instead of EndpointSlices.
+- apiGroups: [""]
+  resources: [endpoints]
+  resourceNames: [holdfast-apiserver]
   verbs: [get, update, patch, create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,5 +1,5 @@
-# The API server shows its metrics to clients with the right to get them, and Prometheus
-# is given a token that has no other.
+# The API server's /metrics endpoint requires authorization. Prometheus gets a token that has only
+# that permission.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

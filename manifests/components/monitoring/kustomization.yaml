@@ -1,5 +1,5 @@
-# For the Prometheus operator what to scrape and alerts, and a dashboard as Grafana's
-# sidecar looks for it.
+# PodMonitors and alert rules for the Prometheus operator, and a dashboard ConfigMap for Grafana's
+# sidecar.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,4 +1,4 @@
-# Controllers, issuers and proxies of all fleets.
+# Scrapes the controllers, issuers and proxies of all fleets.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -14,7 +14,8 @@ spec:
       values: [holdfast-controller, holdfast-proxy, holdfast-issuer, holdfast-fleet-issuer]
   podMetricsEndpoints:
   - port: health
-  # HAProxy's own. With its servers there would be some hundred series for each endpoint.
+  # HAProxy's own metrics. The server scope is omitted, because it adds hundreds of series per
+  # endpoint.
   - port: metrics
     params:
       scope: [global, frontend, backend]

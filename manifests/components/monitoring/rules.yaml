@@ -7,30 +7,52 @@ spec:
   groups:
   - name: holdfast
     rules:
-    # What a leader says is looked for in the last minutes, because the next one has
-    # nothing to say in its first seconds.
+    # Leader metrics use max_over_time, because a new leader reports nothing during its first
+    # seconds and would reset the alert.
     - alert: HAProxyNothingRendered
       expr: max by (namespace) (max_over_time(holdfast_controller_render_blocked[3m])) == 1
       for: 10m
       labels:
         severity: critical
       annotations:
-        summary: Nothing can be rendered for the proxies of {{ $labels.namespace }}
-        description: 'They keep what they have, and follow no change of routes or endpoints. kubectl retained status -n {{ $labels.namespace }} says why.'
+        summary: No configuration can be rendered for the proxies in {{ $labels.namespace }}
+        description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
-    # HAPTIC has the metric too, and an alert of its own.
+    # The leader counts once a minute, and only while it cannot render.
+    - alert: HAProxyServingStaleEndpoints
+      expr: max by (namespace) (max_over_time(holdfast_controller_stale_endpoints[2m])) > 0
+      for: 3m
+      labels:
+        severity: critical
+      annotations:
+        summary: The proxies in {{ $labels.namespace }} serve {{ $value }} addresses that are no longer endpoints
+        description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-proxies-serve-stale-endpoints
+    # HAProxyInputsRejected covers objects that keep an earlier revision.
+    - alert: HAProxyUsingLastKnownGood
+      expr: max by (namespace, input) (max_over_time(holdfast_controller_using_last_known_good{input!="object"}[3m])) == 1
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: The proxies in {{ $labels.namespace }} use the last known good {{ $labels.input }}
+        description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-last-known-good-inputs-are-in-use
+    # HAPTIC exports the same metric and has its own alert. The second condition limits this one
+    # to Holdfast's controllers. There is no max_over_time, because a brief recovery would then
+    # fire the alert.
     - alert: HAProxyRetainedConfigurationActive
       expr: |-
-        max by (namespace) (max_over_time(haptic_retained_config_active[3m])) == 1
-        and max by (namespace) (max_over_time(holdfast_controller_render_blocked[3m])) == 1
+        max by (namespace) (haptic_retained_config_active) == 1
+        and max by (namespace) (holdfast_controller_leading) == 1
       for: 2m
       labels:
         severity: warning
       annotations:
         summary: Replacement proxies in {{ $labels.namespace }} start from a retained checkpoint
-        description: Nothing can be rendered. Look at the conditions of the HAProxyTemplateConfig and repair its inputs; the fleet does not follow changes meanwhile.
+        description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
-    # Not known for so long is no better than no.
+    # Also fires when the result has been unknown for that long.
     - alert: HAProxyRecoveryNotReady
       expr: |-
         max by (namespace) (max_over_time(holdfast_controller_leading[3m])) == 1
@@ -39,8 +61,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: Replacement proxies in {{ $labels.namespace }} would not start if rendering failed now, or that is not known
-        description: 'The leading controller rehearses it. kubectl retained status -n {{ $labels.namespace }} says why and what to do.'
+        summary: Replacement proxies in {{ $labels.namespace }} might not start if rendering failed now
+        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
     - alert: HAProxyPodsRefuseOutput
       expr: max by (namespace) (max_over_time(holdfast_controller_failing_pods[3m])) > 0
@@ -48,11 +70,11 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: '{{ $value }} proxies in {{ $labels.namespace }} do not run what they were given'
-        description: 'They refuse it or cannot be brought to it, and serve what they had. An event DeploymentFailed on the template has the words of each.'
+        summary: '{{ $value }} proxies in {{ $labels.namespace }} cannot apply the current configuration'
+        description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#proxies-that-do-not-take-an-output
-    # Two illnesses that HAPTIC's own alerts name make this true and the next but one. Not
-    # all of its releases say in which namespace.
+    # This alert and HAProxyDeploymentIntentWithoutCheckpoint are suppressed while one of HAPTIC's
+    # alerts reports their cause. Some HAPTIC releases omit the namespace label.
     - alert: HAProxyRetainedConfigurationUnusable
       expr: |-
         max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Recoverable", status="False"}) == 1
@@ -64,7 +86,7 @@ spec:
         severity: critical
       annotations:
         summary: Replacement proxies of {{ $labels.template_namespace }}/{{ $labels.template }} would not start if rendering failed now
-        description: 'kubectl retained status -n {{ $labels.template_namespace }} says why and what to do.'
+        description: 'For the cause and the fix, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
     - alert: HAProxyRetainedCheckpointsNotLoadable
       expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Loadable", status="False"}) == 1
@@ -72,8 +94,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: The HAPTIC that runs refuses the checkpoints of {{ $labels.template_namespace }}/{{ $labels.template }}
-        description: Its recovery is off, mostly after an upgrade, until every pointer was written by the running release. Have it deploy two different outputs.
+        summary: The running HAPTIC release cannot load the checkpoints of {{ $labels.template_namespace }}/{{ $labels.template }}
+        description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#retainedcheckpoint
     - alert: HAProxyDeploymentIntentWithoutCheckpoint
       expr: |-
@@ -86,7 +108,7 @@ spec:
         severity: warning
       annotations:
         summary: The intent of {{ $labels.template_namespace }}/{{ $labels.template }} has no checkpoint
-        description: No pod acknowledged it, or it cannot be stored. The condition Retained of the template and its events say which.
+        description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
     - alert: HAProxyRetainedCheckpointDamaged
       expr: max without (instance, pod) (holdfast_apiserver_checkpoints{state="Damaged"}) > 0
@@ -94,8 +116,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: '{{ $value }} retained checkpoints are not what was stored'
-        description: 'Stored objects were changed or deleted: kubectl retained verify -A names each. A leader that can render repairs the current one.'
+        summary: '{{ $value }} retained checkpoints fail verification'
+        description: 'Stored objects were modified or deleted. A leader that can render repairs the current checkpoint. To list the objects, run: kubectl retained verify -A'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
     - alert: HAProxyRetainedCheckpointChanged
       expr: sum by (namespace) (increase(holdfast_controller_checkpoints_damaged_total[1h])) > 0
@@ -103,7 +125,7 @@ spec:
         severity: warning
       annotations:
         summary: Another client changed a retained checkpoint in {{ $labels.namespace }} within the last hour
-        description: The leader repairs it. An event CheckpointDamaged on the template says what was changed and which client wrote it last.
+        description: The leader repairs the checkpoint. A CheckpointDamaged event on the template names the modified object and the client that last wrote it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
     - alert: HAProxyControllerWithoutLeader
       expr: max by (namespace) (holdfast_controller_leading) == 0
@@ -111,10 +133,11 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: No controller leads in {{ $labels.namespace }}
-        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if there is none; else see its events and the controllers' logs.
+        summary: No controller is the leader in {{ $labels.namespace }}
+        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
-    # Where agents are, or controllers were: beside HAPTIC there are none of either.
+    # Applies only to namespaces that have Holdfast agents or recently had controllers, so it
+    # stays silent in audit mode.
     - alert: HAProxyControllerGone
       expr: |-
         (count by (namespace) (holdfast_agent_identity_remaining_seconds)
@@ -125,7 +148,7 @@ spec:
         severity: critical
       annotations:
         summary: No controller of {{ $labels.namespace }} is scraped
-        description: Either none runs or monitoring does not reach them.
+        description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
     - alert: HAProxyInputsStale
       expr: max by (namespace, resource) (holdfast_controller_stale_inputs and on (namespace, pod) holdfast_controller_leading == 1) == 1
@@ -134,7 +157,7 @@ spec:
         severity: warning
       annotations:
         summary: Changes of {{ $labels.resource }} do not reach the proxies of {{ $labels.namespace }}
-        description: The API server has not listed this watched resource for minutes, so what was read last is served. The controller's log has its words.
+        description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
     - alert: HAProxyInputsRejected
       expr: max by (namespace, resource) (holdfast_controller_rejected_inputs) > 0
@@ -151,8 +174,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The aggregated API does not show what is retained
-        description: The aggregated API has not verified anything yet, does not run, or has no active replica. Recovery does not depend on it; kubectl retained status works meanwhile.
+        summary: The Holdfast API server is not serving
+        description: The API server is not running, has no active replica, or has not finished its initial verification. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
     - alert: HAProxyRetainedViewStale
       expr: max by (kind, stream_namespace) (time() - holdfast_apiserver_stream_failing_since_timestamp_seconds) > 60
@@ -160,18 +183,19 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The aggregated API has not followed stored objects of kind {{ $labels.kind }} for minutes
-        description: It answers 503 rather than what may be old. Its log says why, mostly a right that was taken away. Recovery does not depend on it; kubectl retained status works meanwhile.
+        summary: The Holdfast API server cannot watch {{ $labels.kind }} objects
+        description: The API server returns 503 instead of stale data. Its log shows the cause, usually a missing RBAC permission. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
-    # A certificate is renewed when a third of its life is left, so this is long overdue.
+    # Certificates are renewed when a third of their lifetime is left, so at seven days renewal is
+    # long overdue.
     - alert: HAProxyRetainedViewCertificateExpires
       expr: min(holdfast_apiserver_serving_certificate_remaining_seconds) / 86400 < 7
       for: 1h
       labels:
         severity: warning
       annotations:
-        summary: The serving certificate of the aggregated API is good for {{ $value | printf "%.1f" }} more days
-        description: It is overdue. Once it has expired, what is retained cannot be seen, and namespaces are not deleted. Recovery does not depend on it.
+        summary: The serving certificate of the aggregated API expires in {{ $value | printf "%.1f" }} days
+        description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
     - alert: HAProxyFleetIdentityExpires
       expr: min by (namespace, pod) (holdfast_agent_identity_remaining_seconds or holdfast_controller_identity_remaining_seconds) / 86400 < 7
@@ -179,8 +203,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: The certificate of {{ $labels.pod }} in {{ $labels.namespace }} is good for {{ $value | printf "%.1f" }} more days
-        description: It is overdue. Once it has expired, controllers and agents refuse each other, no proxy is brought anything, and new proxies stay empty.
+        summary: The certificate of {{ $labels.pod }} in {{ $labels.namespace }} expires in {{ $value | printf "%.1f" }} days
+        description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
     - alert: HAProxyCertificateIssuerFails
       expr: time() - holdfast_issuer_last_success_timestamp_seconds > 3600
@@ -188,6 +212,6 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: An issuer has not kept its certificates for an hour
-        description: Its readiness and its log name what stands in the way. On a new installation nothing starts without them; else they are renewed a month before they end, and nothing is broken yet.
+        summary: A certificate issuer has been failing for an hour
+        description: The readiness endpoint and the log of the issuer show the cause. A new installation cannot start without certificates. An existing one keeps working, because certificates are renewed a month before they expire.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates

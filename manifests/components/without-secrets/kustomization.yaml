@@ -1,4 +1,4 @@
-# Takes the right to read Secrets from the API server, and tells it so.
+# Runs the API server without permission to read Secrets.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,5 +1,5 @@
-# The API server alone, beside an installation of HAPTIC: it reads, and writes
-# nothing. For each further namespace copy the directory served, and name it in
+# Audit mode: only the API server, for a cluster that runs HAPTIC. It never modifies HAPTIC's
+# resources. To serve another namespace, copy the "served" directory and add the namespace to
 # --namespaces below.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -8,12 +8,12 @@ resources:
 - served
 components:
 - ../../components/issuer/apiserver
-# Where cert-manager is to issue certificates, this one in its place:
+# To use cert-manager, replace the component above with:
 # - ../../components/cert-manager/apiserver
-# Where the network enforces policies:
+# If the cluster enforces NetworkPolicies, add:
 # - ../../components/network-policies/apiserver
-# Without the right to read Secrets certificates are Unknown, and so is a
-# checkpoint with certificates; the rest is judged.
+# To run without access to Secrets, add the following. Certificates, and checkpoints that contain
+# them, are then reported as Unknown.
 # - ../../components/without-secrets
 patches:
 - target:

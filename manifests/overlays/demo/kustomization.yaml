@@ -1,5 +1,4 @@
-# The demo: everything on one cluster, and one API server, since on one node a second one
-# costs memory and helps nothing.
+# The demo. It runs one API server replica, because a standby is useless on a single node.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -11,7 +10,7 @@ resources:
 components:
 - ../../components/issuer/apiserver
 patches:
-# Serve one namespace, the one whose stored objects it may read.
+# Serve the fleet's namespace.
 - target:
     kind: Deployment
     name: holdfast-apiserver

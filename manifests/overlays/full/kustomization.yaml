@@ -1,6 +1,5 @@
-# Everything, for a cluster without HAPTIC: custom resource definitions, the API
-# server, and one fleet in namespace edge. The template comes afterwards, for
-# example from manifests/examples.
+# Full mode, for a cluster without HAPTIC: the CRDs, the API server, and one fleet in the
+# namespace "edge". Apply a template afterwards, for example manifests/examples.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -8,10 +7,10 @@ resources:
 - ../../base/apiserver
 - fleet
 components:
-# While no API server answers, tools that read the whole API stand still.
+# Tools that use API discovery stall while an aggregated API is unavailable, so run a standby.
 - ../../components/high-availability
 - ../../components/issuer/apiserver
-# Where cert-manager is to issue certificates, this one in its place:
+# To use cert-manager, replace the component above with:
 # - ../../components/cert-manager/apiserver
 - ../../components/network-policies/apiserver
 patches:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -15,31 +16,41 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
-// candidate is one life of the elector, from the start of leader election to the end of the
-// term that it won, if it won one, and the leader-election Lease as the elector
-// writes it. Beside client-go's own lock it does two things: every Lease that is
-// read or comes back is judged, so that a term ends on the first sign of another
-// holder; and the term's few writes go through it too, one call at a time, so that
-// they never make a renewal conflict.
+// candidate is the resource lock for one run of the client-go elector, from the start of leader
+// election to the end of the term, if one is won. It adds two things to client-go's LeaseLock:
+//
+//   - It checks every Lease that the API server returns, so a term ends at the first sign of
+//     another holder.
+//   - It serializes the term's own writes to the Lease with the elector's, so they never cause a
+//     renewal conflict.
 type candidate struct {
 	*Election
-	// slot is held to call the API and to use the rest, so that observations come in
-	// order.
+	// slot is a mutex that can be awaited with a context. It guards the fields below and is held
+	// during API requests, so that Leases are observed in order.
 	slot  chan struct{}
 	lease *coordinationv1.Lease
 	term  *Term
-	rival rival
-	// failing is since when no write of the Lease succeeded that was tried.
-	failing time.Time
+	other otherHolder
+	// failingSince is the time of the first failed request since the last successful write, or
+	// zero.
+	failingSince time.Time
+	// slow is true if one of the elector's writes has taken longer than Settings.slowWrite.
+	// It may be read without the slot.
+	slow atomic.Bool
+	// writes counts the elector's successful writes. The first acquires the Lease and the second
+	// renews it, which closes renewed.
+	writes  int
+	renewed chan struct{}
 }
 
 var _ resourcelock.Interface = (*candidate)(nil)
 
-// lock waits for the slot. A caller whose context ends first may not call.
+// lock acquires the slot. If it returns an error, ctx was canceled and the caller must not send a
+// request.
 func (c *candidate) lock(ctx context.Context) error {
 	select {
 	case c.slot <- struct{}{}:
@@ -56,35 +67,59 @@ func (c *candidate) observe(lease *coordinationv1.Lease) {
 	if c.term != nil {
 		c.term.observe(lease)
 	}
-	if settled, trouble := c.judgeRival(); settled {
-		c.failing = time.Time{}
-		c.reportRefusal(trouble)
+	if settled, problem := c.checkOtherHolder(); settled {
+		c.failingSince = time.Time{}
+		c.reportStartFailure(problem)
 	}
 }
 
-// report passes on how a call of the elector ended, which only logs it. A term whose
-// renewals are refused ends, and the next attempt tells why. What might pass is reported once
-// it lasts: a webhook that does not answer refuses each write with 500.
-func (c *candidate) report(err error) error {
+// reportError passes an elector request's error to Settings.OnStartFailure, because the elector
+// itself only logs it. It returns err unchanged.
+//
+// Errors during a term are not reported: failed renewals end the term, and the next attempt
+// reports the cause. Errors that may be transient are reported once they have lasted for a lease
+// duration. For example, an unreachable admission webhook fails every write with status 500.
+func (c *candidate) reportError(err error) error {
 	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) {
 		return err
 	}
-	if c.failing.IsZero() {
-		c.failing = time.Now()
+	if c.failingSince.IsZero() {
+		c.failingSince = time.Now()
 	}
-	if c.term == nil && (isRefusal(err) || time.Since(c.failing) > c.settings.LeaseDuration) {
-		c.reportRefusal(fmt.Errorf("take the leader-election lease: %w", err))
+	if c.term == nil && (isRequestRejected(err) || time.Since(c.failingSince) > c.settings.LeaseDuration) {
+		c.reportStartFailure(fmt.Errorf("acquiring the leader-election lease: %w", err))
 	}
 	return err
 }
 
-// wrote observes and reports how a write of the elector ended.
-func (c *candidate) wrote(lease *coordinationv1.Lease, err error) error {
+// write sends a write by the elector and processes the response.
+func (c *candidate) write(send func() (*coordinationv1.Lease, error)) error {
+	started := time.Now()
+	lease, err := send()
+	if time.Since(started) > c.settings.slowWrite() {
+		c.slow.Store(true)
+	}
 	if err == nil {
 		c.observe(lease)
-		c.failing = time.Time{}
+		c.failingSince = time.Time{}
+		if c.writes++; c.writes == 2 {
+			close(c.renewed)
+		}
 	}
-	return c.report(err)
+	return c.reportError(err)
+}
+
+// awaitFirstRenewal lets the elector's first renewal go ahead of the term's first write if writes
+// are slow. Both start as soon as the Lease is acquired, and a renewal that waits for a whole slow
+// write misses its deadline. It returns early if either context ends.
+func (c *candidate) awaitFirstRenewal(ctx, leading context.Context) {
+	if c.slow.Load() {
+		select {
+		case <-c.renewed:
+		case <-ctx.Done():
+		case <-leading.Done():
+		}
+	}
 }
 
 func (c *candidate) get(ctx context.Context) error {
@@ -97,13 +132,13 @@ func (c *candidate) get(ctx context.Context) error {
 	return err
 }
 
-// Get reads the record for the elector.
+// Get implements resourcelock.Interface.
 func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	if err := c.lock(ctx); err != nil {
 		return nil, nil, err
 	}
 	defer c.unlock()
-	if err := c.report(c.get(ctx)); err != nil {
+	if err := c.reportError(c.get(ctx)); err != nil {
 		return nil, nil, err
 	}
 	found := resourcelock.LeaseSpecToLeaderElectionRecord(&c.lease.Spec)
@@ -111,45 +146,49 @@ func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord
 	return found, raw, err
 }
 
-// Create stores the elector's first record.
+// Create implements resourcelock.Interface.
 func (c *candidate) Create(ctx context.Context, first resourcelock.LeaderElectionRecord) error {
 	if err := c.lock(ctx); err != nil {
 		return err
 	}
 	defer c.unlock()
-	return c.wrote(c.leases.Create(ctx, &coordinationv1.Lease{
+	lease := &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: c.settings.Namespace, Name: c.settings.LeaseName},
 		Spec:       resourcelock.LeaderElectionRecordToLeaseSpec(&first),
-	}, metav1.CreateOptions{}))
+	}
+	return c.write(func() (*coordinationv1.Lease, error) { return c.leases.Create(ctx, lease, metav1.CreateOptions{}) })
 }
 
-// Update stores the elector's next record over the Lease last seen. Annotations
-// stay as they are.
+// Update implements resourcelock.Interface. It replaces the spec of the last observed Lease and
+// preserves the annotations.
 func (c *candidate) Update(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
 	if err := c.lock(ctx); err != nil {
 		return err
 	}
 	defer c.unlock()
 	if c.lease == nil {
-		return errors.New("lease was not read or created yet")
+		return errors.New("lease has not been read or created yet")
 	}
 	changed := c.lease.DeepCopy()
 	changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
-	return c.wrote(c.leases.Update(ctx, changed, metav1.UpdateOptions{}))
+	return c.write(func() (*coordinationv1.Lease, error) { return c.leases.Update(ctx, changed, metav1.UpdateOptions{}) })
 }
 
-// change lets a term read the Lease and write it with the resourceVersion it
-// read. Returning nil from decide writes nothing. done runs after a successful
-// write, before the elector can see it.
-func (c *candidate) change(ctx context.Context, decide func(*coordinationv1.Lease) (*coordinationv1.Lease, error), done func()) error {
+// mutateLease reads the Lease, calls mutate, and writes the result with the resourceVersion that
+// was read. If mutate returns nil, nothing is written. onWritten runs after a successful write,
+// before the new Lease is checked or visible to the elector.
+func (c *candidate) mutateLease(ctx context.Context, mutate func(*coordinationv1.Lease) (*coordinationv1.Lease, error), onWritten func()) error {
 	if err := c.lock(ctx); err != nil {
 		return err
 	}
 	defer c.unlock()
+	// The timeout excludes the wait for a renewal, which has its own deadline.
+	ctx, cancel := context.WithTimeout(ctx, c.settings.requestTimeout())
+	defer cancel()
 	if err := c.get(ctx); err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	changed, err := decide(c.lease)
+	changed, err := mutate(c.lease)
 	if err != nil || changed == nil {
 		return err
 	}
@@ -157,80 +196,90 @@ func (c *candidate) change(ctx context.Context, decide func(*coordinationv1.Leas
 	if err != nil {
 		return err
 	}
-	done()
+	onWritten()
 	c.observe(stored)
 	return nil
 }
 
-// RecordEvent does nothing: terms are logged and counted instead.
+// RecordEvent implements resourcelock.Interface. It does nothing, because terms are reported
+// through logs and metrics.
 func (c *candidate) RecordEvent(string) {}
 
-// Identity is the holder that the elector writes.
+// Identity implements resourcelock.Interface.
 func (c *candidate) Identity() string { return c.settings.Identity }
 
-// Describe names the Lease in the elector's log.
+// Describe implements resourcelock.Interface.
 func (c *candidate) Describe() string { return c.settings.Namespace + "/" + c.settings.LeaseName }
 
-// rival is another holder of the Lease. The Lease's own time is by the holder's clock,
-// and only tells that it was renewed.
-type rival struct {
+// otherHolder tracks another process that holds the Lease. renewTime comes from that process's
+// clock, so it is only used to detect renewals. since and renewed use the local clock.
+type otherHolder struct {
 	holder         string
 	transitions    int32
 	renewTime      *metav1.MicroTime
 	since, renewed time.Time
+	// resumed is the last time that the holder wrote the Lease after letting it expire.
+	resumed time.Time
 }
 
-// judgeRival reports whether another process has held the Lease for longer than one that
-// died or was refused would. It leads then, or keeps the Lease without renewing it.
-func (c *candidate) judgeRival() (settled bool, trouble error) {
-	lease, l, now, settings := c.lease, record.ElectionLease(c.lease), time.Now(), c.settings
+// checkOtherHolder classifies another holder of the Lease. settled is true once that holder has
+// kept the Lease for longer than a crashed process or a failed term start would. problem is nil if
+// it is a healthy leader for this template. Otherwise it explains why this controller cannot lead.
+func (c *candidate) checkOtherHolder() (settled bool, problem error) {
+	lease, l, now, settings := c.lease, convert.ElectionLease(c.lease), time.Now(), c.settings
 	if !l.Exists || l.Holder == "" || l.Holder == settings.Identity {
-		c.rival = rival{}
+		c.other = otherHolder{}
 		return false, nil
 	}
-	if l.Holder != c.rival.holder || l.Transitions != c.rival.transitions {
-		c.rival = rival{holder: l.Holder, transitions: l.Transitions, renewTime: lease.Spec.RenewTime, since: now, renewed: now}
+	if l.Holder != c.other.holder || l.Transitions != c.other.transitions {
+		c.other = otherHolder{holder: l.Holder, transitions: l.Transitions, renewTime: lease.Spec.RenewTime, since: now, renewed: now}
 	}
-	if !lease.Spec.RenewTime.Equal(c.rival.renewTime) {
-		c.rival.renewTime, c.rival.renewed = lease.Spec.RenewTime, now
+	if !lease.Spec.RenewTime.Equal(c.other.renewTime) {
+		if now.Sub(c.other.renewed) > settings.LeaseDuration {
+			c.other.resumed = now
+		}
+		c.other.renewTime, c.other.renewed = lease.Spec.RenewTime, now
 	}
-	kept := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
-	silent := now.Sub(c.rival.renewed)
+	declaredDuration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
+	sinceRenewal := now.Sub(c.other.renewed)
 	switch {
-	case now.Sub(c.rival.since) <= 2*settings.LeaseDuration:
+	case now.Sub(c.other.since) <= 2*settings.LeaseDuration:
 		return false, nil
-	case silent < settings.LeaseDuration && (!l.EpochPresent || !IsIdentity(l.Holder)):
-		// HAPTIC claims epochs too, and one of ours stays on a Lease that was taken over.
-		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is no controller of this project", settings.Namespace, settings.LeaseName, l.Holder)
-	case silent < settings.LeaseDuration && l.Template.UID != "" && l.Template.UID != settings.Template.UID:
-		return true, fmt.Errorf("lease %s/%s: %w, which %q leads: give each its own leaseName",
+	case sinceRenewal < settings.LeaseDuration && (!l.EpochPresent || !IsIdentity(l.Holder)):
+		// Check the identity as well as the epoch: HAPTIC also writes epochs, and Holdfast's epoch
+		// remains on a Lease that another product took over.
+		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace, settings.LeaseName, l.Holder)
+	case sinceRenewal < settings.LeaseDuration && l.Template.UID != "" && l.Template.UID != settings.Template.UID:
+		return true, fmt.Errorf("lease %s/%s: %w and is held by %q; give each template its own leaseName",
 			settings.Namespace, settings.LeaseName, &fencing.ForeignError{Lease: "leader-election lease", Template: l.Template}, l.Holder)
-	case silent < settings.LeaseDuration:
-		return true, nil
-	case silent > 2*settings.LeaseDuration && silent < kept:
-		return true, fmt.Errorf("lease %s/%s is kept by %q, which does not renew it, for the %s that it gives as its duration",
-			settings.Namespace, settings.LeaseName, l.Holder, kept)
+	case sinceRenewal < settings.LeaseDuration:
+		// A process that keeps acquiring the Lease but cannot renew it is not a healthy leader.
+		return now.Sub(c.other.resumed) > 2*settings.LeaseDuration, nil
+	case sinceRenewal > 2*settings.LeaseDuration && sinceRenewal < declaredDuration:
+		return true, fmt.Errorf("lease %s/%s is held by %q, which has stopped renewing it, but its lease duration of %s has not expired",
+			settings.Namespace, settings.LeaseName, l.Holder, declaredDuration)
 	}
 	return false, nil
 }
 
-// begin makes the Lease last seen the one that the term is held by, if it still
-// names this process. From here on every Lease seen is judged by it.
-func (c *candidate) begin(end context.CancelCauseFunc) *Term {
+// beginTerm creates a term from the last observed Lease. It ends the term immediately if this
+// process is no longer the holder. Every Lease observed afterwards is checked against the term.
+func (c *candidate) beginTerm(end context.CancelCauseFunc) *Term {
 	c.slot <- struct{}{}
 	defer c.unlock()
-	won := record.ElectionLease(c.lease)
+	won := convert.ElectionLease(c.lease)
 	c.term = newTerm(c.Election, c, won, end)
-	if err := fencing.Leads(won, c.term.facts()); err != nil {
+	if err := fencing.Leads(won, c.term.snapshot()); err != nil {
 		end(err)
 	}
 	return c.term
 }
 
-// campaign runs the elector until it has lost, or until ctx ends and the term
-// is drained. The elector has its own context: it must renew through a drain.
+// campaign runs the elector until leadership is lost, or until ctx is canceled and the term has
+// drained. The elector gets a separate context, because it must keep renewing the Lease during the
+// drain.
 func (e *Election) campaign(ctx context.Context) (led bool, err error) {
-	c := &candidate{Election: e, slot: make(chan struct{}, 1)}
+	c := &candidate{Election: e, slot: make(chan struct{}, 1), renewed: make(chan struct{})}
 	electorCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(e.leases.restored, stop)()
@@ -240,8 +289,8 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		LeaseDuration: e.settings.LeaseDuration,
 		RenewDeadline: e.settings.RenewDeadline,
 		RetryPeriod:   e.settings.RetryPeriod,
-		// The elector would free the Lease before the work has stopped, and even
-		// one that another process holds by then.
+		// With ReleaseOnCancel the elector would release the Lease before the work has stopped,
+		// even if another process holds it by then.
 		ReleaseOnCancel: false,
 		Name:            e.settings.LeaseName,
 		Callbacks: leaderelection.LeaderCallbacks{
@@ -250,30 +299,35 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		},
 	})
 	if err != nil {
-		return false, fmt.Errorf("make an elector: %w", err)
+		return false, fmt.Errorf("creating the leader elector: %w", err)
 	}
 	var running sync.WaitGroup
 	running.Go(func() { elector.Run(electorCtx) })
-	halt := func() { stop(); running.Wait() }
+	stopElector := func() { stop(); running.Wait() }
 
 	select {
 	case <-ctx.Done():
-		halt()
-		// The Lease may have been won in the moment of the stop.
+		stopElector()
+		// The elector may have acquired the Lease just before it was stopped.
 		held := true
-		if t := c.begin(func(error) { held = false }); held {
+		if t := c.beginTerm(func(error) { held = false }); held {
 			c.release(ctx, t)
 		}
 		return false, nil
 	case <-e.leases.restored.Done():
-		halt()
+		stopElector()
 		return false, context.Cause(e.leases.restored)
 	case leading := <-won:
+		c.awaitFirstRenewal(ctx, leading)
 		termCtx, end := context.WithCancelCause(leading)
-		defer end(errOver)
-		t := c.begin(end)
-		led, err = e.serve(ctx, termCtx, t)
-		halt() // before the release, or the elector would take the Lease again
+		defer end(errTermEnded)
+		t := c.beginTerm(end)
+		led, err = e.runTerm(ctx, termCtx, t)
+		renewalFailed := leading.Err() != nil
+		stopElector() // must precede the release, or the elector would acquire the Lease again
+		if !led && renewalFailed && c.slow.Load() {
+			e.reportStartFailure(e.settings.slowWriteError())
+		}
 		if ctx.Err() != nil || !led {
 			c.release(ctx, t)
 		}

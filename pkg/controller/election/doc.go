@@ -1,13 +1,13 @@
-// Package election makes this process a leader, fences what it does as one, and
-// gives leadership up only after the work has stopped.
+// Package election runs leader election, fences the leader's writes, and releases leadership only
+// after the leader's work has stopped.
 //
-// It carries out the decisions of pkg/fencing: client-go's elector holds the
-// leader-election Lease, a term claims an epoch on it and the retained-state
-// Lease, and everything a term does is checked against both. A term's context
-// ends as soon as any read or write of the elector shows a holder, a transition
-// count, a Lease UID or an epoch that is not the term's.
+// It carries out the decisions of internal/fencing. The client-go leader elector holds the
+// leader-election Lease. Each term then claims an epoch on that Lease and claims the
+// retained-state Lease, and checks its operations against both. The term's context is canceled as
+// soon as any read or write by the elector shows an unexpected holder, transition count, Lease UID
+// or epoch.
 //
-// Its limits: a check holds for the moment it was made. What a paused process
-// still sends must be refused where it arrives: by resourceVersion at the API
-// server, by the epoch at an agent.
+// A check is only valid at the moment it is made. Requests that a paused process sends later must
+// be rejected by the receiver: the API server checks the resourceVersion, and agents check the
+// epoch.
 package election

@@ -11,52 +11,55 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
 const (
-	// announceLimit bounds one announcement: an agent that is unreachable must
-	// not keep the fleet without a leader.
-	announceLimit = 5 * time.Second
-	// maxAnnouncements bounds how often floors may raise the epoch at the start
-	// of one term. Each round goes above all floors of the one before.
+	// announceTimeout limits one round of epoch announcements, so that an unreachable agent cannot
+	// leave the fleet without a leader.
+	announceTimeout = 5 * time.Second
+	// maxAnnouncements limits the announcement rounds at the start of a term. Each round uses an
+	// epoch above all floors reported in the previous round.
 	maxAnnouncements = 4
-	// maxRestartDelay bounds the wait after terms that were refused at once.
+	// maxRestartDelay caps the backoff between attempts when terms fail to start.
 	maxRestartDelay = 30 * time.Second
 )
 
-// errOver ends a term's context when nothing else did.
-var errOver = errors.New("the term is over")
+// errTermEnded is the cancellation cause of a term that ended without a more specific error.
+var errTermEnded = errors.New("the term has ended")
 
-// Election makes this process a leader again and again, until it is stopped.
+// Election runs leader election and starts a new term each time this process acquires the Lease.
 type Election struct {
 	settings  Settings
-	leases    *remembering
+	leases    *restoreDetector
 	templates TemplateClient
 	leader    Leader
 	metrics   *Metrics
 }
 
-// New checks the settings. Leases must be those of the settings' namespace.
+// New returns an Election, or an error if the settings are invalid. leases must be a client for
+// settings.Namespace.
 func New(settings Settings, leases LeaseClient, templates TemplateClient, leader Leader, metrics *Metrics) (*Election, error) {
 	if err := settings.validate(); err != nil {
 		return nil, err
 	}
-	return &Election{settings: settings, leases: remember(leases), templates: templates, leader: leader, metrics: metrics}, nil
+	return &Election{settings: settings, leases: newRestoreDetector(leases), templates: templates, leader: leader, metrics: metrics}, nil
 }
 
-// Run leads whenever it can. When ctx ends it drains, releases the Lease and
-// returns nil; nothing it started runs on. A lost or refused term is followed
-// by another attempt after a bounded wait. A process gets an error, and must exit,
-// when the API server's store was restored, or when it is standalone and lost its claim.
+// Run takes part in leader election until ctx is canceled. It then drains the current term,
+// releases the Lease, waits for its goroutines and returns nil. If a term is lost or fails to
+// start, Run tries again with a backoff of up to 30 seconds.
+//
+// Run returns an error if etcd was restored from a snapshot, or if a standalone term fails to
+// start or loses its claim. The process must then exit.
 func (e *Election) Run(ctx context.Context) error {
 	logger := klog.FromContext(ctx).WithValues("lease", e.settings.LeaseName, "holder", e.settings.Identity)
 	ctx = klog.NewContext(ctx, logger)
 	if e.settings.Standalone {
-		return e.runAlone(ctx)
+		return e.runStandalone(ctx)
 	}
-	delay := e.restartDelay()
+	backoff := e.restartBackoff()
 	for {
 		led, err := e.campaign(ctx)
 		if ctx.Err() != nil {
@@ -66,31 +69,31 @@ func (e *Election) Run(ctx context.Context) error {
 			return restored
 		}
 		if led {
-			delay = e.restartDelay()
+			backoff = e.restartBackoff()
 		}
-		pause := delay.Step()
-		logger.Info("Ended a term, will restart leader election", "cause", err, "delay", pause)
+		delay := backoff.Step()
+		logger.Info("Term ended, restarting leader election", "cause", err, "delay", delay)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 	}
 }
 
-// restartDelay starts at the retry period, at which followers ask as well.
-func (e *Election) restartDelay() wait.Backoff {
+// restartBackoff starts at the retry period, which is also how often followers poll the Lease.
+func (e *Election) restartBackoff() wait.Backoff {
 	return wait.Backoff{Duration: e.settings.RetryPeriod, Factor: 2, Jitter: 0.2, Steps: 1 << 10, Cap: maxRestartDelay}
 }
 
-// serve runs one term that has been won: claim, announce, lead, and on a
-// graceful stop drain. It returns when all of the term's work has ended. led is
-// false when the term was refused before it began.
-func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err error) {
+// runTerm runs one term after the Lease was acquired: it claims both Leases, announces the epoch,
+// leads, and drains on graceful shutdown. It returns after all of the term's work has stopped. led
+// is false if the term failed to start.
+func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err error) {
 	defer e.metrics.Epoch.Set(0)
 	startCtx, cancel := context.WithCancel(termCtx)
 	stopStart := context.AfterFunc(ctx, cancel)
-	err = t.start(startCtx)
+	err = t.claimLeases(startCtx)
 	if err == nil {
 		err = e.announce(startCtx, t)
 	}
@@ -99,14 +102,14 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	if err != nil || stopped {
 		e.metrics.Terms.WithLabelValues("refused").Inc()
 		if ctx.Err() == nil && termCtx.Err() == nil {
-			e.reportRefusal(err)
+			e.reportStartFailure(err)
 		}
-		t.end(errOver)
+		t.end(errTermEnded)
 		return false, err
 	}
 
 	logger := klog.FromContext(ctx)
-	logger.Info("Started a term", "epoch", t.Epoch())
+	logger.Info("Started leadership term", "epoch", t.Epoch())
 	e.metrics.Leading.Set(1)
 	defer e.metrics.Leading.Set(0)
 	ended := make(chan struct{})
@@ -117,7 +120,7 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	end := "lost"
 	select {
 	case <-ctx.Done():
-		drainCtx, cancel := context.WithTimeout(termCtx, DrainLimit)
+		drainCtx, cancel := context.WithTimeout(termCtx, DrainTimeout)
 		e.leader.Drain(drainCtx, t)
 		cancel()
 		if termCtx.Err() == nil {
@@ -126,25 +129,26 @@ func (e *Election) serve(ctx, termCtx context.Context, t *Term) (led bool, err e
 	case <-termCtx.Done():
 	case <-ended:
 	}
-	t.end(errOver)
+	t.end(errTermEnded)
 	<-ended
 	e.metrics.Terms.WithLabelValues(end).Inc()
 	return true, context.Cause(termCtx)
 }
 
-// reportRefusal reports what keeps terms from beginning, nil for nothing. A Lease that
-// went to another process in the meantime does not.
-func (e *Election) reportRefusal(cause error) {
-	if e.settings.Refused != nil && !errors.Is(cause, fencing.ErrFenced) {
-		e.settings.Refused(cause)
+// reportStartFailure calls Settings.OnStartFailure. A nil cause clears the failure. ErrFenced is
+// not reported, because losing the Lease to another process is normal.
+func (e *Election) reportStartFailure(cause error) {
+	if e.settings.OnStartFailure != nil && !errors.Is(cause, fencing.ErrFenced) {
+		e.settings.OnStartFailure(cause)
 	}
 }
 
-// announce sends the epoch to the fleet, and goes above the highest floor there that an
-// honest history reaches.
+// announce sends the term's epoch to all agents. An agent that has already seen this epoch from
+// another term, or a higher one, reports that epoch (its floor). announce then raises the term's
+// epoch above the highest floor that is within fencing.MaxEpochRaise, and tries again.
 func (e *Election) announce(ctx context.Context, t *Term) error {
 	for range maxAnnouncements {
-		callCtx, cancel := context.WithTimeout(ctx, announceLimit)
+		callCtx, cancel := context.WithTimeout(ctx, announceTimeout)
 		floors := e.leader.Announce(callCtx, t)
 		cancel()
 		if ctx.Err() != nil {
@@ -155,56 +159,57 @@ func (e *Election) announce(ctx context.Context, t *Term) error {
 		if len(floors) == 0 {
 			return nil
 		}
-		err := fencing.Follow(floors, func(floor uint64) error {
+		err := fencing.ReclaimAboveHighest(floors, func(floor uint64) error {
 			err := t.Reclaim(ctx, floor)
 			if errors.Is(err, fencing.ErrEpochJump) {
-				klog.FromContext(ctx).Info("Skipped an agent's floor that is too far above the epoch", "floor", floor, "epoch", epoch)
+				klog.FromContext(ctx).Info("Ignoring agent's epoch floor because it is too far ahead", "floor", floor, "epoch", epoch)
 			}
 			return err
 		})
 		if errors.Is(err, fencing.ErrEpochJump) {
-			return nil // of all
+			return nil // every floor was too far ahead
 		}
 		if err != nil {
 			return err
 		}
 	}
-	// Agents still report higher floors. Applies to them will be refused and ask
-	// for a Reclaim of their own; the others can be led.
-	klog.FromContext(ctx).Info("Continued with an epoch below some agents' floors", "epoch", t.Epoch())
+	// Some agents may still have higher floors. They will reject applies, which triggers another
+	// Reclaim. The remaining agents can be managed in the meantime.
+	klog.FromContext(ctx).Info("Continuing although some agents may have a higher epoch floor", "epoch", t.Epoch())
 	return nil
 }
 
-// runAlone leads without an election: R's claim is the term.
-func (e *Election) runAlone(ctx context.Context) error {
+// runStandalone runs a single term without leader election. Only the claim on the retained-state
+// Lease fences it.
+func (e *Election) runStandalone(ctx context.Context) error {
 	termCtx, end := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer end(errOver)
+	defer end(errTermEnded)
 	t := newTerm(e, nil, fencing.ElectionLease{}, end)
-	_, err := e.serve(ctx, termCtx, t)
+	_, err := e.runTerm(ctx, termCtx, t)
 	if ctx.Err() != nil {
 		return nil
 	}
 	return fmt.Errorf("standalone controller: %w", err)
 }
 
-// release frees the Lease, after everything that acted by it has stopped. It
-// touches no Lease that moved on.
+// release clears the holder of the leader-election Lease. All of the term's work must have
+// stopped. It does not modify a Lease that no longer belongs to the term.
 func (c *candidate) release(ctx context.Context, t *Term) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.settings.callLimit())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.settings.requestTimeout())
 	defer cancel()
 	err := retryConflicts(ctx, func(ctx context.Context) error {
-		return c.change(ctx, func(lease *coordinationv1.Lease) (*coordinationv1.Lease, error) {
-			if err := fencing.Holds(record.ElectionLease(lease), t.facts()); err != nil {
+		return c.mutateLease(ctx, func(lease *coordinationv1.Lease) (*coordinationv1.Lease, error) {
+			if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil {
 				return nil, err
 			}
-			return record.WithoutHolder(lease), nil
+			return convert.WithoutHolder(lease), nil
 		}, func() {})
 	})
 	switch {
 	case errors.Is(err, fencing.ErrFenced):
-		klog.FromContext(ctx).Info("Left the lease to its new holder", "cause", err)
+		klog.FromContext(ctx).Info("Skipped releasing the lease because the term no longer holds it", "cause", err)
 	case err != nil:
-		klog.FromContext(ctx).Info("Left the lease to expire", "cause", err)
+		klog.FromContext(ctx).Info("Could not release the lease, leaving it to expire", "cause", err)
 	default:
 		klog.FromContext(ctx).Info("Released the lease", "epoch", t.Epoch())
 	}

@@ -20,22 +20,22 @@ import (
 
 var leaseResource = schema.GroupResource{Group: "coordination.k8s.io", Resource: "leases"}
 
-// call is one request that reached the store, with its outcome.
+// call records one request to the store and whether it failed.
 type call struct {
 	Process, Verb, Name string
 	Failed              bool
 }
 
-// leaseStore checks what the API server checks: resourceVersion on updates,
-// both preconditions on deletion, names on creation.
+// leaseStore is a fake Lease API. Like the API server, it checks the resourceVersion on update,
+// preconditions on delete, and name uniqueness on create.
 type leaseStore struct {
 	mu      sync.Mutex
 	leases  map[string]*coordinationv1.Lease
 	version int
 	uids    int
 	calls   []call
-	// before, if set, runs ahead of each request and may refuse it. after runs
-	// behind it and may turn its answer into an error: a lost reply.
+	// before, if set, runs before each request and can fail it. after runs once the request has
+	// taken effect and can return an error to simulate a lost response.
 	before func(call) error
 	after  func(call) error
 }
@@ -60,7 +60,7 @@ func (s *leaseStore) put(lease *coordinationv1.Lease) *coordinationv1.Lease {
 	return stored.DeepCopy()
 }
 
-// edit is a foreign writer's change.
+// edit modifies a Lease as another client would.
 func (s *leaseStore) edit(name string, change func(*coordinationv1.Lease)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *leaseStore) remove(name string) {
 	delete(s.leases, name)
 }
 
-// restore goes back to an earlier state, versions included.
+// restore simulates an etcd restore: it resets the Leases and the resourceVersion counter.
 func (s *leaseStore) restore(version int, leases map[string]*coordinationv1.Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,14 +88,14 @@ func (s *leaseStore) read(name string) *coordinationv1.Lease {
 	return s.leases[name].DeepCopy()
 }
 
-func (s *leaseStore) hooks(before, after func(call) error) {
+func (s *leaseStore) setHooks(before, after func(call) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.before, s.after = before, after
 }
 
-// took gives the calls since the last take.
-func (s *leaseStore) took() []call {
+// takeCalls returns and clears the recorded calls.
+func (s *leaseStore) takeCalls() []call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := s.calls
@@ -113,7 +113,7 @@ func count(calls []call, match call) int {
 	return n
 }
 
-// clientOf gives one process's view of the store.
+// clientOf returns a client whose calls are attributed to the given process.
 func (s *leaseStore) clientOf(process string) leaseClient {
 	return leaseClient{store: s, process: process}
 }
@@ -199,7 +199,7 @@ func (c leaseClient) Delete(ctx context.Context, name string, opts metav1.Delete
 	return err
 }
 
-// templates lists living templates by UID and name.
+// templates is a fake TemplateClient. It maps the UIDs of existing templates to their names.
 type templates map[string]string
 
 func (t templates) List(context.Context, metav1.ListOptions) (*v1alpha1.HAProxyTemplateConfigList, error) {
@@ -212,8 +212,8 @@ func (t templates) List(context.Context, metav1.ListOptions) (*v1alpha1.HAProxyT
 	return list, nil
 }
 
-// leader is a Leader whose work is given by functions. Each call is noted.
-type leader struct {
+// fakeLeader is a Leader that delegates to optional functions and records the terms it has led.
+type fakeLeader struct {
 	announce func(ctx context.Context, epoch uint64) []uint64
 	lead     func(ctx context.Context, term *Term)
 	drain    func(ctx context.Context, term *Term)
@@ -223,20 +223,20 @@ type leader struct {
 	notes []string
 }
 
-func (l *leader) note(text string) {
+func (l *fakeLeader) note(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.notes = append(l.notes, text)
 }
 
-func (l *leader) noted() []string {
+func (l *fakeLeader) noted() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.notes)
 }
 
-// current is the newest term, nil before the first.
-func (l *leader) current() *Term {
+// current returns the latest term, or nil before the first one.
+func (l *fakeLeader) current() *Term {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.terms) == 0 {
@@ -245,20 +245,20 @@ func (l *leader) current() *Term {
 	return l.terms[len(l.terms)-1]
 }
 
-func (l *leader) led() int {
+func (l *fakeLeader) termCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.terms)
 }
 
-func (l *leader) Announce(ctx context.Context, term *Term) []uint64 {
+func (l *fakeLeader) Announce(ctx context.Context, term *Term) []uint64 {
 	if l.announce == nil {
 		return nil
 	}
 	return l.announce(ctx, term.Epoch())
 }
 
-func (l *leader) Lead(ctx context.Context, term *Term) {
+func (l *fakeLeader) Lead(ctx context.Context, term *Term) {
 	l.mu.Lock()
 	l.terms = append(l.terms, term)
 	l.mu.Unlock()
@@ -269,15 +269,15 @@ func (l *leader) Lead(ctx context.Context, term *Term) {
 	<-ctx.Done()
 }
 
-func (l *leader) Drain(ctx context.Context, term *Term) {
+func (l *fakeLeader) Drain(ctx context.Context, term *Term) {
 	if l.drain != nil {
 		l.drain(ctx, term)
 	}
 }
 
-func mustNew(t *testing.T, s Settings, store *leaseStore, living templates, l *leader) *Election {
+func mustNew(t *testing.T, s Settings, store *leaseStore, existing templates, l *fakeLeader) *Election {
 	t.Helper()
-	e, err := New(s, store.clientOf(s.Identity), living, l, NewMetrics(noRegistry{}))
+	e, err := New(s, store.clientOf(s.Identity), existing, l, NewMetrics(noRegistry{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,45 +12,45 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
-// A deposed term records before, during and after its successor's take-over.
-func TestTakeoverDuringAnIntentUpdate(t *testing.T) {
+// A successor takes over before, during and after the old leader's Record call.
+func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 	holder := "pod-2_b"
-	takeL := func(s *leaseStore) {
-		s.edit(leaseL, func(lease *coordinationv1.Lease) {
+	takeElectionLease := func(s *leaseStore) {
+		s.edit(electionLeaseName, func(lease *coordinationv1.Lease) {
 			lease.Spec.HolderIdentity = &holder
 			*lease.Spec.LeaseTransitions++
 			lease.Annotations["haptic.io/leader-epoch"] = "2"
 		})
 	}
-	takeR := func(s *leaseStore) {
-		next := r(s).Intent.Intent
+	takeRetainedLease := func(s *leaseStore) {
+		next := storedRetained(s).Intent.Intent
 		next.Epoch, next.Claim, next.Holder = 2, "claim-b", holder
-		s.edit(leaseR, func(lease *coordinationv1.Lease) { *lease = *record.WithIntent(lease, next) })
+		s.edit(retainedLeaseName, func(lease *coordinationv1.Lease) { *lease = *convert.WithIntent(lease, next) })
 	}
 	tests := []struct {
 		name string
-		// at is the call of the record, 1 to 4, before which the successor acts.
+		// at is the request of Record (1 to 4) before which the successor takes over.
 		at     int
 		take   []func(*leaseStore)
 		landed bool
 	}{
-		{name: "before the record", at: 1, take: []func(*leaseStore){takeL, takeR}},
-		{name: "between the first read and R's read", at: 2, take: []func(*leaseStore){takeL, takeR}},
-		{name: "between R's read and its write", at: 3, take: []func(*leaseStore){takeL, takeR}},
-		{name: "the epoch only, before R's write", at: 3, take: []func(*leaseStore){takeL}, landed: true},
-		{name: "between R's write and the second read", at: 4, take: []func(*leaseStore){takeL, takeR}, landed: true},
+		{name: "before Record", at: 1, take: []func(*leaseStore){takeElectionLease, takeRetainedLease}},
+		{name: "before the retained-state lease is read", at: 2, take: []func(*leaseStore){takeElectionLease, takeRetainedLease}},
+		{name: "before the retained-state lease is written", at: 3, take: []func(*leaseStore){takeElectionLease, takeRetainedLease}},
+		{name: "epoch raised but not yet claimed before the write", at: 3, take: []func(*leaseStore){takeElectionLease}, landed: true},
+		{name: "between the write and the second leadership check", at: 4, take: []func(*leaseStore){takeElectionLease, takeRetainedLease}, landed: true},
 	}
 	for _, tc := range tests {
-		bubble(t, tc.name, func(t *testing.T) {
+		runSynctest(t, tc.name, func(t *testing.T) {
 			store := newLeaseStore()
-			p := start(t, settings("pod-1_a"), store, &leader{}, nil)
-			term := p.leadsWithin(t, 1, 5*time.Second)
+			p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+			term := p.waitForTerm(t, 1, 5*time.Second)
 			calls := 0
-			store.hooks(func(call) error {
+			store.setHooks(func(call) error {
 				if calls++; calls == tc.at {
 					for _, take := range tc.take {
 						take(store)
@@ -59,67 +59,67 @@ func TestTakeoverDuringAnIntentUpdate(t *testing.T) {
 				return nil
 			}, nil)
 			err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
-			store.hooks(nil, nil)
+			store.setHooks(nil, nil)
 			if !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Record() = %v, want ErrFenced", err)
 			}
-			if landed := r(store).Intent.Intent.PlanID == "p2"; landed != tc.landed {
-				t.Errorf("intent landed: %v, want %v", landed, tc.landed)
+			if landed := storedRetained(store).Intent.Intent.PlanID == "p2"; landed != tc.landed {
+				t.Errorf("intent stored: %v, want %v", landed, tc.landed)
 			}
 			if err := term.Check(t.Context()); !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Check() = %v, want ErrFenced", err)
 			}
-			p.end(t)
-			if got := l(store).Holder; got != holder {
-				t.Errorf("holder = %q, want the successor untouched", got)
+			p.shutDown(t)
+			if got := storedElection(store).Holder; got != holder {
+				t.Errorf("holder = %q, want the successor to be kept", got)
 			}
 		})
 	}
 }
 
-func TestAWriteInDoubtCannotLandBehindARecordThatChangesNothing(t *testing.T) {
-	bubble(t, "going back to the recorded output", func(t *testing.T) {
+func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
+	runSynctest(t, "going back to the recorded output", func(t *testing.T) {
 		store := newLeaseStore()
-		p := start(t, settings("pod-1_a"), store, &leader{}, nil)
-		term := p.leadsWithin(t, 1, 5*time.Second)
+		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+		term := p.waitForTerm(t, 1, 5*time.Second)
 		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
-		held := store.read(leaseR)
-		store.hooks(func(c call) error {
-			if c.Verb == "update" && c.Name == leaseR {
+		held := store.read(retainedLeaseName)
+		store.setHooks(func(c call) error {
+			if c.Verb == "update" && c.Name == retainedLeaseName {
 				return context.DeadlineExceeded
 			}
 			return nil
 		}, nil)
 		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err == nil {
-			t.Fatal("Record() of a write that was not answered succeeded")
+			t.Fatal("Record() succeeded although its write timed out")
 		}
-		store.hooks(nil, nil)
+		store.setHooks(nil, nil)
 		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
-		late := record.RetainedLease(held).Intent.Intent
+		late := convert.RetainedLease(held).Intent.Intent
 		late.PlanID, late.Checksum = "p2", "s2"
-		_, err := store.clientOf("pod-1_a").Update(t.Context(), record.WithIntent(held, late), metav1.UpdateOptions{})
+		_, err := store.clientOf("pod-1_a").Update(t.Context(), convert.WithIntent(held, late), metav1.UpdateOptions{})
 		if !apierrors.IsConflict(err) {
-			t.Errorf("the late write ended with %v, want a conflict", err)
+			t.Errorf("error of the delayed write = %v, want a conflict", err)
 		}
-		if got := record.RetainedLease(store.read(leaseR)).Intent.Intent.PlanID; got != "p1" {
+		if got := convert.RetainedLease(store.read(retainedLeaseName)).Intent.Intent.PlanID; got != "p1" {
 			t.Errorf("the intent is plan %q, want p1", got)
 		}
-		p.end(t)
+		p.shutDown(t)
 	})
 }
 
-func TestAFailedSecondReadRefusesTheApply(t *testing.T) {
+func TestRecord_FailsIfSecondReadFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newLeaseStore()
-		p := start(t, settings("pod-1_a"), store, &leader{}, nil)
-		term := p.leadsWithin(t, 1, 5*time.Second)
+		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+		term := p.waitForTerm(t, 1, 5*time.Second)
 		gets := 0
-		store.hooks(func(c call) error {
-			if c.Verb == "get" && c.Name == leaseL {
+		store.setHooks(func(c call) error {
+			if c.Verb == "get" && c.Name == electionLeaseName {
 				if gets++; gets == 2 {
 					return apierrors.NewInternalError(errors.New("down"))
 				}
@@ -127,28 +127,28 @@ func TestAFailedSecondReadRefusesTheApply(t *testing.T) {
 			return nil
 		}, nil)
 		err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
-		store.hooks(nil, nil)
+		store.setHooks(nil, nil)
 		if err == nil || errors.Is(err, fencing.ErrFenced) {
-			t.Errorf("Record() = %v, want an error that leaves the term", err)
+			t.Errorf("Record() = %v, want an error other than ErrFenced", err)
 		}
-		if r(store).Intent.Intent.PlanID != "p2" {
-			t.Error("the intent did not land")
+		if storedRetained(store).Intent.Intent.PlanID != "p2" {
+			t.Error("the intent was not stored")
 		}
 		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err != nil {
 			t.Errorf("Record() again = %v", err)
 		}
-		p.end(t)
+		p.shutDown(t)
 	})
 }
 
-// Inputs that were read before a restore are not stored any more, and their watches
-// stay silent.
-func TestP60AProcessEndsWhenTheStoreWasRestored(t *testing.T) {
+// After an etcd restore, cached inputs are stale and watches receive no events, so every process
+// must exit.
+func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newLeaseStore()
-		a := start(t, settings("pod-1_a"), store, &leader{}, nil)
-		term := a.leadsWithin(t, 1, 5*time.Second)
-		b := start(t, settings("pod-2_b"), store, &leader{}, nil)
+		a := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+		term := a.waitForTerm(t, 1, 5*time.Second)
+		b := startProcess(t, settings("pod-2_b"), store, &fakeLeader{}, nil)
 		if err := term.Record(t.Context(), fencing.Output{PlanID: "kept", Checksum: "s"}); err != nil {
 			t.Fatal(err)
 		}
@@ -165,16 +165,39 @@ func TestP60AProcessEndsWhenTheStoreWasRestored(t *testing.T) {
 				t.Errorf("Run() after a restore = %v, want %v", err, errRestored)
 			}
 		}
-		if got := r(store).Intent.Intent.PlanID; got != "kept" {
+		if got := storedRetained(store).Intent.Intent.PlanID; got != "kept" {
 			t.Errorf("the intent is plan %q, want the restored one", got)
 		}
 	})
 }
 
-func TestHalfAnOutputIsNoIntent(t *testing.T) {
+func TestRecord_RequiresPlanIDAndChecksum(t *testing.T) {
 	for _, output := range []fencing.Output{{Checksum: "s"}, {PlanID: "p"}} {
 		if err := (&Term{}).Record(t.Context(), output); err == nil {
 			t.Errorf("Record(%+v) was accepted", output)
 		}
 	}
+}
+
+// A successor raises the epoch before it claims. Only this order of reads notices a takeover that
+// begins between them.
+func TestIntent_ReadsElectionLeaseLast(t *testing.T) {
+	runSynctest(t, "takeover between the reads", func(t *testing.T) {
+		store := newLeaseStore()
+		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+		term := p.waitForTerm(t, 1, 5*time.Second)
+		calls := 0
+		store.setHooks(func(call) error {
+			if calls++; calls == 2 {
+				store.edit(electionLeaseName, func(lease *coordinationv1.Lease) { lease.Annotations["haptic.io/leader-epoch"] = "2" })
+			}
+			return nil
+		}, nil)
+		_, err := term.Intent(t.Context())
+		store.setHooks(nil, nil)
+		if !errors.Is(err, fencing.ErrFenced) {
+			t.Errorf("Intent() = %v, want ErrFenced", err)
+		}
+		p.shutDown(t)
+	})
 }

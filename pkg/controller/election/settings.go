@@ -12,22 +12,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// Defaults of a template's leader election.
+// Defaults for a template's leader election settings.
 var (
 	defaultLeaseDuration = metav1.Duration{Duration: 15 * time.Second}
 	defaultRenewDeadline = metav1.Duration{Duration: 10 * time.Second}
 	defaultRetryPeriod   = metav1.Duration{Duration: 2 * time.Second}
 )
 
-// DrainLimit bounds a drain. The pod's grace period must be longer.
-const DrainLimit = 15 * time.Second
+// DrainTimeout limits a drain. The controller pod's terminationGracePeriodSeconds must be longer.
+const DrainTimeout = 15 * time.Second
 
-// LeaseClient is what is needed of the Leases of one namespace.
+// LeaseClient is the subset of the Lease client that this package uses, for one namespace.
 type LeaseClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*coordinationv1.Lease, error)
 	Create(ctx context.Context, lease *coordinationv1.Lease, opts metav1.CreateOptions) (*coordinationv1.Lease, error)
@@ -35,61 +35,62 @@ type LeaseClient interface {
 	Delete(ctx context.Context, name string, opts metav1.DeleteOptions) error
 }
 
-// TemplateClient finds out which templates of the namespace are living. It is
-// asked only when a Lease names another one.
+// TemplateClient lists the templates in the namespace. It is called only when a Lease refers to
+// another template, to find out whether that template still exists.
 type TemplateClient interface {
 	List(ctx context.Context, opts metav1.ListOptions) (*v1alpha1.HAProxyTemplateConfigList, error)
 }
 
 // Leader does the work of a term.
 type Leader interface {
-	// Announce reports the term's epoch to every discovered agent and returns the
-	// epochs of other terms for which agents refuse it, equal or above. It is called
-	// before Lead, and again if a floor made the term raise its epoch.
+	// Announce sends the term's epoch to every discovered agent. It returns the floors of the
+	// agents that rejected it: epochs of other terms that are equal or higher. It is called before
+	// Lead, and again each time a floor makes the term raise its epoch.
 	Announce(ctx context.Context, term *Term) (floors []uint64)
-	// Lead does the work and returns only when all of it has ended. Its context
-	// ends with the term. Nothing may survive it: the next term starts without
-	// render, candidate, latch and receipt.
+	// Lead does the leader's work until ctx is canceled at the end of the term, and returns only
+	// after all of it has stopped. It must not keep state for the next term, such as rendered
+	// outputs, recovery candidates, the publication latch or receipts.
 	Lead(ctx context.Context, term *Term)
-	// Drain brings the work to rest on a graceful stop, while Lead still runs and
-	// the Lease is still renewed.
+	// Drain finishes in-flight work on graceful shutdown. It is called while Lead is still running
+	// and the Lease is still being renewed.
 	Drain(ctx context.Context, term *Term)
 }
 
-// Settings are what an election is held by.
+// Settings configures an Election.
 type Settings struct {
 	Namespace string
 	Template  fencing.TemplateRef
-	// LeaseName is that of the leader-election Lease.
+	// LeaseName is the name of the leader-election Lease.
 	LeaseName string
-	// Identity must be unique for each start of a process; see NewIdentity.
+	// Identity must change every time the process starts. See NewIdentity.
 	Identity string
 
 	LeaseDuration, RenewDeadline, RetryPeriod time.Duration
-	// Standalone processes hold no election and go by their claim alone.
+	// Standalone disables leader election. The process is then fenced only by its claim on the
+	// retained-state Lease.
 	Standalone bool
 
-	// Refused, unless it is nil, is called with what keeps terms from beginning, and
-	// with nil once another process has held the Lease for long enough to lead. It
-	// must not block.
-	Refused func(cause error)
+	// OnStartFailure, if set, is called with the error that prevents a term from starting. It is
+	// called with nil once another process has held the Lease long enough to be a working leader.
+	// It must not block.
+	OnStartFailure func(cause error)
 }
 
-// NewIdentity is a holder identity that no other process has, a restarted one
-// of the same pod included: the elector would take that one for itself and not
+// NewIdentity returns a unique holder identity. The pod name alone is not enough: after a
+// container restart, the elector would treat the previous process's Lease as its own and would not
 // count a transition.
 func NewIdentity(podName string) string {
 	return podName + "_" + uuid.NewString()
 }
 
-// IsIdentity tells whether an identity is of the form that NewIdentity makes. A
-// pod's name, by which other controllers stand for election, never is.
+// IsIdentity reports whether holder has the format that NewIdentity produces. A plain pod name,
+// which other controllers use as their identity, never does.
 func IsIdentity(holder string) bool {
 	cut := strings.LastIndexByte(holder, '_')
 	return cut > 0 && uuid.Validate(holder[cut+1:]) == nil
 }
 
-// SettingsFor reads a template's settings, with defaults.
+// SettingsFor returns the leader election settings of a template, with defaults applied.
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig, identity string) Settings {
 	given := template.Spec.Controller.LeaderElection
 	return Settings{
@@ -111,13 +112,13 @@ func (s Settings) retainedLeaseName() string {
 func (s Settings) validate() error {
 	switch {
 	case s.LeaseName == s.retainedLeaseName():
-		return fmt.Errorf("leader-election lease has the name of the retained-state lease, %s", s.LeaseName)
+		return fmt.Errorf("leaseName must not be %s, which is the name of the retained-state lease", s.LeaseName)
 	case s.RetryPeriod <= 0 || s.RenewDeadline <= s.RetryPeriod*6/5 || s.LeaseDuration <= s.RenewDeadline:
-		// The factor is the elector's own jitter.
-		return fmt.Errorf("leader election needs leaseDuration > renewDeadline > 1.2 * retryPeriod > 0, not %s, %s, %s",
+		// 1.2 is client-go's leaderelection.JitterFactor.
+		return fmt.Errorf("leader election requires leaseDuration > renewDeadline > 1.2 * retryPeriod > 0, got %s, %s, %s",
 			s.LeaseDuration, s.RenewDeadline, s.RetryPeriod)
 	case s.LeaseDuration < time.Second:
-		return fmt.Errorf("leaseDuration of %s is below the second that a Lease counts in", s.LeaseDuration)
+		return fmt.Errorf("leaseDuration must be at least 1s, got %s", s.LeaseDuration)
 	}
 	return nil
 }

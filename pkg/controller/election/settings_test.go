@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
 func TestSettingsFor(t *testing.T) {
@@ -35,34 +35,34 @@ func TestSettingsFor(t *testing.T) {
 	}
 }
 
-func TestNewRefusesSettingsThatCannotLead(t *testing.T) {
+func TestNew_RejectsInvalidSettings(t *testing.T) {
 	tests := map[string]func(*Settings){
-		"both leases are one":                  func(s *Settings) { s.LeaseName = "web-retained-state" },
-		"the deadline is as long as the lease": func(s *Settings) { s.RenewDeadline = s.LeaseDuration },
-		"one try fits into the deadline":       func(s *Settings) { s.RetryPeriod = s.RenewDeadline },
-		"no retry period":                      func(s *Settings) { s.RetryPeriod = 0 },
+		"both leases have the same name":     func(s *Settings) { s.LeaseName = "web-retained-state" },
+		"renewDeadline equals leaseDuration": func(s *Settings) { s.RenewDeadline = s.LeaseDuration },
+		"retryPeriod equals renewDeadline":   func(s *Settings) { s.RetryPeriod = s.RenewDeadline },
+		"retryPeriod is zero":                func(s *Settings) { s.RetryPeriod = 0 },
 	}
-	for name, spoil := range tests {
+	for name, invalidate := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := settings("pod-1_a")
-			spoil(&s)
-			if _, err := New(s, nil, nil, &leader{}, nil); err == nil {
-				t.Error("New() accepted them")
+			invalidate(&s)
+			if _, err := New(s, nil, nil, &fakeLeader{}, nil); err == nil {
+				t.Error("New() accepted invalid settings")
 			}
 		})
 	}
 }
 
-func TestTwoStartsOfOnePodHaveTwoIdentities(t *testing.T) {
+func TestNewIdentity_IsUniquePerCall(t *testing.T) {
 	if a, b := NewIdentity("pod-1"), NewIdentity("pod-1"); a == b {
-		t.Errorf("both are %q", a)
+		t.Errorf("NewIdentity() returned %q twice", a)
 	}
 }
 
-// TestP10ePodsAreGivenTheTimeOfADrain: a pod that is killed in the middle of its drain
-// leaves the next leader without the newest checkpoint.
-func TestP10ePodsAreGivenTheTimeOfADrain(t *testing.T) {
-	// Beside the drain there is the release, and what the kubelet takes to tell.
+// A pod that is killed during its drain leaves the next leader without the latest checkpoint. See
+// openkube-hub/KubeUser#77 for the same problem in another controller.
+func TestManifest_GracePeriodExceedsDrainTimeout(t *testing.T) {
+	// Allow extra time for releasing the Lease and for the kubelet to deliver SIGTERM.
 	const rest = 10 * time.Second
 	raw, err := os.ReadFile("../../../manifests/base/controller/deployment.yaml")
 	if err != nil {
@@ -70,13 +70,13 @@ func TestP10ePodsAreGivenTheTimeOfADrain(t *testing.T) {
 	}
 	found := regexp.MustCompile(`terminationGracePeriodSeconds: (\d+)`).FindSubmatch(raw)
 	if found == nil {
-		t.Fatal("the manifest says nothing of the time that a pod is given")
+		t.Fatal("the manifest does not set terminationGracePeriodSeconds")
 	}
 	given, err := time.ParseDuration(string(found[1]) + "s")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if given < DrainLimit+rest {
-		t.Errorf("a pod is given %s, and a drain may take %s with %s for the rest", given, DrainLimit, rest)
+	if given < DrainTimeout+rest {
+		t.Errorf("the termination grace period is %s, want at least the drain timeout %s plus %s", given, DrainTimeout, rest)
 	}
 }

@@ -11,15 +11,16 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/record"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
-// allActs is more than can be under way at once.
-const allActs = 1 << 20
+// exclusiveWeight is the capacity of Term.epochLock. It exceeds any possible number of concurrent
+// operations.
+const exclusiveWeight = 1 << 20
 
-// Term is one stretch of leadership, safe for concurrent use. Every error of
-// its acts that is fencing.ErrFenced also ends it.
+// Term is one period of leadership. It is safe for concurrent use. When a method returns an error
+// that wraps fencing.ErrFenced, it also ends the term.
 type Term struct {
 	settings  Settings
 	leases    LeaseClient
@@ -29,73 +30,74 @@ type Term struct {
 	candidate *candidate
 	end       context.CancelCauseFunc
 
-	// acts lets a change of the epoch wait until no act is halfway between the
-	// epoch it reads on the Lease and the one it compares with: an act takes one
-	// of it, a change takes all. It is held over calls, so waits need a context.
-	acts *semaphore.Weighted
+	// epochLock is a read-write lock that prevents the epoch from changing between reading a Lease
+	// and comparing it with the term. Ordinary operations acquire weight 1, and an epoch change
+	// acquires exclusiveWeight. It is held during API requests, so it is a semaphore that can be
+	// awaited with a context.
+	epochLock *semaphore.Weighted
 
-	mu   sync.Mutex
-	self fencing.Term
-	// stamped is the epoch that R carries with the term's claim.
-	stamped uint64
-	// doubtful says that a write to R was not answered and may still land.
-	doubtful bool
-	// rehearsal is the term's newest, nil before the first.
+	mu    sync.Mutex
+	state fencing.Term
+	// committedEpoch is the epoch stored with the term's claim on the retained-state Lease.
+	committedEpoch uint64
+	// writeUnconfirmed is true if a write to the retained-state Lease failed in a way that means
+	// it may still be applied, such as a timeout.
+	writeUnconfirmed bool
+	// rehearsal is the term's latest rehearsal, or nil before the first one.
 	rehearsal *fencing.Rehearsal
 }
 
-// Epoch is the term's number, by which it may act: both Leases carry it. Only
-// Reclaim raises it.
+// Epoch returns the term's epoch, which is stored on both Leases. Only Reclaim changes it.
 func (t *Term) Epoch() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.stamped
+	return t.committedEpoch
 }
 
-// Claim tells the term from all others, even from one that had the same epoch because
-// both Leases were deleted.
-func (t *Term) Claim() string { return t.facts().Claim }
+// Claim returns the term's random token. Unlike the epoch, it stays unique even if both Leases are
+// deleted and the epoch counter restarts.
+func (t *Term) Claim() string { return t.snapshot().Claim }
 
-func (t *Term) facts() fencing.Term {
+func (t *Term) snapshot() fencing.Term {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.self
+	return t.state
 }
 
-// stamp makes the epoch on L the one to act by, once R carries it.
-func (t *Term) stamp(epoch uint64) {
+// commitEpoch makes Epoch return the new epoch. Call it once both Leases store that epoch.
+func (t *Term) commitEpoch(epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stamped = epoch
+	t.committedEpoch = epoch
 }
 
-// begin makes the epoch that was claimed the term's first, and the one to act by.
-func (t *Term) begin() {
+// markStarted commits the claimed epoch and records it as the term's first epoch.
+func (t *Term) markStarted() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.self.First, t.stamped = t.self.Epoch, t.self.Epoch
+	t.state.FirstEpoch, t.committedEpoch = t.state.Epoch, t.state.Epoch
 }
 
 func (t *Term) setEpoch(epoch uint64) {
 	t.mu.Lock()
-	t.self.Epoch = epoch
+	t.state.Epoch = epoch
 	t.mu.Unlock()
 	t.metrics.Epoch.Set(float64(epoch))
 }
 
-// observe ends the term if a Lease that the elector saw is not the term's.
+// observe ends the term if the leader-election Lease no longer belongs to it.
 func (t *Term) observe(lease *coordinationv1.Lease) {
-	if err := fencing.Holds(record.ElectionLease(lease), t.facts()); err != nil {
+	if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil {
 		t.end(err)
 	}
 }
 
-// Record makes an output the fleet's intent. It must succeed before the first
-// apply of the output; after any error nothing may be applied, even though the
-// intent may have been stored.
+// Record stores an output as the fleet's intent. It must succeed before the output is first
+// applied. After any error the caller must not apply the output, even though the intent may have
+// been stored.
 func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 	if o.PlanID == "" || o.Checksum == "" {
-		return errors.New("record an intent: plan ID or checksum is empty")
+		return errors.New("recording intent: plan ID or checksum is empty")
 	}
 	err := t.amend(ctx, func(i *fencing.Intent) { i.Record(o) })
 	switch {
@@ -107,53 +109,66 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 	default:
 		t.metrics.Records.WithLabelValues("failed").Inc()
 	}
-	return fmt.Errorf("record intent for plan %s: %w", o.PlanID, err)
+	return fmt.Errorf("recording intent for plan %s: %w", o.PlanID, err)
 }
 
-// Activate marks recovery from a checkpoint as in force, or with nil as over.
-func (t *Term) Activate(ctx context.Context, active *fencing.Active) error {
-	now := time.Now()
-	if err := t.amend(ctx, func(i *fencing.Intent) { i.Activate(active, now) }); err != nil {
-		return fmt.Errorf("mark recovery on the intent: %w", err)
+// SetCanary stores a canary beside the unchanged output, or removes it if canary is nil. It must
+// succeed before the canary is applied.
+func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
+	if err := t.amend(ctx, func(i *fencing.Intent) { i.SetCanary(canary) }); err != nil {
+		return fmt.Errorf("recording the canary in the intent: %w", err)
 	}
 	return nil
 }
 
-// Rehearse makes the answer of a rehearsal known on R. A change is written at once,
-// anything else of it goes with the next record.
-func (t *Term) Rehearse(ctx context.Context, answer fencing.Rehearsal) error {
-	answer.Epoch = t.Epoch()
+// SetActiveRecovery records in the intent that recovery from a checkpoint is active, or that it
+// has ended if active is nil.
+func (t *Term) SetActiveRecovery(ctx context.Context, active *fencing.ActiveRecovery) error {
+	now := time.Now()
+	if err := t.amend(ctx, func(i *fencing.Intent) { i.SetActiveRecovery(active, now) }); err != nil {
+		return fmt.Errorf("recording the recovery state in the intent: %w", err)
+	}
+	return nil
+}
+
+// RecordRehearsal stores a rehearsal result on the retained-state Lease. A change of answer,
+// reason, pods, output or epoch is written immediately. A change of only the message is written
+// with the next intent.
+func (t *Term) RecordRehearsal(ctx context.Context, result fencing.Rehearsal) error {
+	result.Epoch = t.Epoch()
 	t.mu.Lock()
-	t.rehearsal = &answer
+	t.rehearsal = &result
 	t.mu.Unlock()
 	if err := t.amend(ctx, func(*fencing.Intent) {}); err != nil {
-		return fmt.Errorf("write the rehearsal: %w", err)
+		return fmt.Errorf("recording the rehearsal result: %w", err)
 	}
 	return nil
 }
 
-// doubt takes how a write to R ended. A conflict settles what came before as well:
-// R has moved on from the version that all of it was made for.
-func (t *Term) doubt(err error) {
+// trackWriteResult updates writeUnconfirmed after a write to the retained-state Lease. A conflict
+// also resolves earlier unconfirmed writes, because the resourceVersion that they were based on is
+// outdated.
+func (t *Term) trackWriteResult(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.doubtful = err != nil && !apierrors.IsConflict(err)
+	t.writeUnconfirmed = err != nil && !apierrors.IsConflict(err)
 }
 
-// amend is write as an act of the term.
+// amend calls writeIntent while holding epochLock in shared mode.
 func (t *Term) amend(ctx context.Context, change func(*fencing.Intent)) error {
-	if err := t.acts.Acquire(ctx, 1); err != nil {
+	if err := t.epochLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer t.acts.Release(1)
-	return t.write(ctx, change)
+	defer t.epochLock.Release(1)
+	return t.writeIntent(ctx, change)
 }
 
-// write reads L, changes R by compare-and-swap, and reads L again. The second
-// read is not repeated when it fails: its caller must not act then.
-func (t *Term) write(ctx context.Context, change func(*fencing.Intent)) error {
+// writeIntent reads the leader-election Lease, updates the retained-state Lease by
+// compare-and-swap, and reads the leader-election Lease again. The second read is not retried. If
+// it fails, the caller must not act on the new intent.
+func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) error {
 	err := retryConflicts(ctx, func(ctx context.Context) error {
-		l, err := t.readElection(ctx)
+		election, err := t.readElection(ctx)
 		if err != nil {
 			return err
 		}
@@ -162,65 +177,67 @@ func (t *Term) write(ctx context.Context, change func(*fencing.Intent)) error {
 			return err
 		}
 		t.mu.Lock()
-		rehearsal, doubtful := t.rehearsal, t.doubtful
+		rehearsal, unconfirmed := t.rehearsal, t.writeUnconfirmed
 		t.mu.Unlock()
-		r := record.RetainedLease(lease)
-		intent, write, err := fencing.Amend(l, r, t.facts(), change)
-		write = write || rehearsal != nil && rehearsal.Differs(r.Rehearsal)
-		if err != nil || !write && !doubtful {
+		retained := convert.RetainedLease(lease)
+		intent, write, err := fencing.Amend(election, retained, t.snapshot(), change)
+		write = write || rehearsal != nil && rehearsal.Supersedes(retained.Rehearsal)
+		if err != nil || !write && !unconfirmed {
 			return err
 		}
-		next := record.WithIntent(lease, intent)
+		next := convert.WithIntent(lease, intent)
 		if rehearsal != nil {
-			next = record.WithRehearsal(next, rehearsal.Following(r.Rehearsal))
+			next = convert.WithRehearsal(next, rehearsal.WithSinceFrom(retained.Rehearsal))
 		}
 		if !write {
-			// R says so already, and so it must remain: an earlier write of another
-			// output, made for this version of R, is to find a later one.
-			next = record.Renumbered(next)
+			// The stored intent is already correct, but an unconfirmed earlier write of a
+			// different output could still be applied. Force a new resourceVersion so that it
+			// fails with a conflict.
+			next = convert.WithForcedChange(next)
 		}
-		_, err = t.update(ctx, next)
-		t.doubt(err)
+		_, err = t.updateLease(ctx, next)
+		t.trackWriteResult(err)
 		return err
 	})
 	if err == nil {
-		var l fencing.ElectionLease
-		if l, err = t.readElection(ctx); err == nil {
-			err = fencing.HoldsEpoch(l, t.facts())
+		var election fencing.ElectionLease
+		if election, err = t.readElection(ctx); err == nil {
+			err = fencing.HoldsEpoch(election, t.snapshot())
 		}
 	}
-	return t.fence(err)
+	return t.endIfFenced(err)
 }
 
-// Check requires that both Leases still are the term's.
+// Check returns an error unless the term still holds both Leases.
 func (t *Term) Check(ctx context.Context) error {
 	_, err := t.Intent(ctx)
 	return err
 }
 
-// Intent is the recorded intent, after a Check. It reads R before L: see fencing.Check.
+// Intent verifies that the term holds both Leases and returns the recorded intent. The order of
+// the two reads matters. See fencing.Check.
 func (t *Term) Intent(ctx context.Context) (fencing.Intent, error) {
-	if err := t.acts.Acquire(ctx, 1); err != nil {
+	if err := t.epochLock.Acquire(ctx, 1); err != nil {
 		return fencing.Intent{}, err
 	}
-	defer t.acts.Release(1)
+	defer t.epochLock.Release(1)
 	lease, err := t.readRetained(ctx)
 	if err != nil {
-		return fencing.Intent{}, fmt.Errorf("check the term: %w", err)
+		return fencing.Intent{}, fmt.Errorf("verifying leadership: %w", err)
 	}
-	l, err := t.readElection(ctx)
+	election, err := t.readElection(ctx)
 	if err != nil {
-		return fencing.Intent{}, fmt.Errorf("check the term: %w", err)
+		return fencing.Intent{}, fmt.Errorf("verifying leadership: %w", err)
 	}
-	r := record.RetainedLease(lease)
-	if err := t.fence(fencing.Check(r, l, t.facts())); err != nil {
+	retained := convert.RetainedLease(lease)
+	if err := t.endIfFenced(fencing.Check(retained, election, t.snapshot())); err != nil {
 		return fencing.Intent{}, err
 	}
-	return r.Intent.Intent, nil
+	return retained.Intent.Intent, nil
 }
 
-// fence ends the term when an act found out that it is over.
-func (t *Term) fence(err error) error {
+// endIfFenced ends the term if err wraps fencing.ErrFenced. It returns err unchanged.
+func (t *Term) endIfFenced(err error) error {
 	if errors.Is(err, fencing.ErrFenced) {
 		t.end(err)
 	}

@@ -8,41 +8,45 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 const (
-	// maxAttempts bounds how often a pod that moved meanwhile is read again at
-	// once.
+	// maxAttempts limits the immediate attempts when a pod's state keeps changing between the read
+	// and the apply.
 	maxAttempts = 3
-	// firstRetry is the first pause after a failure; it doubles up to the drift
-	// interval.
-	firstRetry = time.Second
+	// initialRetryDelay is the delay after the first failure. It doubles up to the drift interval.
+	initialRetryDelay = time.Second
 )
 
-// A scheduled reload is due by the pod's clock, which may be wrong either way.
+// These constants control when to poll a pod that has a scheduled reload. The reload time comes
+// from the pod's clock, which may be ahead or behind.
 const (
-	// followUpDelay is about the time that a reload takes once it is due.
+	// followUpDelay is the approximate duration of a reload.
 	followUpDelay = 100 * time.Millisecond
-	// minFollowUp is the least time until the pod is asked again, when the reload
-	// has to wait for an old worker to end.
+	// minFollowUp is the polling interval for an overdue reload, which may be waiting for an old
+	// worker to exit.
 	minFollowUp = 500 * time.Millisecond
-	// maxFollowUp is the longest, so that a drain does not wait for a clock that
-	// is ahead.
+	// maxFollowUp is the longest polling interval. It keeps a pod whose clock is ahead from
+	// delaying a drain.
 	maxFollowUp = 2 * time.Second
 )
 
-// greeting is the announcement of the epoch to one pod.
-type greeting struct {
-	heard    uint64
-	failures int
-	due      time.Time
+// errDrained means that an apply was not sent because the term is stopping.
+var errDrained = errors.New("the term has been drained")
+
+// announcement tracks the delivery of the term's epoch to one pod.
+type announcement struct {
+	acceptedEpoch uint64
+	failures      int
+	retryAt       time.Time
 }
 
-// serve keeps one pod at the deployed output until ctx ends.
-func (f *Fleet) serve(ctx context.Context, m *member) {
+// runPodWorker keeps one pod on the deployed output until ctx is canceled.
+func (f *Fleet) runPodWorker(ctx context.Context, m *member) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -52,238 +56,286 @@ func (f *Fleet) serve(ctx context.Context, m *member) {
 		case <-m.wake:
 		case <-timer.C:
 		}
-		timer.Reset(f.attend(ctx, m))
+		timer.Reset(f.syncPod(ctx, m))
 	}
 }
 
-// attend is the policy for pods in a term that has an output: it does what is due
-// for one pod and returns how long nothing will be.
-func (f *Fleet) attend(ctx context.Context, m *member) time.Duration {
-	// 1. The pod hears the epoch ahead of every apply, so that no earlier term
-	// comes in between. That is an effort and no condition: an apply carries the
-	// epoch as well.
+// syncPod announces the epoch to one pod and applies the deployed output if necessary. It returns
+// the time until the pod needs to be synced again.
+func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
+	// 1. Announce the epoch before any apply, so that the pod rejects requests from earlier terms.
+	//    This is best effort, because an apply carries the epoch too.
 	f.mu.Lock()
 	pod, changed := m.pod, m.changed
 	m.changed = false
 	f.mu.Unlock()
 	if changed {
-		m.greeting, m.left = greeting{}, nil
+		m.announcement, m.lastState = announcement{}, nil
 	}
-	pause := f.greet(ctx, m, pod)
+	delay := f.ensureAnnounced(ctx, m, pod)
 
-	// 2. The newest deployed output is the one that counts, whatever came before.
+	// 2. Run a canary that is due. Otherwise use the latest deployed output and skip any earlier ones.
 	f.mu.Lock()
-	o, wait := f.deployed, time.Until(m.due)
-	renewed := changed || m.output != o
+	o, wait := f.deployed, time.Until(m.nextSync)
+	outdated, run, held := changed || m.output != o, f.takeCanary(m), f.holdsCanary(pod)
 	f.mu.Unlock()
-	if o == nil {
-		return pause
+	if run != nil {
+		f.runCanary(ctx, m, pod, run)
+		return delay
 	}
-	if !renewed && wait > 0 {
-		return min(pause, wait)
+	if o == nil || held {
+		return delay
+	}
+	if !outdated && wait > 0 {
+		return min(delay, wait)
 	}
 
-	// 3. The pod is read, and changed if it does not run exactly that.
-	a, err := f.bring(ctx, m, pod, o)
+	// 3. Read the pod's state and apply the output if the pod does not run it.
+	result, err := f.applyOutput(ctx, m, pod, o)
+	if errors.Is(err, errDrained) {
+		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
+	}
 
-	// 4. What came of it is reported with the output that it is about. The lock
-	// keeps a pod that is gone from being reported behind those that are left.
+	// 4. Report the result together with the output it refers to. Holding the lock ensures that a
+	//    pod is not reported after the Sink was told of its removal.
 	f.mu.Lock()
 	if ctx.Err() != nil {
 		f.mu.Unlock()
-		return 0 // the pod is gone or the term is over, and what was found out counts no more
+		return 0 // the pod was removed or the term ended, so discard the result
 	}
-	report, wait := f.settle(m, Report{Pod: pod, Output: o}, a, err)
-	f.parts.Sink.Served(report)
-	f.advance()
+	report, wait := f.recordResult(m, Report{Pod: pod, Output: o}, result, err)
+	f.deps.Sink.OnReport(report)
+	f.updateProgress()
 	f.mu.Unlock()
-	f.log(ctx, report)
-	return min(pause, wait)
+	f.logReport(ctx, report)
+	return min(delay, wait)
 }
 
-// greet announces the epoch unless the pod heard it, and returns how long that
-// need not be tried again. It goes above a floor that the pod reports.
-func (f *Fleet) greet(ctx context.Context, m *member, pod Pod) time.Duration {
-	g := &m.greeting
+// ensureAnnounced announces the epoch unless the pod has already accepted it. If the pod reports a
+// floor, it raises the term's epoch. It returns the time until the next announcement may be
+// needed.
+func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Duration {
+	a := &m.announcement
 	for range maxAttempts {
-		epoch := f.epoch(ctx)
-		if g.heard == epoch {
+		epoch := f.currentEpoch(ctx)
+		if a.acceptedEpoch == epoch {
 			return f.settings.DriftInterval
 		}
-		if wait := time.Until(g.due); wait > 0 {
+		if wait := time.Until(a.retryAt); wait > 0 {
 			return wait
 		}
-		floor, err := announce(ctx, f.parts.Agents, f.target(pod), epoch)
+		floor, err := announce(ctx, f.deps.Agents, f.target(pod), epoch)
 		if err == nil {
-			g.heard, g.failures = epoch, 0
+			a.acceptedEpoch, a.failures = epoch, 0
 			continue
 		}
-		// The floor may be the term's own by now, which rose because of another pod.
-		if floor == 0 || (floor == epoch || floor > f.parts.Term.Epoch()) && !f.raise(ctx, floor) {
+		// The floor may be this term's own new epoch, raised in the meantime because of another
+		// pod.
+		if floor == 0 || (floor == epoch || floor > f.deps.Term.Epoch()) && !f.raiseEpoch(ctx, floor) {
 			break
 		}
 	}
-	g.failures++
-	pause := backoff(g.failures, f.settings.DriftInterval)
-	g.due = time.Now().Add(pause)
-	return pause
+	a.failures++
+	delay := f.retryDelay(a.failures)
+	a.retryAt = time.Now().Add(delay)
+	return delay
 }
 
-// bring takes one pod to the output and returns its proof of running it, or when
-// it will load it.
-func (f *Fleet) bring(ctx context.Context, m *member, pod Pod, o *Prepared) (answer, error) {
+// applyOutput makes one pod run the output. The result holds either a receipt or the time of a
+// scheduled reload.
+func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared) (applyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	target := f.target(pod)
-	// After an apply it is known where the pod is, until it is time to look again.
-	state := m.left
-	if m.left = nil; m.output == o {
+	// When moving to a new output, reuse the state predicted by the last apply to save a request.
+	// Drift checks and retries of the same output always read the state.
+	state := m.lastState
+	if m.lastState = nil; m.output == o {
 		state = nil
 	}
-	var last error
-	var before *api.Result // what the pod had said ahead of the last attempt
+	var lastErr error
+	var before *api.Result // the pod's last apply result before the previous attempt
 	for range maxAttempts {
-		// 1. The pod may have the output: from an earlier term, or by an apply whose
-		// answer was lost.
+		// 1. The pod may already have the output, from an earlier term or from an apply whose
+		//    response was lost.
 		if state == nil {
 			var err error
-			if state, err = f.parts.Agents.State(ctx, target, verified); err != nil {
-				return answer{}, errors.Join(last, err)
+			if state, err = f.deps.Agents.State(ctx, target, verifiedState); err != nil {
+				return applyResult{}, errors.Join(lastErr, err)
 			}
 		}
-		a, found, err := o.find(pod, state)
-		violated := found && !a.isScheduled() && state.InvariantViolation != ""
+		applied, found, err := o.resultFromState(pod, state)
+		// A pod of a deleted template changes its owner only through an apply, even if it already
+		// runs the output.
+		found = found && !m.needsApply && (!isTakeover(state, target) || applied.isScheduled())
+		violated := found && !applied.isScheduled() && state.InvariantViolation != ""
 		switch {
 		case found && !violated:
-			m.repaired = false
-			return a, err
-		case violated && m.repaired:
-			return answer{}, fmt.Errorf("%w %q", errViolated, state.InvariantViolation)
-		case m.output == o && m.scheduled, last != nil:
-			if refusal := o.refusalIn(state, before); refusal != nil {
-				return answer{}, refusal
+			m.repairAttempted = false
+			return applied, err
+		case violated && m.repairAttempted:
+			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
+		case m.output == o && m.scheduled, lastErr != nil:
+			if refusal := o.rejectionFromState(state, before); refusal != nil {
+				return applyResult{}, refusal
 			}
 		}
-		m.repaired = m.repaired || violated
+		m.repairAttempted = m.repairAttempted || violated
 
-		// 2. The change is a compare-and-swap at the agent.
-		request := f.request(o, state, f.epoch(ctx))
-		f.extend(ctx, target, state, o, &request.Manifest)
-		if err := f.applies.Acquire(ctx, 1); err != nil {
-			return answer{}, err
+		// 2. Apply the output. The agent treats the request as a compare-and-swap on its state.
+		if err := f.verifyTakeover(ctx, state, target); err != nil {
+			return applyResult{}, err
 		}
-		result, err := f.parts.Agents.Apply(ctx, target, request)
-		f.applies.Release(1)
+		request := f.newApplyRequest(o, state, f.currentEpoch(ctx))
+		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
+		f.addInPlaceOps(ctx, target, state, o, &request.Manifest)
+		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
-			a, err := o.judge(pod, result)
-			if err == nil && !a.isScheduled() {
-				m.left = o.after(state, result)
+			m.needsApply = false
+			applied, err := o.parseResponse(pod, response)
+			if err == nil && !applied.isScheduled() {
+				m.lastState = o.stateAfter(state, response)
+				m.lastState.TemplateUID = target.TemplateUID
 			}
-			return a, err
+			return applied, err
 		}
 
-		// 3. A pod that moved in between is read again.
-		if !f.mayRepeat(ctx, err, request.Manifest.Token.LeaderEpoch) {
-			return answer{}, err
+		// 3. If the pod's state changed in the meantime, read it again and retry.
+		if !f.shouldRetryApply(ctx, err, request.Manifest.Token.LeaderEpoch) {
+			return applyResult{}, err
 		}
-		klog.FromContext(ctx).V(2).Info("Pod had changed before the apply, will repeat it", "pod", pod.Name, "err", err)
-		last, before, state = err, state.LastApply, nil
+		klog.FromContext(ctx).V(2).Info("Pod state changed before the apply, retrying", "pod", pod.Name, "err", err)
+		lastErr, before, state = err, state.LastApply, nil
 	}
-	return answer{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, last)
+	return applyResult{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, lastErr)
 }
 
-// verified asks for a state that was compared with files and worker.
-var verified = client.StateOptions{Verify: true, WithoutPlan: true}
+// isTakeover reports whether the pod belongs to a deleted template of the same name.
+func isTakeover(state *api.State, target client.Target) bool {
+	return state.TemplateUID != "" && state.TemplateUID != target.TemplateUID
+}
+
+// verifyTakeover checks the Leases before an apply that takes a pod over. The epochs of two
+// templates are unrelated, so this term could belong to the deleted one and still be above the pod's
+// floor.
+func (f *Fleet) verifyTakeover(ctx context.Context, state *api.State, target client.Target) error {
+	if !isTakeover(state, target) {
+		return nil
+	}
+	if _, err := f.deps.Term.Intent(ctx); err != nil {
+		return fmt.Errorf("verifying leadership before taking over the pod from template %s: %w", state.TemplateUID, err)
+	}
+	return nil
+}
+
+// sendApply sends an apply, unless the term has been drained.
+func (f *Fleet) sendApply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
+	if err := f.applies.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer f.applies.Release(1)
+	if f.drained.Load() {
+		return nil, errDrained
+	}
+	return f.deps.Agents.Apply(ctx, target, request)
+}
+
+// verifiedState makes the agent verify its state against its files and the HAProxy worker.
+var verifiedState = client.StateOptions{Verify: true, WithoutPlan: true}
 
 func (f *Fleet) target(pod Pod) client.Target {
-	return targetOf(pod, f.parts.Term, f.settings.Template.UID)
+	return targetOf(pod, f.deps.Term, f.settings.Template)
 }
 
-// request is the apply in an epoch that brings a pod from where it is to the
-// output.
-func (f *Fleet) request(o *Prepared, at *api.State, epoch uint64) client.ApplyRequest {
-	request := o.request(at, api.Token{LeaderEpoch: epoch, RenderSeq: o.Sequence})
+// newApplyRequest builds the request that moves a pod from its current state to the output.
+func (f *Fleet) newApplyRequest(o *Prepared, current *api.State, epoch uint64) client.ApplyRequest {
+	request := o.newRequest(current, api.Token{LeaderEpoch: epoch, RenderSeq: o.Sequence})
 	request.MinReloadInterval = f.settings.MinReloadInterval
 	return request
 }
 
-// mayRepeat decides whether the pod is worth reading again after an apply in the
-// epoch that had no result.
-func (f *Fleet) mayRepeat(ctx context.Context, err error, epoch uint64) bool {
-	if _, unanswered := errors.AsType[*client.UnansweredError](err); unanswered {
-		return true // it may have been carried out, and the state tells
+// shouldRetryApply reports whether to read the pod's state and retry immediately after an apply
+// with the given epoch failed. It raises the term's epoch if the pod reported a floor.
+func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) bool {
+	if _, unanswered := errors.AsType[*client.NoResponseError](err); unanswered {
+		return true // the apply may have succeeded, which the state will show
 	}
-	if floor, outranked := f.floorIn(err, epoch); outranked {
-		// Either our term is over, or the counter was lost and must be raised. Only
-		// the Lease can tell.
-		return f.raise(ctx, floor)
+	if floor, outranked := f.floorFromError(err, epoch); outranked {
+		// Either this term has been superseded, or the epoch counter was reset and must be raised.
+		// Only the Lease shows which.
+		return f.raiseEpoch(ctx, floor)
 	}
-	switch conflictIn(err).Reason {
+	switch conflictFromError(err).Reason {
 	case api.ReasonPrevMismatch, api.ReasonUnknownBaseline, api.ReasonStaleEpoch, api.ReasonTokenReused:
 		return true
 	}
 	return false
 }
 
-// settle notes how an attempt ended. It returns the whole report, and the time
-// until the pod is to be read again. The fleet's lock is held.
-func (f *Fleet) settle(m *member, report Report, a answer, err error) (Report, time.Duration) {
-	if m.output != report.Output {
-		m.output, m.failures = report.Output, 0
-	}
-	m.settled, m.scheduled = err == nil && !a.isScheduled(), err == nil && a.isScheduled()
-	report.Entry, report.Receipt, report.Scheduled = a.entry, m.settled, m.scheduled
-	pause := f.settings.DriftInterval
+// recordResult stores the result of an attempt in m. It returns the completed report and the time
+// until the next sync. The caller must hold f.mu.
+func (f *Fleet) recordResult(m *member, report Report, result applyResult, err error) (Report, time.Duration) {
+	isRetry := m.output == report.Output
+	m.output = report.Output
+	m.confirmed, m.scheduled = err == nil && !result.isScheduled(), err == nil && result.isScheduled()
+	report.Entry, report.Receipt, report.Scheduled = result.entry, m.confirmed, m.scheduled
+	_, report.Rejected = errors.AsType[*rejectedError](err)
+	m.responded = err == nil || report.Rejected || errors.Is(err, errInvariantViolated)
+	delay := f.settings.DriftInterval
 	switch {
-	case m.settled:
+	case m.confirmed:
 		m.failures, m.lastGood = 0, &report.Entry
 	case m.scheduled:
-		m.failures, pause = 0, followUp(time.Until(a.loadsAt))
+		delay = nextFollowUp(time.Until(result.loadsAt))
 	default:
-		m.failures++
-		_, report.Rejected = errors.AsType[*rejectedError](err)
-		// The same bytes at once would end the same way, perhaps at the cost of a
-		// reload.
-		if !report.Rejected && !errors.Is(err, errViolated) {
-			pause = backoff(m.failures, f.settings.DriftInterval)
+		// Every new output causes an immediate attempt. A burst of them counts once, so that a
+		// pod that is just starting does not look broken.
+		if isRetry || m.failures == 0 || time.Since(m.failedAt) >= initialRetryDelay {
+			m.failures, m.failedAt = m.failures+1, time.Now()
+		}
+		// Do not retry a rejection or an invariant violation before the next drift check. The same
+		// output would fail again and might cost a reload.
+		if !m.responded {
+			delay = f.retryDelay(m.failures)
 		}
 		report.Failures = m.failures
-		// The entry keeps what the pod last proved, and adds the error.
+		// Keep the pod's last receipt and add the error.
 		report.Entry = checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
 		if m.lastGood != nil {
 			report.Entry = *m.lastGood
 		} else if report.Rejected {
 			report.Entry.Mode = string(api.OutcomeRejected)
 		}
-		report.Entry.LastError = Cut(report.Output.redact(err.Error()), maxErrorBytes)
+		report.Entry.LastError = Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
 	}
-	m.due = time.Now().Add(pause)
-	return report, pause
+	m.nextSync = time.Now().Add(delay)
+	return report, delay
 }
 
-// followUp is the time until a pod is asked again whose reload is due in that
-// time.
-func followUp(due time.Duration) time.Duration {
+// nextFollowUp returns how long to wait before polling a pod whose reload is due after the given
+// duration.
+func nextFollowUp(due time.Duration) time.Duration {
 	if due <= 0 {
 		return minFollowUp
 	}
 	return min(due+followUpDelay, maxFollowUp)
 }
 
-func backoff(failures int, longest time.Duration) time.Duration {
-	return min(firstRetry<<min(failures-1, 20), longest)
+// retryDelay returns the backoff after the given number of consecutive failures.
+func (f *Fleet) retryDelay(failures int) time.Duration {
+	return backoff.Exponential{Initial: initialRetryDelay, Max: f.settings.DriftInterval}.Delay(failures)
 }
 
-func (f *Fleet) log(ctx context.Context, r Report) {
+func (f *Fleet) logReport(ctx context.Context, r Report) {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", r.Pod.Name, "plan", r.Output.Plan.ID)
 	switch {
 	case r.Receipt:
 		logger.V(2).Info("Pod runs the output", "mode", r.Entry.Mode)
 	case r.Scheduled:
-		logger.V(2).Info("Pod took the output and will load it")
+		logger.V(2).Info("Pod scheduled a reload for the output")
 	case r.Rejected:
 		logger.Error(errors.New(r.Entry.LastError), "Pod rejected the output")
 	default:
-		logger.Info("Could not serve pod, will try again", "err", r.Entry.LastError, "failures", r.Failures)
+		logger.Info("Could not apply the output to the pod, will retry", "err", r.Entry.LastError, "failures", r.Failures)
 	}
 }

@@ -9,18 +9,18 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
-func TestTheEpochIsAnnouncedAheadOfTheFirstApply(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDeploy_AnnouncesEpochBeforeFirstApply(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		c := rendered(t, 1, "one")
 		d.Deploy(c)
 		synctest.Wait()
 		id := c.Plan.ID
-		if diff := cmp.Diff([]string{"announce a 7", "apply a " + id}, f.happened()); diff != "" {
+		if diff := cmp.Diff([]string{"announce a 7", "apply a " + id}, f.callOrder()); diff != "" {
 			t.Errorf("order (-want +got):\n%s", diff)
 		}
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
@@ -36,8 +36,8 @@ func TestTheEpochIsAnnouncedAheadOfTheFirstApply(t *testing.T) {
 	})
 }
 
-func TestAPodThatRunsExactlyTheOutputIsLeftAlone(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDeploy_SkipsUpToDatePod(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	c := rendered(t, 1, "one")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(c)
@@ -50,13 +50,13 @@ func TestAPodThatRunsExactlyTheOutputIsLeftAlone(t *testing.T) {
 		if diff := cmp.Diff(map[string]string{"a": "noop receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)
 		}
-		if applies := f.agent("a").count(); applies != 1 {
+		if applies := f.agent("a").applyCount(); applies != 1 {
 			t.Errorf("%d applies, want only the first term's", applies)
 		}
 	})
 }
 
-func TestADriftedPodIsBroughtBack(t *testing.T) {
+func TestDeploy_RepairsDrift(t *testing.T) {
 	tests := []struct {
 		name  string
 		drift func(*api.State)
@@ -64,7 +64,7 @@ func TestADriftedPodIsBroughtBack(t *testing.T) {
 		{"a changed file", func(s *api.State) {
 			s.Files = map[string]api.FileState{"haproxy.cfg": s.Files["haproxy.cfg"], "maps/a.map": {Digest: "0"}}
 		}},
-		{"a file more", func(s *api.State) {
+		{"an extra file", func(s *api.State) {
 			files := map[string]api.FileState{"x": {}}
 			for path, state := range s.Files {
 				files[path] = state
@@ -78,7 +78,7 @@ func TestADriftedPodIsBroughtBack(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFleet(t, "a")
+			f := newEnvWithPods(t, "a")
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
 				d.Deploy(rendered(t, 1, "one"))
 				synctest.Wait()
@@ -86,8 +86,8 @@ func TestADriftedPodIsBroughtBack(t *testing.T) {
 				a.mu.Lock()
 				tc.drift(a.state)
 				a.mu.Unlock()
-				pass(DefaultDriftInterval + time.Second)
-				if applies := a.count(); applies != 2 {
+				advanceTime(DefaultDriftInterval + time.Second)
+				if applies := a.applyCount(); applies != 2 {
 					t.Errorf("%d applies, want a second one", applies)
 				}
 			})
@@ -95,8 +95,8 @@ func TestADriftedPodIsBroughtBack(t *testing.T) {
 	}
 }
 
-func TestNewAndRestartedPodsGetTheCurrentOutput(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDeploy_SyncsNewAndRestartedPods(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -115,7 +115,7 @@ func TestNewAndRestartedPodsGetTheCurrentOutput(t *testing.T) {
 		f.mu.Unlock()
 		d.Wake()
 		synctest.Wait()
-		if applies := a.count(); applies != 2 {
+		if applies := a.applyCount(); applies != 2 {
 			t.Errorf("the restarted pod got %d applies, want 2", applies)
 		}
 		if diff := cmp.Diff([]uint64{7}, f.agent("b").announced); diff != "" {
@@ -124,11 +124,11 @@ func TestNewAndRestartedPodsGetTheCurrentOutput(t *testing.T) {
 	})
 }
 
-func TestOnlyTheFirstOfManyOutputsIsPrecededByARead(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDeploy_ReusesStateBetweenOutputs(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		for i := range 4 {
-			if i == 3 { // what is not as it was left is read again
+			if i == 3 { // after a conflict, the state must be read again
 				f.agent("a").conflicts = 1
 			}
 			d.Deploy(rendered(t, uint64(i+1), fmt.Sprint("output ", i)))
@@ -140,8 +140,8 @@ func TestOnlyTheFirstOfManyOutputsIsPrecededByARead(t *testing.T) {
 	})
 }
 
-func TestNewPodsHearOfATermThatHasNoOutput(t *testing.T) {
-	f := newFleet(t)
+func TestEpoch_AnnouncedToNewPodsWithoutOutput(t *testing.T) {
+	f := newEnvWithPods(t)
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		b := f.add("b", bootstrapState())
@@ -151,18 +151,18 @@ func TestNewPodsHearOfATermThatHasNoOutput(t *testing.T) {
 		b.mu.Lock()
 		b.down = nil
 		b.mu.Unlock()
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		if diff := cmp.Diff([]uint64{7}, b.announced); diff != "" {
 			t.Errorf("announcements (-want +got):\n%s", diff)
 		}
-		if b.count() != 0 {
-			t.Errorf("%d applies without an output", b.count())
+		if b.applyCount() != 0 {
+			t.Errorf("%d applies without an output", b.applyCount())
 		}
 	})
 }
 
-func TestOutputsThatCameMeanwhileCoalesceToTheNewest(t *testing.T) {
-	f := newFleet(t, "a", "slow")
+func TestDeploy_SlowPodSkipsToLatestOutput(t *testing.T) {
+	f := newEnvWithPods(t, "a", "slow")
 	f.agent("slow").delay = 5 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		first, last := rendered(t, 1, "one"), rendered(t, 4, "four")
@@ -171,8 +171,8 @@ func TestOutputsThatCameMeanwhileCoalesceToTheNewest(t *testing.T) {
 		d.Deploy(rendered(t, 2, "two"))
 		d.Deploy(rendered(t, 3, "three"))
 		d.Deploy(last)
-		pass(20 * time.Second)
-		if applies := f.agent("slow").count(); applies != 2 {
+		advanceTime(20 * time.Second)
+		if applies := f.agent("slow").applyCount(); applies != 2 {
 			t.Errorf("%d applies to the slow pod, want the first output and the last", applies)
 		}
 		if got := f.agent("slow").plan(); got != last.Plan.ID {
@@ -181,10 +181,10 @@ func TestOutputsThatCameMeanwhileCoalesceToTheNewest(t *testing.T) {
 	})
 }
 
-// TestP71AnOutputNeverWaitsForAnEarlierOne: pauses are for reloads, and the agent
-// keeps them.
-func TestP71AnOutputNeverWaitsForAnEarlierOne(t *testing.T) {
-	f := newFleet(t, "a", "slow", "paced")
+// Only reloads are rate-limited, and the agent does that. The controller sends every output
+// immediately.
+func TestDeploy_DoesNotWaitForEarlierOutput(t *testing.T) {
+	f := newEnvWithPods(t, "a", "slow", "paced")
 	f.agent("slow").delay = 5 * time.Second
 	f.agent("paced").schedule = 2 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
@@ -197,18 +197,18 @@ func TestP71AnOutputNeverWaitsForAnEarlierOne(t *testing.T) {
 		synctest.Wait()
 		for _, name := range []string{"a", "paced"} {
 			if got := f.agent(name).plan(); got != last.Plan.ID {
-				t.Errorf("pod %s has plan %s at once, want %s", name, got, last.Plan.ID)
+				t.Errorf("pod %s has plan %s, want %s without delay", name, got, last.Plan.ID)
 			}
 		}
-		pass(5 * time.Second)
-		if err := d.Acquire(t.Context()); err != nil {
+		advanceTime(5 * time.Second)
+		if err := d.StopRecovery(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if got := f.agent("slow").count(); got != 1 {
-			t.Errorf("%d applies to the slow pod, want the second one under way", got)
+		if got := f.agent("slow").applyCount(); got != 1 {
+			t.Errorf("%d completed applies to the slow pod, want 1 with the second in flight", got)
 		}
-		pass(6 * time.Second)
-		pass(2 * DefaultDriftInterval)
+		advanceTime(6 * time.Second)
+		advanceTime(2 * DefaultDriftInterval)
 		want := map[string]string{"a": "noop receipt", "slow": "noop receipt", "paced": "reload receipt"}
 		if diff := cmp.Diff(want, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)
@@ -219,20 +219,20 @@ func TestP71AnOutputNeverWaitsForAnEarlierOne(t *testing.T) {
 	})
 }
 
-func TestManyPodsTakeAsLongAsTheSlowest(t *testing.T) {
+func TestDeploy_AppliesConcurrently(t *testing.T) {
 	names := make([]string, 100)
 	for i := range names {
 		names[i] = "pod-" + string(rune('a'+i%26)) + string(rune('a'+i/26))
 	}
-	f := newFleet(t, names...)
+	f := newEnvWithPods(t, names...)
 	for _, a := range f.agents {
 		a.delay = time.Second
 	}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
-		pass(1100 * time.Millisecond)
+		advanceTime(1100 * time.Millisecond)
 		if got := len(f.entries()); got != 100 {
-			t.Errorf("%d of 100 pods served after 1.1 times the slowest", got)
+			t.Errorf("%d of 100 pods were reported after 1.1s, want all because applies run concurrently", got)
 		}
 	})
 }

@@ -18,43 +18,76 @@ import (
 
 // Pod is one discovered proxy pod.
 type Pod struct {
-	Name, UID string
-	// Address is host:port of the agent.
+	Namespace, Name, UID string
+	// Address is the host:port of the agent.
 	Address string
-	// Incarnation changes when a container of the pod was restarted.
+	// Incarnation is an opaque value that changes whenever a container of the pod restarts.
 	Incarnation string
+	// Created is the pod's creation time, in UTC.
+	Created time.Time
+	// Terminating is true if the pod is being deleted.
+	Terminating bool
+	// Status decides whether the pod can block a recovery. A change of it never requires an apply.
+	Status PodStatus
+}
+
+// PodStatus is what Kubernetes reports about a pod's ability to serve. The zero value makes no
+// claim, so such a pod is assumed to receive traffic.
+type PodStatus struct {
+	// NotReady is true if the pod has a Ready condition that is not True. NotReadySince is the
+	// condition's transition time, which may be zero.
+	NotReady      bool
+	NotReadySince time.Time
+	// NeverStarted is true if the HAProxy container is waiting for its first start.
+	NeverStarted bool
+	// MissingImage is an image of the pod that cannot be pulled, or empty.
+	MissingImage string
+}
+
+// sameAgent reports whether two versions of a pod have the same containers at the same address.
+func (p Pod) sameAgent(other Pod) bool {
+	return p.Address == other.Address && p.Incarnation == other.Incarnation
+}
+
+// forceDeleteAdvice returns the remedy for a pod that may be on a lost node.
+func (p Pod) forceDeleteAdvice() string {
+	return fmt.Sprintf("If its node is dead, delete the pod: kubectl delete pod -n %s %s --force --grace-period=0", p.Namespace, p.Name)
 }
 
 // Discovery finds the proxy pods that a template selects.
 type Discovery struct {
 	Lister   corelisters.PodNamespaceLister
 	Template func() *v1alpha1.HAProxyTemplateConfig
-	// Port is that of the agents.
+	// Port is the port that the agents listen on.
 	Port int
 }
 
-// Pods are the selected pods that may be running, in order of their names, and
-// those that are not counted, each with a reason that has no values that change by
-// themselves.
+// Pods returns the selected pods that may be running, sorted by name. excluded lists the other
+// selected pods as "name (reason)". The reasons contain no variable details, so they are stable
+// across calls.
 func (d *Discovery) Pods() (counted []Pod, excluded []string) {
 	now := time.Now()
-	found, _ := d.Lister.List(d.Selector()) // a store in memory does not fail to list
+	found, _ := d.Lister.List(d.Selector()) // listing from the informer cache cannot fail
 	slices.SortFunc(found, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 	for _, pod := range found {
-		if why := exclusion(pod, now); why != "" {
+		if why := exclusionReason(pod, now); why != "" {
 			excluded = append(excluded, pod.Name+" ("+why+")")
 			continue
 		}
 		counted = append(counted, Pod{
-			Name: pod.Name, UID: string(pod.UID),
+			Namespace: pod.Namespace, Name: pod.Name, UID: string(pod.UID),
 			Address:     net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(d.Port)),
 			Incarnation: incarnation(pod),
+			Created:     pod.CreationTimestamp.UTC(),
+			Terminating: pod.DeletionTimestamp != nil,
+			Status:      statusOf(pod),
 		})
 	}
 	return counted, excluded
 }
 
-// Selector matches the labels of the fleet's pods.
+// Selector returns the label selector of the fleet's pods. It matches nothing if the template has
+// no selector.
 func (d *Discovery) Selector() labels.Selector {
 	template := d.Template()
 	if template == nil || len(template.Spec.PodSelector.MatchLabels) == 0 {
@@ -63,31 +96,60 @@ func (d *Discovery) Selector() labels.Selector {
 	return labels.SelectorFromSet(template.Spec.PodSelector.MatchLabels)
 }
 
-// exclusion says why a pod does not count, or nothing: a pod counts that has an
-// address, has not ended, and is not past its deletion grace. A pod on a dead
-// node still does.
-func exclusion(pod *corev1.Pod, now time.Time) string {
+// exclusionReason returns why a pod is not part of the fleet, or "" if it is. A pod is part of the
+// fleet if it has an IP address, has not terminated, and is not past its deletion grace period.
+// That includes pods on a dead node.
+func exclusionReason(pod *corev1.Pod, now time.Time) string {
 	switch {
 	case pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
-		return "it has ended with phase " + string(pod.Status.Phase)
+		return "terminated with phase " + string(pod.Status.Phase)
 	case pod.Status.PodIP == "":
-		return "it has no address"
+		return "no IP address"
 	case pod.DeletionTimestamp != nil && !now.Before(pod.DeletionTimestamp.Time):
-		// The time stamp already contains the grace period.
-		return "it is past its deletion grace period"
+		// DeletionTimestamp already includes the grace period.
+		return "deletion grace period expired"
 	}
 	return ""
 }
 
-// HasMoved reports a change of a pod by which it may have to be discovered again. Readiness,
-// which changes most often, is none.
-func HasMoved(before, after *corev1.Pod) bool {
+// NeedsRediscovery reports whether a pod update can change the result of Discovery.Pods.
+func NeedsRediscovery(before, after *corev1.Pod) bool {
 	return before.Status.PodIP != after.Status.PodIP || before.Status.Phase != after.Status.Phase ||
 		incarnation(before) != incarnation(after) || (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) ||
-		!maps.Equal(before.Labels, after.Labels)
+		!maps.Equal(before.Labels, after.Labels) || statusOf(before) != statusOf(after)
 }
 
-// incarnation changes when a container of the pod was restarted.
+// haproxyContainer is the name of the HAProxy container in the shipped manifests.
+const haproxyContainer = "haproxy"
+
+// imageErrors are the reasons for which a kubelet keeps a container waiting for its image.
+var imageErrors = []string{
+	"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
+}
+
+func statusOf(pod *corev1.Pod) (s PodStatus) {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
+			s.NotReady, s.NotReadySince = true, c.LastTransitionTime.UTC()
+		}
+	}
+	containers := pod.Status.ContainerStatuses
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, containers) {
+		if s.MissingImage == "" && c.State.Waiting != nil && slices.Contains(imageErrors, c.State.Waiting.Reason) {
+			s.MissingImage = truncateDetail(strings.Map(printable, c.Image))
+		}
+	}
+	// If no container has the usual name, any of them could be HAProxy.
+	if i := slices.IndexFunc(containers, func(c corev1.ContainerStatus) bool { return c.Name == haproxyContainer }); i >= 0 {
+		containers = containers[i : i+1]
+	}
+	s.NeverStarted = len(containers) > 0 && !slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool {
+		return c.State.Waiting == nil || c.RestartCount > 0 || c.LastTerminationState.Terminated != nil
+	})
+	return s
+}
+
+// incarnation returns a value that changes whenever a container of the pod restarts.
 func incarnation(pod *corev1.Pod) string {
 	var parts []string
 	for _, c := range pod.Status.ContainerStatuses {
@@ -97,10 +159,11 @@ func incarnation(pod *corev1.Pod) string {
 	return strings.Join(parts, " ")
 }
 
-// Trim takes from a watched pod most of what discovery does not need.
-func Trim(object any) (any, error) {
+// TrimPod is an informer transform that saves memory by dropping the largest pod fields that
+// discovery does not use.
+func TrimPod(object any) (any, error) {
 	if pod, ok := object.(*corev1.Pod); ok {
-		pod.Spec, pod.Annotations, pod.ManagedFields, pod.Status.Conditions = corev1.PodSpec{}, nil, nil, nil
+		pod.Spec, pod.Annotations, pod.ManagedFields = corev1.PodSpec{}, nil, nil
 	}
 	return object, nil
 }

@@ -1,31 +1,47 @@
-// Package fleet brings the proxy pods of one term to what they are to run.
+// Package fleet manages the proxy pods during one leadership term.
 //
-// Two policies do that, over the same pods, agents and answers. Deploy keeps
-// every pod at the output that the term recorded last. Recover starts
-// replacement pods from a checkpoint while no output can be rendered; it ends for
-// good before the term records an output of its own.
+// It has two modes. Deployment keeps every pod on the output that the term recorded last. Recovery
+// starts bootstrap pods (pods that have never received an output) from a checkpoint while
+// rendering fails. Recovery stops permanently before the term records an output of its own.
 //
-// Deploy promises that a pod is given the newest deployed output and never an
-// earlier one after it, that a pod already running exactly the output is left
-// alone, and that whatever is reported of a pod was said by the pod itself: a
-// receipt is a worker seen running the output, never an answered request. Each
-// pod has a goroutine of its own, so that a slow or silent one delays no other.
+// # Deployment
 //
-// Recover promises that nothing is given to a pod unless all of this held at
-// once, immediately before: the term holds both Leases and the recorded intent
-// names exactly the checkpoint; the checkpoint, read live, verifies to the last
-// byte and carries a receipt; every configured pod of the fleet was asked and runs
-// exactly that plan with exactly its files; HAProxy's current binary accepts the
-// output; and the pod itself never received one. Anything else is a refusal from
-// a closed list that names the pod or object, what was expected and found, and
-// what to do. Configured pods receive nothing at all.
+// Each pod receives the latest deployed output and never an older one afterwards. A pod that
+// already runs the output is not changed. Every report comes from the pod itself: a receipt means
+// that the HAProxy worker was observed running the output, not just that a request succeeded. Each
+// pod has its own goroutine, so a slow or unreachable pod does not delay the others.
 //
-// Rehearse takes the same decision ahead of an outage, starts nothing, and says what
-// would stand in the way.
+// # Canary
 //
-// Its limits: it records no intent and repairs nothing that is stored; it writes
-// nothing but the mark of recovery and the last rehearsal on the retained-state Lease. A pod that refuses
-// an output keeps what it has until the next output or the next drift check.
-// Retained endpoints, routes and certificates are as old as the checkpoint, and
-// there is no override when the intent outran it.
+// A canary applies an output that is not the intent to one pod, with probes. It produces no receipt.
+// The other pods keep receiving deployments, and the canary pod rejoins them when the canary ends.
+//
+// # Recovery
+//
+// A pod receives a checkpoint only if all of the following were true immediately before:
+//
+//   - The term holds both Leases, and the recorded intent matches the checkpoint.
+//   - The checkpoint was read from the API server, passes full verification, and has a receipt.
+//   - Every configured pod reports that it runs exactly that plan with exactly its files.
+//     Outside strict mode, pods that serve no traffic, only lack server changes, or run the output
+//     of a canary are ignored.
+//   - The controller's current HAProxy binary accepts the output.
+//   - The pod has never received an output.
+//
+// Otherwise recovery is refused with one of a fixed set of reasons. The refusal names the pod or
+// object, the expected and actual state, and a remedy. Recovery never sends an output to a
+// configured pod.
+//
+// # Rehearsal
+//
+// A rehearsal is a dry run of recovery. It makes the same decision before an outage, starts no
+// pod, and reports anything that would block recovery.
+//
+// # Limitations
+//
+// This package does not record intents or repair stored objects. On the retained-state Lease it
+// only updates the active recovery and the latest rehearsal, and it asks the term to raise its
+// epoch when necessary. A pod that rejects an output keeps its previous one until the next output
+// or drift check. Recovered endpoints, routes and certificates are as old as the checkpoint. There
+// is no override if the intent is newer than every checkpoint.
 package fleet

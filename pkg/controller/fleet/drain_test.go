@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestDrainFinishesTheDeploymentUnderWayAndTheLastOne(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDrain_WaitsForInFlightAndLatestOutput(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	f.agent("a").delay = 3 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		last := rendered(t, 2, "two")
@@ -34,8 +34,8 @@ func TestDrainFinishesTheDeploymentUnderWayAndTheLastOne(t *testing.T) {
 	})
 }
 
-func TestDrainEndsWithItsContext(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDrain_ReturnsWhenContextExpires(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	f.agent("a").delay = 20 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
@@ -48,8 +48,8 @@ func TestDrainEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestATermThatEndedReportsNothing(t *testing.T) {
-	f := newFleet(t, "a")
+func TestDeploy_NoReportsAfterTermEnds(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	f.agent("a").delay = 3 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
@@ -60,9 +60,10 @@ func TestATermThatEndedReportsNothing(t *testing.T) {
 	}
 }
 
-// ADR-0033: a paced reload confirms the worker's receipt only on the follow-up.
+// ADR-0033 specifies this test. For a scheduled reload, only the follow-up state request yields a
+// receipt.
 func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *testing.T) {
-	f := newFleet(t, "a", "b")
+	f := newEnvWithPods(t, "a", "b")
 	f.agent("a").schedule = 5 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
@@ -70,7 +71,8 @@ func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *test
 		if diff := cmp.Diff(map[string]string{"a": "scheduled", "b": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports before the drain (-want +got):\n%s", diff)
 		}
-		started := time.Now()
+		started, newer := time.Now(), rendered(t, 2, "two")
+		time.AfterFunc(time.Second, func() { d.Deploy(newer) })
 		if err := d.Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -80,16 +82,16 @@ func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *test
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt", "b": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports at the end of the drain (-want +got):\n%s", diff)
 		}
-		if applies := f.agent("a").count(); applies != 1 {
-			t.Errorf("%d applies, want 1", applies)
+		if a, b := f.agent("a").applyCount(), f.agent("b").applyCount(); a != 1 || b != 1 {
+			t.Errorf("%d and %d applies, want only the first plan on each pod", a, b)
 		}
 	})
 }
 
-// The pod tells when its reload is due by a clock that may be wrong.
-func TestDrainDoesNotWaitForAClockThatIsAhead(t *testing.T) {
-	f := newFleet(t, "a")
-	f.agent("a").schedule, f.agent("a").ahead = 5*time.Second, 40*time.Second
+// The reload time comes from the pod's clock, which may be wrong.
+func TestDrain_ToleratesClockSkew(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").schedule, f.agent("a").clockSkew = 5*time.Second, 40*time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -106,27 +108,27 @@ func TestDrainDoesNotWaitForAClockThatIsAhead(t *testing.T) {
 	})
 }
 
-func TestFollowUp(t *testing.T) {
+func TestNextFollowUp(t *testing.T) {
 	tests := []struct {
 		name      string
 		due, want time.Duration
 	}{
-		{name: "a little after the reload is due", due: time.Second, want: time.Second + followUpDelay},
-		{name: "not at once when it is overdue", due: -time.Hour, want: minFollowUp},
-		{name: "soon, whatever the pod's clock says", due: time.Hour, want: maxFollowUp},
+		{name: "shortly after the reload is due", due: time.Second, want: time.Second + followUpDelay},
+		{name: "overdue reload", due: -time.Hour, want: minFollowUp},
+		{name: "reload far in the future", due: time.Hour, want: maxFollowUp},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := followUp(tc.due); got != tc.want {
-				t.Errorf("followUp(%s) = %s, want %s", tc.due, got, tc.want)
+			if got := nextFollowUp(tc.due); got != tc.want {
+				t.Errorf("nextFollowUp(%s) = %s, want %s", tc.due, got, tc.want)
 			}
 		})
 	}
 }
 
-func TestDrainReportsAScheduledReloadThatFailed(t *testing.T) {
-	f := newFleet(t, "a")
-	f.agent("a").schedule, f.agent("a").refuseLater = 5*time.Second, "cannot bind socket"
+func TestDrain_ReportsFailedScheduledReload(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").schedule, f.agent("a").rejectLater = 5*time.Second, "cannot bind socket"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -138,4 +140,33 @@ func TestDrainReportsAScheduledReloadThatFailed(t *testing.T) {
 			t.Errorf("reports at the end of the drain (-want +got):\n%s", diff)
 		}
 	})
+}
+
+func TestDrain_NoApplyStartsAfterwards(t *testing.T) {
+	for name, timeout := range map[string]time.Duration{"completed": time.Minute, "timed out": time.Second} {
+		t.Run(name, func(t *testing.T) {
+			f := newEnvWithPods(t, "slow", "down")
+			down := f.agent("down")
+			f.agent("slow").delay, down.down = 3*time.Second, errors.New("connection refused")
+			inTerm(t, f, func(t *testing.T, d *Fleet) {
+				d.Deploy(rendered(t, 1, "one"))
+				synctest.Wait()
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				if err := d.Drain(ctx); (err != nil) != (name == "timed out") {
+					t.Errorf("Drain() error = %v", err)
+				}
+				down.with(func() { down.down = nil })
+				added := f.add("added", bootstrapState())
+				d.Wake()
+				f.advanceTime(2 * DefaultDriftInterval)
+				if down.applyCount() != 0 || added.applyCount() != 0 {
+					t.Errorf("%d applies to the pod that came back and %d to the new pod, want none", down.applyCount(), added.applyCount())
+				}
+				if entry, reported := f.entries()["added"]; reported {
+					t.Errorf("the new pod was reported as %q, although nothing was sent to it", entry)
+				}
+			})
+		})
+	}
 }

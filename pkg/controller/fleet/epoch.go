@@ -9,39 +9,41 @@ import (
 	"golang.org/x/sync/errgroup"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
 const (
-	// announceTimeout bounds one announcement, so that a pod that does not answer
-	// holds up nothing for long.
+	// announceTimeout limits one announcement, so that an unreachable pod causes only a short
+	// delay.
 	announceTimeout = 3 * time.Second
-	// maxRaises bounds how often the epoch is raised for one floor.
+	// maxRaises limits how many times raiseEpoch raises the epoch in one call.
 	maxRaises = 3
 )
 
-// Announce sends the term's epoch to the pods, all at once, and returns the epochs of
-// other terms for which pods refused. One of them may be equal: both Leases were
-// deleted.
-func Announce(ctx context.Context, agents Agents, term Term, templateUID string, pods []Pod) (floors []uint64) {
+// Announce sends the term's epoch to all pods concurrently. It returns the floors of the pods that
+// rejected it, which are epochs of other terms. A floor can equal the term's epoch if both Leases
+// were deleted and the counter restarted. Pods of a deleted template with the same name report
+// their floors too, so that a recreated template continues above its predecessor's epochs.
+func Announce(ctx context.Context, agents Agents, term Term, template checkpoint.Template, pods []Pod) (floors []uint64) {
 	epoch := term.Epoch()
 	floors = make([]uint64, len(pods))
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
 	for i, pod := range pods {
 		group.Go(func() error {
-			floors[i], _ = announce(ctx, agents, targetOf(pod, term, templateUID), epoch)
-			return nil // the term does not depend on a pod that does not answer
+			floors[i], _ = announce(ctx, agents, targetOf(pod, term, template), epoch)
+			return nil // an unreachable pod must not block the term
 		})
 	}
 	_ = group.Wait()
 	return slices.DeleteFunc(floors, func(floor uint64) bool { return floor == 0 })
 }
 
-// announce sends the epoch to one pod. The floor is the epoch of another term for
-// which it refused, or 0.
+// announce sends the epoch to one pod. If the pod rejects it as stale, floor is the epoch that the
+// pod has seen from another term. Otherwise floor is 0.
 func announce(ctx context.Context, agents Agents, target client.Target, epoch uint64) (floor uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
@@ -50,68 +52,73 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 		return 0, nil
 	}
 	klog.FromContext(ctx).V(2).Info("Could not announce epoch to pod", "pod", target.PodName, "epoch", epoch, "err", err)
-	// Other refusals come from the pod that has that address now, maybe one of
-	// another template, whose epochs are none of ours.
-	if c := conflictIn(err); c.Reason == api.ReasonStaleEpoch {
+	// Ignore the floor in other conflicts. They come from a different pod that now has this
+	// address and may belong to another template with unrelated epochs.
+	if c := conflictFromError(err); c.Reason == api.ReasonStaleEpoch {
 		return c.EpochFloor, err
 	}
 	return 0, err
 }
 
-func targetOf(pod Pod, term Term, templateUID string) client.Target {
-	return client.Target{PodName: pod.Name, PodUID: pod.UID, TemplateUID: templateUID, Term: term.Claim(), Address: pod.Address}
-}
-
-// epoch is the number to act by. It waits while the term rises: nothing is
-// applied with an epoch of which the fleet was not informed.
-func (f *Fleet) epoch(ctx context.Context) uint64 {
-	if f.rising.Acquire(ctx, 1) == nil { // else nothing is sent any more
-		defer f.rising.Release(1)
+func targetOf(pod Pod, term Term, template checkpoint.Template) client.Target {
+	return client.Target{
+		PodName: pod.Name, PodUID: pod.UID, TemplateUID: template.UID, TemplateName: template.Name, Term: term.Claim(), Address: pod.Address,
 	}
-	return f.parts.Term.Epoch()
 }
 
-// raise lifts the epoch above a floor that a pod reported, if the term still
-// holds its Lease, and announces the new one. It reports whether that pod accepts
-// the term now.
-func (f *Fleet) raise(ctx context.Context, floor uint64) bool {
-	if f.rising.Acquire(ctx, 1) != nil {
+// currentEpoch returns the term's epoch. It blocks while the epoch is being raised, so that no
+// apply uses an epoch before it has been announced to the fleet.
+func (f *Fleet) currentEpoch(ctx context.Context) uint64 {
+	if f.epochLock.Acquire(ctx, 1) == nil { // if ctx is canceled, no request will be sent anyway
+		defer f.epochLock.Release(1)
+	}
+	return f.deps.Term.Epoch()
+}
+
+// raiseEpoch raises the term's epoch above a floor that a pod reported, provided that the term
+// still holds its Lease, and announces the new epoch. It reports whether the epoch is now above
+// floor.
+func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
+	if f.epochLock.Acquire(ctx, 1) != nil {
 		return false
 	}
-	defer f.rising.Release(1)
-	term, floors := f.parts.Term, []uint64{floor}
+	defer f.epochLock.Release(1)
+	term, floors := f.deps.Term, []uint64{floor}
 	for range maxRaises {
 		epoch := term.Epoch()
-		floors = slices.DeleteFunc(floors, func(heard uint64) bool { return heard < epoch })
+		floors = slices.DeleteFunc(floors, func(reported uint64) bool { return reported < epoch })
 		if len(floors) == 0 {
 			break
 		}
-		err := fencing.Follow(floors, func(floor uint64) error {
+		err := fencing.ReclaimAboveHighest(floors, func(floor uint64) error {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			return term.Reclaim(ctx, floor)
 		})
 		if err != nil {
-			klog.FromContext(ctx).Error(err, "Could not raise the epoch above floors of agents", "epoch", epoch, "floors", floors)
+			klog.FromContext(ctx).Error(err, "Could not raise the epoch above the floors reported by agents", "epoch", epoch, "floors", floors)
 			break
 		}
-		pods, _ := f.parts.Pods()
-		floors = Announce(ctx, f.parts.Agents, term, f.settings.Template.UID, pods)
+		pods, _ := f.deps.Pods()
+		floors = Announce(ctx, f.deps.Agents, term, f.settings.Template, pods)
 	}
 	return floor < term.Epoch()
 }
 
-// floorIn is the epoch for which a pod refused an apply that was sent with the
-// given one. At our own epoch it was another term, which had the same number
-// because the counter was lost: this one never goes back behind its own tokens.
-// An apply that the term itself overtook by rising is only to be repeated.
-func (f *Fleet) floorIn(err error, sent uint64) (floor uint64, outranked bool) {
-	c, epoch := conflictIn(err), f.parts.Term.Epoch()
+// floorFromError extracts the floor from the error of an apply that was sent with the given epoch.
+// outranked is true if the term must raise its epoch.
+//
+// A floor equal to the term's epoch comes from another term that used the same number before the
+// counter was reset, because a term never sends tokens out of order. If this term raised its epoch
+// after sending the apply, it is not outranked and the apply only needs to be retried.
+func (f *Fleet) floorFromError(err error, sent uint64) (floor uint64, outranked bool) {
+	c, epoch := conflictFromError(err), f.deps.Term.Epoch()
 	return c.EpochFloor, (c.Reason == api.ReasonStaleEpoch || c.Reason == api.ReasonTokenReused) && c.EpochFloor >= epoch && sent >= epoch
 }
 
-// conflictIn is why an agent refused a request with 409, zero for any other error.
-func conflictIn(err error) api.Conflict {
+// conflictFromError returns the details of an agent's 409 response, or the zero value for any
+// other error.
+func conflictFromError(err error) api.Conflict {
 	if refused, ok := errors.AsType[*client.ConflictError](err); ok {
 		return refused.Conflict
 	}

@@ -11,20 +11,20 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/plan"
-	"github.com/holdfast-project/holdfast/pkg/selection"
 )
 
 var web = checkpoint.Template{Namespace: "ns", Name: "web", UID: "t-uid"}
 
 const keyLine = "MIIEvQIBADANBgkqhkiG9w0BAQEFAASC"
 
-// site is an output with a map, a certificate and a general file; the version
-// makes it another one.
-func site(t testing.TB, version string) *checkpoint.Output {
+// siteOutput returns an output with a map, a certificate and a general file. Different versions
+// give different outputs.
+func siteOutput(t testing.TB, version string) *checkpoint.Output {
 	t.Helper()
 	configuration := "# " + version + "\nglobal\nuserlist u\n  user bob password hunter22\n"
 	o := &checkpoint.Output{
@@ -74,19 +74,19 @@ func ownedByTemplate() []metav1.OwnerReference {
 	}}
 }
 
-// stored is one published checkpoint: the object and its children.
-type stored struct {
+// storedCheckpoint is a published checkpoint with its child objects.
+type storedCheckpoint struct {
 	output     *checkpoint.Output
 	checkpoint *v1alpha1.HAProxyCfg
 	children   []runtime.Object
 }
 
-func (s *stored) pointer() v1alpha1.RetainedConfigReference {
+func (s *storedCheckpoint) pointer() v1alpha1.RetainedConfigReference {
 	return v1alpha1.RetainedConfigReference{Name: s.checkpoint.Name, UID: s.checkpoint.UID, Checksum: s.checkpoint.Spec.Checksum}
 }
 
-// publish makes the objects that a publisher would store.
-func publish(t testing.TB, o *checkpoint.Output) *stored {
+// publish builds the objects that the publisher would store for o.
+func publish(t testing.TB, o *checkpoint.Output) *storedCheckpoint {
 	t.Helper()
 	payload, err := checkpoint.EncodePayload(o)
 	if err != nil {
@@ -94,7 +94,7 @@ func publish(t testing.TB, o *checkpoint.Output) *stored {
 	}
 	var checksums []string
 	refs := &v1alpha1.AuxiliaryFileReferences{}
-	s := &stored{output: o}
+	s := &storedCheckpoint{output: o}
 	for _, a := range o.Artifacts {
 		sum := checkpoint.FileChecksum(a.Content)
 		checksums = append(checksums, sum)
@@ -143,8 +143,8 @@ func publish(t testing.TB, o *checkpoint.Output) *stored {
 	return s
 }
 
-// ordinary is the object that names the checkpoints, newest first.
-func ordinary(promoted ...*stored) *v1alpha1.HAProxyCfg {
+// ordinary returns the ordinary HAProxyCfg with pointers to the checkpoints, newest first.
+func ordinary(promoted ...*storedCheckpoint) *v1alpha1.HAProxyCfg {
 	cfg := &v1alpha1.HAProxyCfg{ObjectMeta: metav1.ObjectMeta{
 		Namespace: web.Namespace, Name: checkpoint.OrdinaryName(web.Name), UID: "ordinary-uid", OwnerReferences: ownedByTemplate(),
 	}}
@@ -154,7 +154,7 @@ func ordinary(promoted ...*stored) *v1alpha1.HAProxyCfg {
 	return cfg
 }
 
-// bootstrapState is a pod as it starts.
+// bootstrapState returns the state of a new pod.
 func bootstrapState() *api.State {
 	return &api.State{
 		APIVersion: api.Version, Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true,
@@ -162,8 +162,8 @@ func bootstrapState() *api.State {
 	}
 }
 
-// configuredState is a pod that runs the output. It goes by the bytes, as an
-// agent does.
+// configuredState returns the state of a pod that runs the output. Like an agent, it computes
+// digests from the content.
 func configuredState(t testing.TB, o *checkpoint.Output) *api.State {
 	t.Helper()
 	blob, err := o.Plan.Marshal()
@@ -191,8 +191,8 @@ func fileStates(o *checkpoint.Output) map[string]api.FileState {
 	return files
 }
 
-// changed is a copy of a state with one change.
-func changed(s *api.State, change func(*api.State)) *api.State {
+// modifiedState returns a copy of s with change applied.
+func modifiedState(s *api.State, change func(*api.State)) *api.State {
 	copied := *s
 	copied.Files = maps.Clone(s.Files)
 	change(&copied)
@@ -216,17 +216,17 @@ func names(pods []observation) []string {
 	return out
 }
 
-// TestMain lets the compressor make its channels outside of every bubble, or
-// the first test to use it would keep them for itself.
+// TestMain initializes the shared compressor outside of any synctest bubble. Otherwise its
+// channels would belong to the bubble of the first test that uses it.
 func TestMain(m *testing.M) {
-	text, _ := checkpoint.Store(make([]byte, 1<<10), 1)
-	if _, err := checkpoint.Load(text, true, nil); err != nil {
+	text, _ := checkpoint.EncodeContent(make([]byte, 1<<10), 1)
+	if _, err := checkpoint.DecodeContent(text, true, nil); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
 }
 
-// rendered is an output whose bytes differ by its text.
+// rendered returns a prepared output whose configuration is text.
 func rendered(t *testing.T, sequence uint64, text string) *Prepared {
 	t.Helper()
 	mapContent := []byte("a b\n")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -14,118 +15,167 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/controller/gate"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 )
 
-// maxParallel bounds the applies that are under way at once. It is high: pods
-// share the bytes, and each costs a connection.
+// maxParallel limits concurrent applies. It can be high because all pods share the output's bytes,
+// so each apply only costs a connection.
 const maxParallel = 128
 
-// Fleet serves the proxy pods in one term and is thrown away with it. Its methods
-// are safe for concurrent use.
+// Fleet manages the proxy pods during one term. Each term needs a new Fleet. Its methods are safe
+// for concurrent use.
 type Fleet struct {
+	// CanaryEnded is raised when a canary has a result.
+	CanaryEnded Signal
+
 	settings Settings
-	parts    Parts
+	deps     Dependencies
 	metrics  *Metrics
 
-	// plans are those that pods may be at later, by proof. fetching is held while one is
-	// read, so that a fleet's worth of pods at one plan does not send it a hundred times.
-	plans    *lru.Cache
-	fetching *semaphore.Weighted
-	// wake is raised to discover the fleet again, and changed to rehearse again.
-	wake, changed Signal
-	// progress is raised for the drain whenever a pod has answered or left.
+	// plans caches plans that pods may be running, by plan proof. planFetchLock is held while a
+	// plan is fetched, so that many pods with the same plan cause only one download.
+	plans         *lru.Cache
+	planFetchLock *semaphore.Weighted
+	// wake triggers pod discovery and recovery. podsChanged triggers a rehearsal.
+	wake, podsChanged Signal
+	// progress wakes Drain whenever a pod was synced or removed.
 	progress Signal
-	// rising is held while the epoch rises.
-	rising *semaphore.Weighted
-	// applies are those under way. To take all of them is to wait for their end,
-	// and nothing is broken off: an apply that is cut off may still happen.
+	// epochLock is held while the epoch is being raised and announced.
+	epochLock *semaphore.Weighted
+	// applies counts in-flight applies. Acquiring all of it waits for them to finish. They are
+	// never canceled for this purpose, because a canceled apply may still take effect.
 	applies *semaphore.Weighted
-	// recoverable ends with recovery, for the rest of the term.
-	recoverable context.Context
-	endRecovery context.CancelFunc
-	// work are the goroutines of pods.
-	work sync.WaitGroup
+	// drained is true once Drain has stopped waiting for deployments. No apply starts after that.
+	drained atomic.Bool
+	// recoveryCtx is canceled when recovery is stopped for the rest of the term.
+	recoveryCtx    context.Context
+	cancelRecovery context.CancelFunc
+	// workers tracks the per-pod goroutines.
+	workers sync.WaitGroup
+	// frozen is true while the leader cannot render.
+	frozen atomic.Bool
 
 	mu      sync.Mutex
 	members map[string]*member // by UID
-	// deployed is what every pod is to run, and converged the last output that all
-	// of them ran at once.
+	// deployed is the output that every pod should run. converged is the last output that all pods
+	// ran at the same time.
 	deployed, converged *Prepared
-	// underway is when the first output was deployed that no rehearsal has counted yet.
-	underway time.Time
-	// cause is why nothing can be rendered, nil while nothing is to be recovered.
-	cause *cause
+	// deployedAt is the time of the last deployment.
+	deployedAt time.Time
+	// canary is the last canary that was started. It is nil after EndCanary.
+	canary *canaryRun
+	// draining makes Deploy ignore further outputs (ADR-0033).
+	draining bool
+	// renderErr is the reason why rendering fails. It is nil while no recovery is needed.
+	renderErr *renderError
+	// strict is the last seen value of Dependencies.Strict. A change triggers a rehearsal.
+	strict bool
 
-	// recovery is used by the goroutine of Run alone.
-	recovery recovery
+	// recovery is only accessed by the goroutine that calls Run.
+	recovery recoveryState
+	// refusedSince is the time of the first of the consecutive rehearsals that ended in a refusal,
+	// or zero. Only the goroutine that calls Rehearse accesses it.
+	refusedSince time.Time
 }
 
-// member is one pod of the fleet, with the goroutine that serves it.
+// member is the state of one pod and its worker goroutine.
 type member struct {
-	// life ends when the pod is gone or the term is over.
-	life context.Context
-	end  context.CancelFunc
-	// wake is raised to attend to the pod again.
+	// ctx is canceled when the pod is removed or the term ends.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// wake triggers a sync of the pod.
 	wake Signal
-	// since is when the pod was discovered first in this term.
-	since time.Time
+	// discoveredAt is when this term first discovered the pod.
+	discoveredAt time.Time
 
-	// The fleet's lock guards these. changed says that the pod was restarted or
-	// moved, so that nothing is known of it any more.
+	// Fleet.mu guards the fields in this group. changed is true if the pod restarted or got a new
+	// address, which invalidates everything known about it.
 	pod     Pod
 	changed bool
-	// output is what the last attempt was about.
+	// statusSeenAt is when this term first saw pod.Status.
+	statusSeenAt time.Time
+	// output is the output of the last attempt.
 	output *Prepared
-	// settled says that the pod was proven to run the output, and scheduled that
-	// it holds the output and will load it.
-	settled, scheduled bool
-	failures           int
-	// due is when the pod is to be read again.
-	due   time.Time
-	start start
+	// confirmed is true if the pod returned a receipt for output. scheduled is true if it has
+	// accepted output and will load it later.
+	confirmed, scheduled bool
+	// responded is true if the agent processed the last attempt, even if it rejected the output.
+	responded bool
+	// pendingCanary is a canary that the pod's worker has not started yet. canariesNotStarted counts
+	// those that it could not send.
+	pendingCanary      *canaryRun
+	canariesNotStarted int
+	// failures counts the failed attempts since the last receipt, across outputs. failedAt is the
+	// time of the last one that was counted.
+	failures int
+	failedAt time.Time
+	// nextSync is when the pod should be read again.
+	nextSync time.Time
+	start    podStart
 
-	// Only the pod's own goroutine uses these.
-	greeting greeting
-	lastGood *checkpoint.PodEntry
-	// left is where the last apply left the pod, unless something is to be found out.
-	left *api.State
-	// repaired says that the pod was given an output once more because it broke an
-	// invariant of its own.
-	repaired bool
+	// Only the pod's worker goroutine accesses the fields in this group.
+	announcement announcement
+	lastGood     *checkpoint.PodEntry
+	// lastState is the pod's predicted state after the last apply, or nil if the state must be
+	// read.
+	lastState *api.State
+	// repairAttempted is true if the output was applied again because the pod reported an
+	// invariant violation.
+	repairAttempted bool
+	// minSequence is the lowest render sequence that the pod still accepts after a canary.
+	minSequence uint64
+	// needsApply forces an apply even if the pod runs the output. That raises the pod's token above
+	// that of an unanswered canary.
+	needsApply bool
 }
 
-// New makes a Fleet that has no output and no receipt.
-func New(settings Settings, parts Parts, metrics *Metrics) *Fleet {
+// notReadyFor returns how long the pod has been marked not Ready. The term's own observation is a
+// lower bound, in case the condition has no time or the node's clock is ahead. The caller must hold
+// Fleet.mu.
+func (m *member) notReadyFor() time.Duration {
+	switch status := m.pod.Status; {
+	case !status.NotReady:
+		return 0
+	case !status.NotReadySince.IsZero() && status.NotReadySince.Before(m.statusSeenAt):
+		return time.Since(status.NotReadySince)
+	}
+	return time.Since(m.statusSeenAt)
+}
+
+// New returns a Fleet with no deployed output.
+func New(settings Settings, deps Dependencies, metrics *Metrics) *Fleet {
 	settings.MinReloadInterval = cmp.Or(settings.MinReloadInterval, DefaultMinReloadInterval)
 	settings.DriftInterval = cmp.Or(settings.DriftInterval, DefaultDriftInterval)
 	settings.Timeout = cmp.Or(settings.Timeout, DefaultTimeout)
-	f := &Fleet{
-		settings: settings, parts: parts, metrics: metrics, plans: lru.New(maxKnownPlans), fetching: semaphore.NewWeighted(1),
-		wake: NewSignal(), changed: NewSignal(), progress: NewSignal(),
-		rising: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
+	if deps.Strict == nil {
+		deps.Strict = func() bool { return false }
 	}
-	f.recoverable, f.endRecovery = context.WithCancel(context.Background())
+	f := &Fleet{
+		settings: settings, deps: deps, metrics: metrics, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
+		wake: NewSignal(), podsChanged: NewSignal(), progress: NewSignal(), CanaryEnded: NewSignal(),
+		epochLock: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
+	}
+	f.recoveryCtx, f.cancelRecovery = context.WithCancel(context.Background())
 	return f
 }
 
-// Run works until ctx ends, which is the end of the term, and everything it
-// started has returned.
+// Run discovers, syncs and recovers pods until ctx is canceled at the end of the term. It returns
+// after all of its goroutines have stopped.
 func (f *Fleet) Run(ctx context.Context) {
-	// The next term says for itself whether it recovers. Its claim takes the mark
-	// off the Lease.
+	// The next term decides for itself whether to recover. Its claim clears the active recovery on
+	// the Lease, and it reports the recovery again if a pod still runs the checkpoint.
 	defer f.metrics.Active.Set(0)
-	defer f.parts.Sink.Health("")
-	defer f.work.Wait()
-	prep, done := context.WithCancel(klog.NewContext(f.recoverable, klog.FromContext(ctx)))
-	defer context.AfterFunc(ctx, done)()
-	defer done()
-	f.discover(ctx)
-	timer := time.NewTimer(idlePause)
+	defer f.deps.Sink.Health("")
+	defer f.workers.Wait()
+	recoveryCtx, cancel := context.WithCancel(klog.NewContext(f.recoveryCtx, klog.FromContext(ctx)))
+	defer context.AfterFunc(ctx, cancel)()
+	defer cancel()
+	f.syncMembers(ctx)
+	timer := time.NewTimer(idleInterval)
 	defer timer.Stop()
 	for {
 		select {
@@ -134,22 +184,22 @@ func (f *Fleet) Run(ctx context.Context) {
 		case <-f.wake:
 		case <-timer.C:
 		}
-		f.discover(ctx)
-		timer.Reset(f.recover(ctx, prep))
+		f.syncMembers(ctx)
+		timer.Reset(f.syncRecovery(ctx, recoveryCtx))
 	}
 }
 
-// Wake has the fleet discovered again.
+// Wake triggers pod discovery. It does not block.
 func (f *Fleet) Wake() { f.wake.Raise() }
 
-// Signal holds at most one request to reconcile, so that any number of changes
-// cost one pass.
+// Signal holds at most one pending notification, so that any number of changes trigger only one
+// reconciliation.
 type Signal chan struct{}
 
-// NewSignal makes one that is not raised.
+// NewSignal returns a Signal with no pending notification.
 func NewSignal() Signal { return make(Signal, 1) }
 
-// Raise never waits.
+// Raise sends a notification unless one is already pending. It does not block.
 func (s Signal) Raise() {
 	select {
 	case s <- struct{}{}:
@@ -157,26 +207,27 @@ func (s Signal) Raise() {
 	}
 }
 
-// Acquire ends recovery for the rest of the term, because a new render was
-// accepted. It returns when no pod is being started from a checkpoint any more:
-// each start has returned, or was resolved by reading the pod. Only then may the
-// new intent be recorded. With an error some are still under way; none will begin,
-// and Acquire may be called again.
-func (f *Fleet) Acquire(ctx context.Context) error {
-	f.endRecovery()
+// StopRecovery stops recovery for the rest of the term. Call it when a new render has been
+// accepted, and record the new intent only after it has returned nil.
+//
+// It waits until no pod is being started from a checkpoint: every such apply has either returned
+// or been resolved by reading the pod's state. If ctx is canceled first, it returns an error. No
+// new pod is started in that case either, and StopRecovery may be called again.
+func (f *Fleet) StopRecovery(ctx context.Context) error {
+	f.cancelRecovery()
 	f.mu.Lock()
-	f.cause = nil
-	f.parts.Sink.Health("")
+	f.renderErr = nil
+	f.deps.Sink.Health("")
 	deployed := f.deployed
 	f.mu.Unlock()
 	if deployed != nil {
-		return nil // what is under way is no start, and the next output need not wait for it
+		return nil // any in-flight applies are deployments, which the next output need not wait for
 	}
-	return f.rest(ctx, "pods that are being started from a checkpoint")
+	return f.waitForApplies(ctx, "pods that are being started from a checkpoint")
 }
 
-// rest waits until no apply is under way.
-func (f *Fleet) rest(ctx context.Context, what string) error {
+// waitForApplies blocks until no apply is in flight. what describes the applies in the error.
+func (f *Fleet) waitForApplies(ctx context.Context, what string) error {
 	if err := f.applies.Acquire(ctx, maxParallel); err != nil {
 		return fmt.Errorf("waiting for %s: %w", what, err)
 	}
@@ -184,28 +235,33 @@ func (f *Fleet) rest(ctx context.Context, what string) error {
 	return nil
 }
 
-// Deploy makes the output the one that every pod is to run. It must have been
-// recorded as the intent, after Acquire.
+// Deploy sets the output that every pod should run. The caller must first call StopRecovery and
+// then record the output as the intent. Deploy does not wait for the pods.
 func (f *Fleet) Deploy(o *Prepared) {
 	f.plans.Add(o.planProof, o.Plan)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.deployed = o
-	if f.underway.IsZero() {
-		f.underway = time.Now()
+	if f.draining {
+		return
 	}
+	f.deployed, f.deployedAt = o, time.Now()
 	for _, m := range f.members {
 		m.wake.Raise()
 	}
 }
 
-// Drain ends recovery and waits until every pod has answered for the deployed
-// output, scheduled reloads included. It returns early with an error when ctx
-// ends, and may be called again once it has returned.
+// Drain stops recovery and waits until an attempt to apply the deployed output has finished for
+// every pod, including scheduled reloads. It returns an error if ctx is canceled first. In either
+// case no apply starts afterwards, so that no pod changes during the final publication.
 func (f *Fleet) Drain(ctx context.Context) error {
-	if err := f.Acquire(ctx); err != nil {
+	defer f.drained.Store(true)
+	if err := f.StopRecovery(ctx); err != nil {
 		return err
 	}
+	f.mu.Lock()
+	f.draining = true
+	f.endCanary()
+	f.mu.Unlock()
 	for {
 		f.mu.Lock()
 		waiting := 0
@@ -216,62 +272,76 @@ func (f *Fleet) Drain(ctx context.Context) error {
 		}
 		f.mu.Unlock()
 		if waiting == 0 {
-			return f.rest(ctx, "deployments under way")
+			f.drained.Store(true)
+			return f.waitForApplies(ctx, "in-flight deployments")
 		}
 		select {
 		case <-f.progress:
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for %d pods that have yet to load the last output: %w", waiting, ctx.Err())
+			return fmt.Errorf("waiting for %d pods to load the latest output: %w", waiting, ctx.Err())
 		}
 	}
 }
 
-// discover brings the members in line with the pods that there are, and returns
-// those that are not counted.
-func (f *Fleet) discover(ctx context.Context) (excluded []string) {
-	pods, excluded := f.parts.Pods()
-	here, changed := make(map[string]bool, len(pods)), false
+// syncMembers starts and stops workers to match the discovered pods. It returns the pods that
+// discovery excluded.
+func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
+	pods, excluded := f.deps.Pods()
+	present, changed := make(map[string]bool, len(pods)), false
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if strict := f.deps.Strict(); strict != f.strict {
+		f.strict = strict
+		f.podsChanged.Raise()
+	}
 	for _, pod := range pods {
-		here[pod.UID] = true
+		present[pod.UID] = true
 		m, known := f.members[pod.UID]
 		switch {
 		case !known:
-			m = &member{pod: pod, since: time.Now(), wake: NewSignal()}
-			m.life, m.end = context.WithCancel(ctx)
+			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: NewSignal()}
+			m.ctx, m.cancel = context.WithCancel(ctx)
 			f.members[pod.UID], changed = m, true
-			f.work.Go(func() { f.serve(m.life, m) })
+			f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
 		case m.pod != pod:
-			m.pod, m.changed, m.start.heldUntil = pod, true, time.Time{}
-			m.wake.Raise()
-			f.changed.Raise()
+			if !m.pod.sameAgent(pod) {
+				m.changed, m.start.retryAfter = true, time.Time{}
+				m.wake.Raise()
+			}
+			if m.pod.Status != pod.Status {
+				m.statusSeenAt = time.Now()
+			}
+			m.pod = pod
+			f.podsChanged.Raise()
 		}
 	}
 	for uid, m := range f.members {
-		if !here[uid] {
-			// It can load nothing any more, and no one should wait for its answer.
-			m.end()
+		if !present[uid] {
+			// The pod is gone, so cancel any request that is waiting for it.
+			m.cancel()
+			if m.pendingCanary != nil {
+				f.finishCanary(m.pendingCanary, notStarted(ErrNoCanaryPod))
+			}
 			delete(f.members, uid)
 			changed = true
 		}
 	}
 	if changed {
-		f.parts.Sink.Living(pods)
-		f.changed.Raise()
-		f.advance()
+		f.deps.Sink.OnPodsChanged(pods)
+		f.podsChanged.Raise()
+		f.updateProgress()
 	}
 	return excluded
 }
 
-// advance wakes a drain, and reports the first time that all pods run the output.
-// The fleet's lock is held.
-func (f *Fleet) advance() {
+// updateProgress wakes Drain and detects when all pods first run the deployed output. The caller
+// must hold f.mu.
+func (f *Fleet) updateProgress() {
 	f.progress.Raise()
 	o := f.deployed
 	converged := o != nil && o != f.converged && len(f.members) > 0
 	for _, m := range f.members {
-		converged = converged && m.output == o && m.settled
+		converged = converged && m.output == o && m.confirmed
 	}
 	if converged {
 		f.converged = o
@@ -280,8 +350,7 @@ func (f *Fleet) advance() {
 	}
 }
 
-// Agents are the agents of the fleet, until they are closed. The agent client is
-// one.
+// Agents sends requests to the agents of the proxy pods. It is implemented by the agent client.
 type Agents interface {
 	State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error)
 	Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error)
@@ -289,67 +358,81 @@ type Agents interface {
 	Close()
 }
 
-// Term is the right to act. The election's term is one.
+// Term is the leadership term that authorizes the Fleet to act. It is implemented by
+// election.Term.
 type Term interface {
 	Epoch() uint64
-	// Claim tells the term from others of the same epoch.
+	// Claim distinguishes the term from other terms with the same epoch.
 	Claim() string
-	// Reclaim lifts the epoch above one that a pod has seen, if the term holds.
+	// Reclaim raises the epoch above a floor that a pod reported, if the term still holds its
+	// Leases.
 	Reclaim(ctx context.Context, floor uint64) error
-	// Intent is the recorded intent, after a check of both Leases.
+	// Intent verifies both Leases and returns the recorded intent.
 	Intent(ctx context.Context) (fencing.Intent, error)
-	// Activate marks recovery as in force on the retained-state Lease, or with
-	// nil as over.
-	Activate(ctx context.Context, active *fencing.Active) error
-	// Rehearse makes the answer of a rehearsal known there.
-	Rehearse(ctx context.Context, answer fencing.Rehearsal) error
+	// SetActiveRecovery records on the retained-state Lease that recovery is active, or that it
+	// has ended if active is nil.
+	SetActiveRecovery(ctx context.Context, active *fencing.ActiveRecovery) error
+	// RecordRehearsal stores a rehearsal result on the retained-state Lease.
+	RecordRehearsal(ctx context.Context, result fencing.Rehearsal) error
 }
 
-// Sink takes what is found out. Its methods must not block, nor call the Fleet.
+// Sink receives the Fleet's results. Its methods must not block or call the Fleet.
 type Sink interface {
-	Served(report Report)
-	// Living takes all pods of the fleet, after each change.
-	Living(pods []Pod)
-	// Event is a Warning event on the template, which is stored sooner or later.
+	// OnReport is called after every attempt to sync a pod.
+	OnReport(report Report)
+	// OnPodsChanged is called with all pods of the fleet whenever a pod is added or removed.
+	OnPodsChanged(pods []Pod)
+	// Event queues a Warning event on the template.
 	Event(reason, note string)
-	// Health is what recovery has to say now, empty when nothing.
+	// Health sets the recovery status message. An empty text clears it.
 	Health(text string)
+	// OnStoredOutputChecked is called after a rehearsal has verified the stored objects. problem
+	// says why the intended output cannot be restored from them. It is empty if it can.
+	OnStoredOutputChecked(problem string)
 }
 
-// Parts are what a Fleet works with.
-type Parts struct {
+// Dependencies holds the clients and callbacks that a Fleet uses.
+type Dependencies struct {
 	Agents Agents
 	Term   Term
 	Sink   Sink
-	// Haptic and Core read what is stored, live. Nothing may come from a cache.
+	// Haptic and Core must read directly from the API server, never from a cache.
 	Haptic versioned.Interface
 	Core   kubernetes.Interface
-	// Pods are the discovered pods, and those that are not counted.
+	// Pods returns the fleet's pods and the excluded pods. See Discovery.Pods.
 	Pods func() (counted []Pod, excluded []string)
-	// Selector matches the labels of the fleet's pods.
+	// Selector returns the label selector of the fleet's pods.
 	Selector func() labels.Selector
-	// Check runs HAProxy's current binary over a checkpoint. Its error says that
-	// the request was given up.
-	Check func(ctx context.Context, output *checkpoint.Output, priority gate.Priority) (gate.Verdict, error)
-	// Promoted gives a notice for each checkpoint that was promoted.
+	// Check validates a checkpoint with the current HAProxy binary. An error means that the check
+	// was canceled.
+	Check func(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
+	// Promoted receives a notification when a checkpoint was promoted.
 	Promoted <-chan struct{}
+	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
+	// term. It must not block.
+	Strict func() bool
+	// DeltaKey reads the key that authenticates server deltas. The key is nil if there is none.
+	DeltaKey func(ctx context.Context) ([]byte, error)
+	// Addresses returns the current endpoints. It returns nil if they are not known.
+	Addresses func(ctx context.Context) *Addresses
 }
 
-// Settings tune a Fleet. Zero durations take their defaults.
+// Settings configures a Fleet. A zero MinReloadInterval, DriftInterval or Timeout selects the
+// default.
 type Settings struct {
 	Template checkpoint.Template
-	// MinReloadInterval is the least time between two reloads of a pod, which its
-	// agent keeps. What needs no reload never waits.
+	// MinReloadInterval is the minimum time between two reloads of a pod. The agent enforces it.
+	// Changes that need no reload are not delayed.
 	MinReloadInterval time.Duration
-	// DriftInterval is the time until a pod at rest is read again.
+	// DriftInterval is how often an up-to-date pod is checked for drift.
 	DriftInterval time.Duration
-	// Timeout bounds one attempt to bring one pod to an output.
+	// Timeout limits one attempt to apply an output to one pod.
 	Timeout time.Duration
-	// PublishInterval is the least time between two checkpoints.
+	// PublishInterval is the minimum time between two checkpoints.
 	PublishInterval time.Duration
 }
 
-// Defaults of Settings.
+// Default values for Settings.
 const (
 	DefaultMinReloadInterval = 2 * time.Second
 	DefaultDriftInterval     = 60 * time.Second

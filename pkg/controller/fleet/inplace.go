@@ -8,93 +8,95 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/plan"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 const (
-	// maxKnownPlans bounds the plans that are kept to start from. A fleet is at
-	// one or two at a time; what is missing is read from a pod again.
-	maxKnownPlans = 4
-	// fetchTimeout bounds one read of a pod's plan. A reload does as well.
+	// maxCachedPlans limits the plan cache. A fleet normally runs one or two plans at a time, and
+	// an evicted plan can be fetched from a pod again.
+	maxCachedPlans = 4
+	// fetchTimeout limits fetching a plan from a pod. It can be short, because the fallback is a
+	// reload.
 	fetchTimeout = 3 * time.Second
 )
 
-// known is a plan that pods may be at, nil if it has to be read.
-func (f *Fleet) known(proof string) *plan.Plan {
+// cachedPlan returns the plan with the given proof, or nil if it is not cached.
+func (f *Fleet) cachedPlan(proof string) *plan.Plan {
 	found, _ := f.plans.Get(proof)
 	known, _ := found.(*plan.Plan)
 	return known
 }
 
-// extend adds operations to an apply for a pod that runs another plan, if they
-// cover the difference and the pod's agent has them. Without them it reloads,
-// which is always right, so that nothing here is an error.
-func (f *Fleet) extend(ctx context.Context, target client.Target, at *api.State, o *Prepared, m *api.Manifest) {
-	if !runsApplied(at) || at.AppliedPlanProof == o.planProof || !at.CanDo(nil) {
+// addInPlaceOps adds runtime operations to the manifest, so that the pod can switch plans without
+// a reload. It does so only if the operations cover the whole difference and the agent supports
+// them. Failures are only logged, because a reload is always a correct fallback.
+func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, o *Prepared, m *api.Manifest) {
+	if !runsAppliedPlan(current) || current.AppliedPlanProof == o.planProof || !current.SupportsOps(nil) {
 		return
 	}
-	from := f.known(at.AppliedPlanProof)
+	from := f.cachedPlan(current.AppliedPlanProof)
 	if from == nil {
 		var err error
-		if from, err = f.fetch(ctx, target, at); err != nil {
-			klog.FromContext(ctx).V(2).Info("Could not read the plan that a pod is at", "pod", target.PodName, "err", err)
+		if from, err = f.fetchPlan(ctx, target, current); err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not fetch the pod's current plan, falling back to a reload", "pod", target.PodName, "err", err)
 			return
 		}
 	}
-	// It is done once for all pods at one plan.
-	composed, _ := o.composed.LoadOrStore(at.AppliedPlanProof, sync.OnceValues(func() ([]plan.Operation, bool) {
-		return plan.Compose(from, o.Plan)
+	// Compute the operations once for all pods that run the same plan.
+	composed, _ := o.composed.LoadOrStore(current.AppliedPlanProof, sync.OnceValues(func() ([]plan.Operation, bool) {
+		return plan.DiffOperations(from, o.Plan)
 	}))
 	ops, ok := composed.(func() ([]plan.Operation, bool))()
-	if !ok || !at.CanDo(ops) {
+	if !ok || !current.SupportsOps(ops) {
 		return
 	}
 	extended := *m
 	extended.InPlaceOps, extended.Ops = true, ops
 	if err := extended.Validate(); err != nil {
-		klog.FromContext(ctx).V(2).Info("Left out in-place operations that do not validate", "plan", o.Plan.ID, "err", err)
+		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.Plan.ID, "err", err)
 		return
 	}
 	*m = extended
 }
 
-// runsApplied reports that the pod's worker is known to be at its applied plan, or
-// will be with the next reload: what needs none is then changed ahead of it.
-func runsApplied(s *api.State) bool {
+// runsAppliedPlan reports whether the pod's worker is known to run its applied plan, or will after
+// the pending reload. In the latter case, the agent applies runtime operations without waiting for
+// that reload.
+func runsAppliedPlan(s *api.State) bool {
 	return s.AppliedPlanID != "" && s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned &&
-		s.InvariantViolation == "" && (s.ReloadPendingAt != nil || workerIsAt(s, s.AppliedPlanID, s.AppliedPlanProof))
+		s.InvariantViolation == "" && (s.ReloadPendingAt != nil || workerRunsPlan(s, s.AppliedPlanID, s.AppliedPlanProof))
 }
 
-// fetch reads the plan that a pod stores. Its proof tells that it is the one.
-func (f *Fleet) fetch(ctx context.Context, target client.Target, at *api.State) (*plan.Plan, error) {
-	if !at.AppliedPlanStored {
-		return nil, fmt.Errorf("the pod lost it")
+// fetchPlan downloads the plan stored in a pod and verifies it against the plan proof.
+func (f *Fleet) fetchPlan(ctx context.Context, target client.Target, current *api.State) (*plan.Plan, error) {
+	if !current.AppliedPlanStored {
+		return nil, fmt.Errorf("the pod no longer stores its applied plan")
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	if err := f.fetching.Acquire(ctx, 1); err != nil {
+	if err := f.planFetchLock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer f.fetching.Release(1)
-	if from := f.known(at.AppliedPlanProof); from != nil {
-		return from, nil // another pod's was read meanwhile
+	defer f.planFetchLock.Release(1)
+	if from := f.cachedPlan(current.AppliedPlanProof); from != nil {
+		return from, nil // fetched from another pod while waiting for the lock
 	}
-	state, err := f.parts.Agents.State(ctx, target, client.StateOptions{})
+	state, err := f.deps.Agents.State(ctx, target, client.StateOptions{})
 	if err != nil {
 		return nil, err
 	}
-	if api.PlanProof(state.AppliedPlan) != at.AppliedPlanProof {
-		return nil, fmt.Errorf("the pod moved on")
+	if api.PlanProof(state.AppliedPlan) != current.AppliedPlanProof {
+		return nil, fmt.Errorf("the pod's plan does not match the expected proof")
 	}
 	decoded, err := plan.Decode(state.AppliedPlan)
 	if err != nil {
-		return nil, fmt.Errorf("decoding plan %s: %w", at.AppliedPlanID, err)
+		return nil, fmt.Errorf("decoding plan %s: %w", current.AppliedPlanID, err)
 	}
-	if decoded.Plan.ID != decoded.ComputedID || decoded.UnknownMember != "" {
-		return nil, fmt.Errorf("plan %s holds what is not understood here", at.AppliedPlanID)
+	if decoded.Plan.ID != decoded.ComputedID || decoded.UnknownField != "" {
+		return nil, fmt.Errorf("plan %s has unknown fields or does not match its ID", current.AppliedPlanID)
 	}
-	f.plans.Add(at.AppliedPlanProof, decoded.Plan)
+	f.plans.Add(current.AppliedPlanProof, decoded.Plan)
 	return decoded.Plan, nil
 }

@@ -7,12 +7,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/plan"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// mapped is an output that differ in the rows of a map.
-func mapped(t *testing.T, sequence uint64, config, rows string) *Prepared {
+// outputWithMap returns a prepared output with the given configuration and map rows.
+func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared {
 	t.Helper()
 	output := rendered(t, sequence, config).Output
 	p := output.Plan
@@ -27,8 +27,8 @@ func mapped(t *testing.T, sequence uint64, config, rows string) *Prepared {
 	return prepared(t, output, sequence)
 }
 
-// canDo has the agent say which operations it has.
-func (a *agent) canDo(kinds ...plan.OperationKind) {
+// supportOps makes the agent advertise the given runtime operations.
+func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.state.Features = []string{api.FeatureInPlaceOps}
@@ -37,8 +37,8 @@ func (a *agent) canDo(kinds ...plan.OperationKind) {
 	}
 }
 
-// given are the operations of each apply in place.
-func (a *agent) given() (all [][]plan.Operation) {
+// receivedOps returns the operations of each in-place apply.
+func (a *fakeAgent) receivedOps() (all [][]plan.Operation) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, m := range a.inPlace {
@@ -49,94 +49,94 @@ func (a *agent) given() (all [][]plan.Operation) {
 
 var rowSet = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/a.map", Key: "a", Value: "c"}}
 
-func TestOperationsAreComposedForPodsThatHaveThem(t *testing.T) {
+func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 	all := plan.OperationKinds()
 	tests := []struct {
 		name  string
 		kinds []plan.OperationKind
 		next  *Prepared
-		alter func(*agent)
+		alter func(*fakeAgent)
 		want  [][]plan.Operation
 		entry string
 	}{
-		{name: "a row of a map", kinds: all, next: mapped(t, 2, "one", "a c\n"), want: [][]plan.Operation{rowSet}, entry: "runtime receipt"},
-		{name: "a row, and an agent that reloads all the same", kinds: all, next: mapped(t, 2, "one", "a c\n"),
-			alter: func(a *agent) { a.reloads = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
-		{name: "a row, and an agent that only has others", kinds: []plan.OperationKind{plan.OpMapAdd}, next: mapped(t, 2, "one", "a c\n"), entry: "reload receipt"},
-		{name: "a row, and an agent that knows of none", next: mapped(t, 2, "one", "a c\n"),
-			alter: func(a *agent) { a.state.Features = nil }, entry: "reload receipt"},
-		{name: "a row and more", kinds: all, next: mapped(t, 2, "two", "a c\n"), entry: "reload receipt"},
-		{name: "a row, and a worker that drifted", kinds: all, next: mapped(t, 2, "one", "a c\n"),
-			alter: func(a *agent) { a.state.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},
+		{name: "a map row change", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"), want: [][]plan.Operation{rowSet}, entry: "runtime receipt"},
+		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
+			alter: func(a *fakeAgent) { a.forceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
+		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
+		{name: "the agent does not support in-place operations", next: outputWithMap(t, 2, "one", "a c\n"),
+			alter: func(a *fakeAgent) { a.state.Features = nil }, entry: "reload receipt"},
+		{name: "the configuration changes too", kinds: all, next: outputWithMap(t, 2, "two", "a c\n"), entry: "reload receipt"},
+		{name: "the worker has drifted", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
+			alter: func(a *fakeAgent) { a.state.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFleet(t, "a")
+			f := newEnvWithPods(t, "a")
 			a := f.agent("a")
-			a.canDo(tc.kinds...)
+			a.supportOps(tc.kinds...)
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
-				d.Deploy(mapped(t, 1, "one", "a b\n"))
+				d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 				synctest.Wait()
 			})
 			if tc.alter != nil {
 				tc.alter(a)
 			}
-			inTerm(t, f, func(t *testing.T, d *Fleet) { // which knows nothing of the pod
+			inTerm(t, f, func(t *testing.T, d *Fleet) { // a new term, with an empty plan cache
 				d.Deploy(tc.next)
 				synctest.Wait()
-				if diff := cmp.Diff(tc.want, a.given()); diff != "" {
+				if diff := cmp.Diff(tc.want, a.receivedOps()); diff != "" {
 					t.Errorf("operations (-want +got):\n%s", diff)
 				}
 				if diff := cmp.Diff(map[string]string{"a": tc.entry}, f.entries()); diff != "" {
 					t.Errorf("reports (-want +got):\n%s", diff)
 				}
 				if entry := f.lastReport().Entry; !entry.Confirms(tc.next.Checksum(), tc.next.Plan.ID) {
-					t.Errorf("the entry confirms nothing: %+v", entry)
+					t.Errorf("the entry is not a receipt: %+v", entry)
 				}
 			})
 		})
 	}
 }
 
-// TestP71EndpointsDoNotWaitBehindAReload: the agent gives a worker at once what
-// needs no reload, if the operations come with the output.
-func TestP71EndpointsDoNotWaitBehindAReload(t *testing.T) {
-	f := newFleet(t, "a")
+// Runtime operations are sent even while a reload is pending, so that the agent can apply them
+// immediately.
+func TestInPlaceOps_SentWhileReloadIsPending(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.canDo(plan.OperationKinds()...)
+	a.supportOps(plan.OperationKinds()...)
 	a.schedule = 2 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		d.Deploy(mapped(t, 1, "one", "a b\n"))
+		d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 		synctest.Wait()
-		d.Deploy(mapped(t, 2, "one", "a c\n"))
+		d.Deploy(outputWithMap(t, 2, "one", "a c\n"))
 		synctest.Wait()
-		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.given()); diff != "" {
-			t.Errorf("operations behind a scheduled reload (-want +got):\n%s", diff)
+		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.receivedOps()); diff != "" {
+			t.Errorf("operations sent while a reload is pending (-want +got):\n%s", diff)
 		}
 	})
 }
 
-// TestAPlanOfAnEarlierTermIsReadFromThePod: a new leader rendered nothing before,
-// and reloads no fleet for it. Nor does it for a pod that was changed in place.
-func TestAPlanOfAnEarlierTermIsReadFromThePod(t *testing.T) {
-	f := newFleet(t, "a")
+// A new leader has no cached plans. It fetches the pod's plan rather than reloading the fleet, and
+// it does not reload a pod that was updated in place.
+func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
+	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.canDo(plan.OperationKinds()...)
+	a.supportOps(plan.OperationKinds()...)
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		d.Deploy(mapped(t, 1, "one", "a b\n"))
+		d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 		synctest.Wait()
 	})
 	f.epoch = 8
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		d.Deploy(mapped(t, 1, "one", "a c\n"))
+		d.Deploy(outputWithMap(t, 1, "one", "a c\n"))
 		synctest.Wait()
-		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.given()); diff != "" {
+		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.receivedOps()); diff != "" {
 			t.Errorf("operations (-want +got):\n%s", diff)
 		}
-		applies := a.count()
-		pass(DefaultDriftInterval + time.Second)
-		if a.count() != applies {
-			t.Error("a pod that was changed in place was served again")
+		applies := a.applyCount()
+		advanceTime(DefaultDriftInterval + time.Second)
+		if a.applyCount() != applies {
+			t.Error("the drift check applied the output again to a pod that was updated in place")
 		}
 	})
 	f.epoch = 9
@@ -144,10 +144,10 @@ func TestAPlanOfAnEarlierTermIsReadFromThePod(t *testing.T) {
 	a.state.AppliedPlan = []byte("another blob")
 	a.mu.Unlock()
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		d.Deploy(mapped(t, 1, "one", "a d\n"))
+		d.Deploy(outputWithMap(t, 1, "one", "a d\n"))
 		synctest.Wait()
-		if len(a.given()) != 1 {
-			t.Error("operations were composed from a plan that is not the pod's")
+		if len(a.receivedOps()) != 1 {
+			t.Error("operations were computed from a plan that does not match the pod's proof")
 		}
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)

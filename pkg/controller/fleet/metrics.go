@@ -5,37 +5,44 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Metrics are the numbers an operator watches recovery by.
+// Metrics holds the Prometheus metrics for recovery.
 type Metrics struct {
-	// Active is 1 from the moment a verified checkpoint is used until a current
-	// render has converged or the term ends. Its name is fixed by ADR-0033.
+	// Active is 1 from the time a verified checkpoint is sent to a pod, or a blocked term finds a
+	// pod that still runs one, until a new render has converged or the term ends. ADR-0033 defines
+	// its name.
 	Active prometheus.Gauge
-	// Ready is the answer of the last rehearsal, and absent without one.
+	// Ready is the result of the last rehearsal. It has no series while the result is unknown.
 	Ready                      *prometheus.GaugeVec
 	Attempts, Refusals, Starts *prometheus.CounterVec
+	// StaleEndpoints has a series only while rendering is blocked and the endpoints are known.
+	StaleEndpoints *prometheus.GaugeVec
 }
 
-// NewMetrics makes and registers them.
+// NewMetrics creates the metrics and registers them with reg.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
-	in := promauto.With(reg)
+	factory := promauto.With(reg)
 	counter := func(name, label, help string) *prometheus.CounterVec {
-		return in.NewCounterVec(prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "recovery", Name: name, Help: help}, []string{label})
+		return factory.NewCounterVec(prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "recovery", Name: name, Help: help}, []string{label})
 	}
 	m := &Metrics{
-		Active: in.NewGauge(prometheus.GaugeOpts{
+		Active: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "haptic_retained_config_active",
-			Help: "1 while replacement pods are started from a retained checkpoint because nothing can be rendered, else 0.",
+			Help: "1 while replacement pods are started from a retained checkpoint because rendering fails, 0 otherwise.",
 		}),
-		// A vector without labels, since that can be absent.
-		Ready: in.NewGaugeVec(prometheus.GaugeOpts{
+		// Unlike a plain gauge, a vector without labels can be absent.
+		Ready: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "recovery", Name: "ready",
-			Help: "1 if a replacement pod would start should rendering fail now, 0 if not; absent where that is not known or another process leads.",
+			Help: "1 if a replacement pod would start if rendering failed now, 0 if not. Absent if the result is unknown or this process is not the leader.",
 		}, nil),
-		Attempts: counter("attempts_total", "outcome", "Attempts to start pods while rendering is blocked, by outcome: idle, refused, scheduled or cancelled."),
-		Refusals: counter("refusals_total", "reason", "Refusals to use a checkpoint, by reason."),
-		Starts:   counter("starts_total", "outcome", "Bootstrap pods given a checkpoint, by outcome: started, rejected or failed."),
+		StaleEndpoints: factory.NewGaugeVec(prometheus.GaugeOpts{
+			Namespace: "holdfast", Subsystem: "controller", Name: "stale_endpoints",
+			Help: "Number of addresses that the proxies serve and that are no longer endpoints. Present only while the leader cannot render and can read the endpoints.",
+		}, nil),
+		Attempts: counter("attempts_total", "outcome", "Number of recovery attempts while rendering fails, by outcome: idle, refused, scheduled or cancelled."),
+		Refusals: counter("refusals_total", "reason", "Number of times recovery from a checkpoint was refused, by reason."),
+		Starts:   counter("starts_total", "outcome", "Number of attempts to start a bootstrap pod from a checkpoint, by outcome: started, rejected or failed."),
 	}
-	// A counter that begins with its first event never increases by it.
+	// Initialize the series to 0. Otherwise increase() would miss the first event.
 	for _, outcome := range []string{"started", "rejected", "failed"} {
 		m.Starts.WithLabelValues(outcome)
 	}

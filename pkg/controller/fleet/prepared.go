@@ -9,20 +9,20 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/agent/client"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// errTooLarge says that no agent would take the output.
+// errTooLarge means that the output exceeds the limits of the agent API.
 var errTooLarge = errors.New("the output is too large for an agent")
 
-// Prepared is an output made ready for agents. Its bytes are shared by all pods
-// and only read.
+// Prepared is an output that has been encoded and validated for sending to agents. All pods share
+// its bytes, which must not be modified.
 type Prepared struct {
 	*checkpoint.Output
-	// Sequence is the order of renders within the term, from 1. A checkpoint has
-	// 0: every render of the term comes after it.
+	// Sequence numbers the renders of a term, starting at 1. A checkpoint has sequence 0, so every
+	// render of the term supersedes it.
 	Sequence uint64
 
 	checksum  string
@@ -32,18 +32,19 @@ type Prepared struct {
 	files     []api.File
 	states    map[string]api.FileState
 	parts     map[string][]byte
-	// composed are the operations that bring pods to it, by the proof of the plan
-	// that they start from.
+	// composed caches the runtime operations that lead to this output, keyed by the proof of the
+	// starting plan.
 	composed sync.Map
 }
 
-// Prepare encodes an output and checks it against the agents' contract, so that
-// an output no agent can take is refused before it becomes an intent. What it has in
-// common with the one before, if there is one, is not computed again. redact takes
-// secrets out of a text that quotes the output; nil leaves texts as they are.
+// Prepare encodes an output and validates it against the agent API, so that an output that no
+// agent would accept is rejected before it becomes the intent.
+//
+// If before is not nil, its digests are reused for unchanged files. redact removes secrets from
+// messages that quote the output. If it is nil, messages are not redacted.
 func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redact func(string) string) (*Prepared, error) {
-	// The blob is the canonical JSON itself: its proof then depends on the plan
-	// alone, and another build of this program does not reload a fleet.
+	// Send the canonical JSON as is. The proof then depends only on the plan, so upgrading the
+	// controller does not reload the fleet.
 	blob, err := output.EncodedPlan()
 	if err != nil {
 		return nil, fmt.Errorf("encoding the plan: %w", err)
@@ -66,20 +67,22 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	for _, f := range output.Plan.Files {
 		declared := before.declare(api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange}, o.parts[f.Path])
 		if f.Seal == "" && declared.Digest != f.Digest || declared.Size != f.Size {
-			return nil, fmt.Errorf("the plan declares other content for %s than the output has", f.Path)
+			return nil, fmt.Errorf("the content of %s does not match the digest or size in the plan", f.Path)
 		}
 		o.files = append(o.files, declared)
 		o.states[f.Path] = declared.FileState
 	}
-	// Any state and token will do: what is checked is the output's own part.
-	m := o.request(&api.State{}, api.Token{LeaderEpoch: 1}).Manifest
+	// Validate a manifest with a placeholder state and token. Only the fields derived from the
+	// output matter here.
+	m := o.newRequest(&api.State{}, api.Token{LeaderEpoch: 1}).Manifest
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errTooLarge, err)
 	}
 	return o, nil
 }
 
-// declare is the entry of a file, which may have the content that it has here.
+// declare returns the manifest entry for a file. It reuses the digests from o if o has the same
+// content at that path. o may be nil.
 func (o *Prepared) declare(file api.File, content []byte) api.File {
 	if o != nil {
 		if known, ok := o.states[file.Path]; ok && bytes.Equal(o.parts[file.Path], content) {
@@ -90,11 +93,16 @@ func (o *Prepared) declare(file api.File, content []byte) api.File {
 	return api.Declare(file, content)
 }
 
-// Checksum is the output's, computed once.
+// Checksum returns the output's checksum, which Prepare has cached.
 func (o *Prepared) Checksum() string { return o.checksum }
 
-// request is the apply that brings a pod from where it is to the output.
-func (o *Prepared) request(at *api.State, token api.Token) client.ApplyRequest {
+// OutputID returns the output's identity without hashing its content again.
+func (o *Prepared) OutputID() checkpoint.OutputID {
+	return checkpoint.OutputID{PlanID: o.Plan.ID, Checksum: o.checksum}
+}
+
+// newRequest builds the apply request that moves a pod from its current state to this output.
+func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyRequest {
 	return client.ApplyRequest{
 		Manifest: api.Manifest{
 			IdentityVersion:       api.IdentityVersion,
@@ -102,27 +110,27 @@ func (o *Prepared) request(at *api.State, token api.Token) client.ApplyRequest {
 			PlanProof:             o.planProof,
 			PlanSchemaVersion:     api.PlanSchemaVersion,
 			Token:                 token,
-			ExpectedPrevPlanID:    at.AppliedPlanID,
-			ExpectedPrevPlanProof: at.AppliedPlanProof,
-			ExpectedPrevToken:     at.AppliedToken,
+			ExpectedPrevPlanID:    current.AppliedPlanID,
+			ExpectedPrevPlanProof: current.AppliedPlanProof,
+			ExpectedPrevToken:     current.AppliedToken,
 			Files:                 o.files,
 			Mode:                  api.ModeAuto,
 		},
 		Plan:     o.blob,
 		Parts:    o.parts,
-		Held:     at.Files,
-		Features: at.Features,
+		Held:     current.Files,
+		Features: current.Features,
 	}
 }
 
-// runsOn reports that a verified state is exactly this output, running.
+// runsOn reports whether a verified state shows that the pod runs exactly this output.
 func (o *Prepared) runsOn(s *api.State) bool {
 	return s.Verified && s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned && s.HAProxy.HasWorker() &&
 		o.planDifference(s) == "" && o.fileDifference(s.Files) == ""
 }
 
-// planDifference says how the plans of a configured pod are others than those of
-// a pod that runs the output, empty if they are not.
+// planDifference describes how a configured pod's plans differ from this output's plan. It returns
+// "" if they match.
 func (o *Prepared) planDifference(s *api.State) string {
 	differ := func(what, expected, found string) string {
 		return fmt.Sprintf("%s: expected %q, found %q", what, expected, found)
@@ -132,23 +140,23 @@ func (o *Prepared) planDifference(s *api.State) string {
 		return differ("applied plan", o.Plan.ID, s.AppliedPlanID)
 	case s.AppliedPlanProof != o.planProof:
 		return differ("proof of the applied plan", o.planProof, s.AppliedPlanProof)
-	case !workerIsAt(s, o.Plan.ID, o.planProof):
+	case !workerRunsPlan(s, o.Plan.ID, o.planProof):
 		return differ("running plan", o.Plan.ID, cmp.Or(s.WorkerOpsPlanID, s.RunningPlanID))
 	}
 	return ""
 }
 
-// workerIsAt reports that the worker was loaded with a plan and not changed
-// since, or was brought to it by operations.
-func workerIsAt(s *api.State, id, proof string) bool {
+// workerRunsPlan reports whether the HAProxy worker runs the given plan, either because it loaded
+// the plan and has not changed since, or because runtime operations brought it there.
+func workerRunsPlan(s *api.State, id, proof string) bool {
 	if s.WorkerOpsPlanID != "" {
 		return s.WorkerOpsPlanID == id && s.WorkerOpsPlanProof == proof && s.RunningPlanID != ""
 	}
 	return s.RunningPlanID == id && s.RunningPlanProof == proof
 }
 
-// fileDifference names the first file, by path, in which a pod's set is another,
-// empty if there is none.
+// fileDifference describes the first file, in path order, that differs between the pod and this
+// output. It returns "" if all files match.
 func (o *Prepared) fileDifference(held map[string]api.FileState) string {
 	if maps.Equal(o.states, held) {
 		return ""
@@ -160,12 +168,21 @@ func (o *Prepared) fileDifference(held map[string]api.FileState) string {
 		have, present := held[path]
 		switch {
 		case !expected:
-			return fmt.Sprintf("file %q: expected none, found %d bytes", path, have.Size)
+			return fmt.Sprintf("unexpected file %q (%d bytes)", path, have.Size)
 		case !present:
-			return fmt.Sprintf("file %q: expected digest %s with %d bytes, found none", path, want.Digest, want.Size)
+			return fmt.Sprintf("file %q is missing, expected digest %s (%d bytes)", path, want.Digest, want.Size)
 		case want != have:
-			return fmt.Sprintf("file %q: expected digest %s with %d bytes, found %s with %d", path, want.Digest, want.Size, have.Digest, have.Size)
+			return fmt.Sprintf("file %q: expected digest %s (%d bytes), found %s (%d bytes)", path, want.Digest, want.Size, have.Digest, have.Size)
 		}
 	}
 	return ""
+}
+
+// redactError redacts text, which describes an error of applying the output. Only a response of the
+// agent can quote the output.
+func (o *Prepared) redactError(err error, text string) string {
+	if _, ok := errors.AsType[*client.NoResponseError](err); ok {
+		return text
+	}
+	return o.redact(text)
 }

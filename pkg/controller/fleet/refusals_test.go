@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,118 +12,136 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/holdfast-project/holdfast/pkg/agent/api"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/controller/gate"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/selection"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
-func TestNoPodIsStarted(t *testing.T) {
-	one, two := site(t, "one"), site(t, "two")
+func TestRecovery_StartsNoPod(t *testing.T) {
+	one, two := siteOutput(t, "one"), siteOutput(t, "two")
 	tests := []struct {
 		name  string
-		setup func(w *world)
+		setup func(env *testEnv)
 		want  checkpoint.Reason
-		// mentions is part of the event's note.
+		// mentions is a substring of the event's note.
 		mentions string
-		// quiet is what ends in no event, and later how many other events follow
-		// once the next attempt begins with what this one ran into.
+		// outcome is set instead of want if recovery has no reason to refuse.
+		outcome string
+		// quiet means that no event is expected. later is the number of additional events, which
+		// the next attempt emits when it detects the same problem at an earlier step.
 		quiet bool
 		later int
-		// unseen is what says nothing about the fleet.
-		unseen bool
+		// unknown means that the rehearsal result is Unknown rather than False.
+		unknown bool
 	}{
-		{name: "without an intent", want: checkpoint.ReasonNoIntent, setup: func(w *world) { w.intent = fencing.Intent{UID: web.UID} }},
-		{name: "when the intent outran the checkpoint", want: checkpoint.ReasonIntentOutranCheckpoint, mentions: "there is no override",
-			setup: func(w *world) { w.intent = intentFor(two) }},
-		{name: "when the leases cannot be read", want: checkpoint.ReasonIntentUnreadable, unseen: true,
-			setup: func(w *world) { w.leaseErr = errors.New("etcd is down") }},
-		{name: "when the store cannot be read", want: checkpoint.ReasonStoreUnreadable, unseen: true, mentions: "forbidden",
-			setup: func(w *world) { w.store.err = errors.New("forbidden") }},
+		{name: "without an intent", want: checkpoint.ReasonNoIntent, setup: func(env *testEnv) { env.intent = fencing.Intent{UID: web.UID} }},
+		{name: "when the intent is newer than the checkpoint", want: checkpoint.ReasonIntentOutranCheckpoint, mentions: "there is no override",
+			setup: func(env *testEnv) { env.intent = intentFor(two) }},
+		{name: "when the leases cannot be read", want: checkpoint.ReasonIntentUnreadable, unknown: true,
+			setup: func(env *testEnv) { env.leaseErr = errors.New("etcd is down") }},
+		{name: "when the store cannot be read", want: checkpoint.ReasonStoreUnreadable, unknown: true, mentions: "forbidden",
+			setup: func(env *testEnv) { env.store.err = errors.New("forbidden") }},
 		{name: "when a configured pod runs something else", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod b",
-			setup: func(w *world) { w.add("b", configuredState(w.t, two)) }},
-		{name: "when a pod is disowned", want: checkpoint.ReasonPodDisowned, mentions: "pod b", setup: func(w *world) {
-			w.add("b", changed(configuredState(w.t, one), func(s *api.State) { s.Phase, s.Plans = api.PhaseDisowned, api.Plans{} }))
+			setup: func(env *testEnv) { env.add("b", configuredState(env.t, two)) }},
+		{name: "when a pod is disowned", want: checkpoint.ReasonPodDisowned, mentions: "pod b", setup: func(env *testEnv) {
+			env.add("b", modifiedState(configuredState(env.t, one), func(s *api.State) { s.Phase, s.Plans = api.PhaseDisowned, api.Plans{} }))
 		}},
-		{name: "when a pod on a dead node does not answer", want: checkpoint.ReasonPodUnreachable,
-			mentions: "If its node is dead, delete it: kubectl delete pod b --force",
-			setup:    func(w *world) { w.add("b", bootstrapState()).silent = true }},
-		{name: "when the current HAProxy refuses the checkpoint", want: checkpoint.ReasonGateRefused, mentions: "2.6.12 to accept it, found: unknown keyword 'nbproc'",
-			setup: func(w *world) {
-				w.verdict = gate.Verdict{Outcome: gate.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
+		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
+			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
+			setup:    func(env *testEnv) { env.add("b", bootstrapState()).hang = true }},
+		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonGateRefused, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
+			setup: func(env *testEnv) {
+				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
 			}},
-		{name: "when HAProxy gives no verdict", want: checkpoint.ReasonGateUnknown, unseen: true, mentions: "not found",
-			setup: func(w *world) { w.verdict = gate.Verdict{Outcome: gate.Unknown, Message: "haproxy: not found"} }},
-		{name: "when the check was given up", want: checkpoint.ReasonGateUnknown, quiet: true,
-			setup: func(w *world) { w.gateErr = context.Canceled }},
+		{name: "when the HAProxy check cannot run", want: checkpoint.ReasonGateUnknown, unknown: true, mentions: "not found",
+			setup: func(env *testEnv) {
+				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "haproxy: not found"}
+			}},
+		{name: "when the check is canceled", want: checkpoint.ReasonGateUnknown, quiet: true,
+			setup: func(env *testEnv) { env.checkErr = context.Canceled }},
 		{name: "when a later intent is recorded before the apply", want: checkpoint.ReasonIntentSuperseded, later: 1,
-			setup: func(w *world) { w.atGate = func() { w.with(func() { w.intent = intentFor(two) }) } }},
+			setup: func(env *testEnv) { env.duringCheck = func() { env.with(func() { env.intent = intentFor(two) }) } }},
 		{name: "when a pod turns out to run something else before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod a",
-			setup: func(w *world) {
-				w.atGate = func() { w.with(func() { w.agents["a:9444"].state = configuredState(w.t, two) }) }
+			setup: func(env *testEnv) {
+				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].state = configuredState(env.t, two) }) }
 			}},
 		{name: "when a pod with something else is discovered before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod d",
-			setup: func(w *world) { w.atGate = func() { w.add("d", configuredState(w.t, two)) } }},
+			setup: func(env *testEnv) { env.duringCheck = func() { env.add("d", configuredState(env.t, two)) } }},
 		{name: "when the leases cannot be read before the apply", want: checkpoint.ReasonIntentUnreadable, later: 1,
-			setup: func(w *world) { w.atGate = func() { w.with(func() { w.leaseErr = errors.New("etcd is down") }) } }},
-		{name: "when the pod itself was configured before the apply", want: checkpoint.ReasonPodMoved, quiet: true,
-			setup: func(w *world) {
-				w.atGate = func() { w.with(func() { w.agents["new:9444"].state = configuredState(w.t, one) }) }
+			setup: func(env *testEnv) {
+				env.duringCheck = func() { env.with(func() { env.leaseErr = errors.New("etcd is down") }) }
 			}},
-		{name: "when the pod itself is gone before the apply", want: checkpoint.ReasonPodMoved, quiet: true,
-			setup: func(w *world) { w.atConfirm = func() { w.remove("new") } }},
+		{name: "when the pod itself was configured before the apply", outcome: "scheduled", quiet: true,
+			setup: func(env *testEnv) {
+				env.duringCheck = func() { env.with(func() { env.agents["new:9444"].state = configuredState(env.t, one) }) }
+			}},
+		{name: "when the pod itself is gone before the apply", outcome: "scheduled", quiet: true,
+			setup: func(env *testEnv) { env.beforeConfirm = func() { env.remove("new") } }},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, publish(t, one))
-				w.t = t
-				w.add("a", configuredState(t, one))
-				fresh := w.add("new", bootstrapState())
-				tc.setup(w)
-				w.blocked(t, func(x *term) {
-					w.pass(time.Minute)
+				env := newTestEnv(t, publish(t, one))
+				env.t = t
+				env.add("a", configuredState(t, one))
+				fresh := env.add("new", bootstrapState())
+				tc.setup(env)
+				env.runBlocked(t, func(running *runningFleet) {
+					env.advanceTime(time.Minute)
 					if fresh.applies != 0 {
 						t.Errorf("%d applies, want none", fresh.applies)
 					}
-					unavailable := slices.DeleteFunc(w.noted(), func(event string) bool {
+					unavailable := slices.DeleteFunc(env.recordedEvents(), func(event string) bool {
 						return !strings.HasPrefix(event, selection.EventUnavailable)
 					})
 					if tc.quiet {
 						if len(unavailable) > 0 {
-							t.Errorf("events of unavailability: %q, want none", unavailable)
+							t.Errorf("RetainedConfigUnavailable events: %q, want none", unavailable)
+						}
+						want, refused := cmp.Or(tc.outcome, "refused"), running.metrics.Refusals
+						if testutil.ToFloat64(running.metrics.Attempts.WithLabelValues(want)) == 0 {
+							t.Errorf("no attempt had the outcome %q", want)
+						}
+						if tc.want == "" && testutil.CollectAndCount(refused) > 0 ||
+							tc.want != "" && testutil.ToFloat64(refused.WithLabelValues(string(tc.want))) == 0 {
+							t.Errorf("%d refusal reasons were counted, want %q; health: %q", testutil.CollectAndCount(refused), tc.want, env.health)
+						}
+						if len(fresh.manifests) > 0 {
+							t.Errorf("%d applies were sent, want none", len(fresh.manifests))
 						}
 						return
 					}
 					if len(unavailable) != 1+tc.later {
-						t.Errorf("%d events of unavailability in a minute, want %d: %q", len(unavailable), 1+tc.later, unavailable)
+						t.Errorf("%d RetainedConfigUnavailable events in a minute, want %d: %q", len(unavailable), 1+tc.later, unavailable)
 						return
 					}
 					if first := unavailable[0]; !strings.Contains(first, string(tc.want)+": ") || !strings.Contains(first, tc.mentions) {
 						t.Errorf("event %q, want %s that mentions %q", first, tc.want, tc.mentions)
 					}
-					if got := testutil.ToFloat64(x.metrics.Refusals.WithLabelValues(string(tc.want))); got == 0 {
+					if got := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(tc.want))); got == 0 {
 						t.Errorf("no refusal for %s was counted", tc.want)
 					}
 					if tc.later > 0 {
 						return
 					}
-					// A rehearsal gives the same reason, if it can be written.
-					x.rehearseOnce(t.Context())
-					answer, metric := fencing.AnswerFalse, "0"
-					if tc.unseen {
-						answer, metric = fencing.AnswerUnknown, ""
+					// A rehearsal reports the same reason, provided that it can write to the
+					// Lease.
+					running.rehearseOnce(t.Context())
+					result, metric := fencing.RehearsalFalse, "0"
+					if tc.unknown {
+						result, metric = fencing.RehearsalUnknown, ""
 					}
-					if got := ready(x.metrics); got != metric {
+					if got := readyMetric(running.metrics); got != metric {
 						t.Errorf("holdfast_recovery_ready = %q, want %q", got, metric)
 					}
-					if w.leaseErr != nil {
+					if env.leaseErr != nil {
 						return
 					}
-					if len(w.rehearsals) != 1 || w.rehearsals[0].Answer != answer || w.rehearsals[0].Reason != string(tc.want) ||
-						!strings.Contains(w.rehearsals[0].Message, tc.mentions) {
-						t.Errorf("rehearsals = %+v, want one with the answer %s for %s that mentions %q", w.rehearsals, answer, tc.want, tc.mentions)
+					if len(env.rehearsals) != 1 || env.rehearsals[0].Answer != result || env.rehearsals[0].Reason != string(tc.want) ||
+						!strings.Contains(env.rehearsals[0].Message, tc.mentions) {
+						t.Errorf("rehearsals = %+v, want one with the answer %s for %s that mentions %q", env.rehearsals, result, tc.want, tc.mentions)
 					}
 				})
 			})
@@ -130,78 +149,78 @@ func TestNoPodIsStarted(t *testing.T) {
 	}
 }
 
-func TestAChangedPointerIsNotUsedAndTriedAgain(t *testing.T) {
+func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := site(t, "one"), site(t, "two")
-		w := newWorld(t, publish(t, one))
-		fresh := w.add("new", bootstrapState())
+		one, two := siteOutput(t, "one"), siteOutput(t, "two")
+		env := newTestEnv(t, publish(t, one))
+		fresh := env.add("new", bootstrapState())
 		moved := ordinary(publish(t, two), publish(t, one))
-		w.store.onChildren = func() {
+		env.store.onChildren = func() {
 			if moved == nil {
 				return
 			}
-			if err := replaceOrdinary(w, moved); err != nil {
+			if err := replaceOrdinary(env, moved); err != nil {
 				t.Error(err)
 			}
 			moved = nil
 		}
-		w.blocked(t, func(x *term) {
-			w.pass(time.Second)
-			if events := w.noted(); fresh.applies != 0 || len(events) != 1 || !strings.Contains(events[0], "SnapshotChanged") {
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Second)
+			if events := env.recordedEvents(); fresh.applies != 0 || len(events) != 1 || !strings.Contains(events[0], "SnapshotChanged") {
 				t.Errorf("%d applies and events %q, want none and SnapshotChanged", fresh.applies, events)
 			}
-			w.pass(retryPause)
+			env.advanceTime(recoveryRetryDelay)
 			if fresh.applies != 1 {
-				t.Errorf("%d applies after the pointers were at rest, want 1", fresh.applies)
+				t.Errorf("%d applies after the pointers stopped changing, want 1", fresh.applies)
 			}
 		})
 	})
 }
 
-func TestAnEndedTermStartsNoPod(t *testing.T) {
+func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, publish(t, site(t, "one")))
-		fresh := w.add("new", bootstrapState())
-		w.atGate = func() { w.with(func() { w.fenced = true }) }
-		w.blocked(t, func(x *term) {
-			w.pass(time.Minute)
-			if fresh.applies != 0 || strings.Contains(strings.Join(w.noted(), " "), selection.EventUnavailable) {
-				t.Errorf("%d applies, events %q, want none", fresh.applies, w.noted())
+		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		fresh := env.add("new", bootstrapState())
+		env.duringCheck = func() { env.with(func() { env.fenced = true }) }
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Minute)
+			if fresh.applies != 0 || strings.Contains(strings.Join(env.recordedEvents(), " "), selection.EventUnavailable) {
+				t.Errorf("%d applies, events %q, want none", fresh.applies, env.recordedEvents())
 			}
 		})
 	})
 }
 
-func TestEachApplyAndEachConflictIsGuardedAgain(t *testing.T) {
+func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := site(t, "one"), site(t, "two")
-		w := newWorld(t, publish(t, one))
-		fresh := w.add("new", bootstrapState())
+		one, two := siteOutput(t, "one"), siteOutput(t, "two")
+		env := newTestEnv(t, publish(t, one))
+		fresh := env.add("new", bootstrapState())
 		fresh.conflicts = 1
-		// Between its two guards the fleet changes.
-		fresh.before = func(*agent) { w.add("b", configuredState(t, two)) }
-		w.blocked(t, func(x *term) {
-			w.pass(time.Second)
-			if w.confirmed() != 1 || len(fresh.manifests) != 1 || fresh.applies != 0 || !strings.Contains(w.health, "PodOnAnotherPlan: pod b") {
-				t.Errorf("%d guards passed, %d applies sent, %d landed, health %q, want 1, 1, 0 and pod b",
-					w.confirmed(), len(fresh.manifests), fresh.applies, w.health)
+		// The fleet changes between the first apply and its retry.
+		fresh.before = func(*fakeAgent) { env.add("b", configuredState(t, two)) }
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Second)
+			if env.confirmed() != 1 || len(fresh.manifests) != 1 || fresh.applies != 0 || !strings.Contains(env.health, "PodOnAnotherPlan: pod b") {
+				t.Errorf("%d intent checks passed, %d applies sent, %d performed, health %q, want 1, 1, 0 and pod b",
+					env.confirmed(), len(fresh.manifests), fresh.applies, env.health)
 			}
 		})
 	})
 }
 
-func TestAnotherRenderErrorIsAnotherNotice(t *testing.T) {
+func TestRecovery_EmitsEventForEachRenderErrorReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, publish(t, site(t, "one")))
-		w.intent = fencing.Intent{UID: web.UID}
-		w.add("new", bootstrapState())
-		w.blocked(t, func(x *term) {
-			w.pass(time.Minute)
-			x.Blocked("GateRefused", "unknown keyword")
-			w.pass(time.Minute)
-			x.Blocked("GateRefused", "unknown keyword")
-			w.pass(time.Minute)
-			if got := w.noted(); len(got) != 2 || !strings.Contains(got[1], "GateRefused: unknown keyword") {
+		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		env.intent = fencing.Intent{UID: web.UID}
+		env.add("new", bootstrapState())
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Minute)
+			running.SetRenderError("GateRefused", "unknown keyword")
+			env.advanceTime(time.Minute)
+			running.SetRenderError("GateRefused", "unknown keyword")
+			env.advanceTime(time.Minute)
+			if got := env.recordedEvents(); len(got) != 2 || !strings.Contains(got[1], "GateRefused: unknown keyword") {
 				t.Errorf("events = %q, want one for each render error", got)
 			}
 		})

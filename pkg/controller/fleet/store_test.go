@@ -18,13 +18,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// reading is a fleet that only reads what is stored.
-func reading(haptic *hapticfake.Clientset, core *corefake.Clientset) *Fleet {
-	return New(Settings{Template: web}, Parts{Haptic: haptic, Core: core}, NewMetrics(prometheus.NewRegistry()))
+// newReadOnlyFleet returns a Fleet that can only read stored objects.
+func newReadOnlyFleet(haptic *hapticfake.Clientset, core *corefake.Clientset) *Fleet {
+	return New(Settings{Template: web}, Dependencies{Haptic: haptic, Core: core}, NewMetrics(prometheus.NewRegistry()))
 }
 
-func TestChildrenAreReadByOneListForEachKind(t *testing.T) {
-	one := publish(t, site(t, "one"))
+func TestListChildren_ListsEachKindOnce(t *testing.T) {
+	one := publish(t, siteOutput(t, "one"))
 	haptic, core := hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset(
 		secretOf(one), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: web.Namespace, Name: "another-owners"}})
 	for _, child := range one.children {
@@ -34,7 +34,7 @@ func TestChildrenAreReadByOneListForEachKind(t *testing.T) {
 			}
 		}
 	}
-	children, err := reading(haptic, core).children(context.Background())
+	children, err := newReadOnlyFleet(haptic, core).listChildren(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestChildrenAreReadByOneListForEachKind(t *testing.T) {
 	want := map[string]string{
 		v1alpha1.KindMapFile:     "host-one backend\n",
 		v1alpha1.KindGeneralFile: "HTTP/1.0 503 Down\r\n\r\n",
-		// The bytes themselves, not what the annotation says of them.
+		// The Secret's actual data is returned, regardless of its checksum annotation.
 		v1alpha1.KindSecret: "-----BEGIN PRIVATE KEY-----\n" + keyLine + "\n",
 	}
 	if diff := cmp.Diff(want, got); diff != "" || len(children) != len(want) {
@@ -61,24 +61,24 @@ func TestChildrenAreReadByOneListForEachKind(t *testing.T) {
 	}
 }
 
-func TestAKindThatCannotBeListedIsNamed(t *testing.T) {
+func TestListChildren_ErrorNamesKind(t *testing.T) {
 	for _, resource := range []string{"haproxymapfiles", "haproxygeneralfiles", "haproxycrtlistfiles", "secrets"} {
 		t.Run(resource, func(t *testing.T) {
 			haptic, core := hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset()
 			forbid := func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("forbidden") }
 			haptic.PrependReactor("list", resource, forbid)
 			core.PrependReactor("list", resource, forbid)
-			children, err := reading(haptic, core).children(context.Background())
-			if err == nil || !strings.Contains(err.Error(), "list ") || children != nil {
-				t.Errorf("children() = %v, %v, want an error that names the kind and no part of the rest", children, err)
+			children, err := newReadOnlyFleet(haptic, core).listChildren(context.Background())
+			if err == nil || !strings.Contains(err.Error(), "listing ") || children != nil {
+				t.Errorf("listChildren() = %v, %v, want no children and an error that names the kind", children, err)
 			}
 		})
 	}
 }
 
-func TestWhatDoesNotExistIsNoError(t *testing.T) {
-	f := reading(hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset())
-	if cfg, err := f.output(context.Background(), "gone"); cfg != nil || err != nil {
-		t.Errorf("output() = %v, %v, want neither", cfg, err)
+func TestGetHAProxyCfg_NotFoundIsNotAnError(t *testing.T) {
+	f := newReadOnlyFleet(hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset())
+	if cfg, err := f.getHAProxyCfg(context.Background(), "gone"); cfg != nil || err != nil {
+		t.Errorf("getHAProxyCfg() = %v, %v, want nil, nil", cfg, err)
 	}
 }

@@ -15,25 +15,25 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/record"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 const namespace = "ns"
 
-// server is the strict server with a template in it, and the hands of a test.
-type server struct {
+// testServer is a fake API server with two templates and helpers for tests.
+type testServer struct {
 	*fakeapi.Server
 	t     testing.TB
 	admin *dynamic.DynamicClient
-	// web is the template that is published for; other is another one.
+	// web is the template under test. other is an unrelated template.
 	web, other checkpoint.Template
-	once       readOnce
+	cache      decodeCache
 }
 
-// request is one call as a test sees it: a status update has a verb of its own.
+// request is a simplified API call. A status update has the verb "status".
 type request struct {
 	Verb, Kind, Name string
 	Failed           bool
@@ -51,9 +51,9 @@ var resources = map[string]schema.GroupVersionResource{
 	v1alpha1.KindSecret:         {Version: "v1", Resource: "secrets"},
 }
 
-func newAPI(t testing.TB) *server {
+func newAPI(t testing.TB) *testServer {
 	t.Helper()
-	a := &server{Server: fakeapi.New(fakeapi.Options{AutoGC: true}), t: t}
+	a := &testServer{Server: fakeapi.New(fakeapi.Options{AutoGC: true}), t: t}
 	var err error
 	a.admin, err = dynamic.NewForConfig(a.Config(fakeapi.Admin))
 	must(t, err)
@@ -61,7 +61,7 @@ func newAPI(t testing.TB) *server {
 	return a
 }
 
-func (a *server) makeTemplate(name string) checkpoint.Template {
+func (a *testServer) makeTemplate(name string) checkpoint.Template {
 	template := &v1alpha1.HAProxyTemplateConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
 		Spec: v1alpha1.HAProxyTemplateConfigSpec{
@@ -75,8 +75,8 @@ func (a *server) makeTemplate(name string) checkpoint.Template {
 	return checkpoint.Template{Namespace: namespace, Name: name, UID: string(stored.UID)}
 }
 
-// clients are those of a controller of that name.
-func (a *server) clients(name string) Clients {
+// clients returns the Clients of a controller with the given client name.
+func (a *testServer) clients(name string) Clients {
 	haptic, err := versioned.NewForConfig(a.Config(name))
 	must(a.t, err)
 	core, err := kubernetes.NewForConfig(a.Config(name))
@@ -102,8 +102,9 @@ func requestOf(c fakeapi.Call) request {
 	return r
 }
 
-// hooks may refuse requests or lose their replies.
-func (a *server) hooks(before, after func(request) error) {
+// setHooks installs hooks. An error from before rejects the request. An error from after simulates
+// a lost response to a successful request.
+func (a *testServer) setHooks(before, after func(request) error) {
 	var h fakeapi.Hooks
 	if before != nil {
 		h.Before = func(_ context.Context, c fakeapi.Call) error { return before(requestOf(c)) }
@@ -119,8 +120,8 @@ func (a *server) hooks(before, after func(request) error) {
 	a.Hooks(h)
 }
 
-// took gives what controllers asked since the last call.
-func (a *server) took() []request {
+// takeRequests returns the requests that controllers have sent since the last call.
+func (a *testServer) takeRequests() []request {
 	var taken []request
 	for _, answered := range a.Requests() {
 		if answered.Client != fakeapi.Admin {
@@ -133,12 +134,13 @@ func (a *server) took() []request {
 	return taken
 }
 
-func (a *server) client(kind string) dynamic.ResourceInterface {
+func (a *testServer) client(kind string) dynamic.ResourceInterface {
 	return a.admin.Resource(resources[kind]).Namespace(namespace)
 }
 
-// stored is the object as JSON values, nil if there is none. No hook sees it.
-func (a *server) stored(key objectKey) map[string]any {
+// stored returns the object as unstructured JSON, or nil if it does not exist. It bypasses the
+// hooks.
+func (a *testServer) stored(key objectKey) map[string]any {
 	for _, o := range a.Objects(resources[key.kind].Resource) {
 		if o["metadata"].(map[string]any)["name"] == key.name {
 			return o
@@ -147,7 +149,7 @@ func (a *server) stored(key objectKey) map[string]any {
 	return nil
 }
 
-func read[T any](a *server, key objectKey) *T {
+func read[T any](a *testServer, key objectKey) *T {
 	o := a.stored(key)
 	if o == nil {
 		return nil
@@ -157,7 +159,7 @@ func read[T any](a *server, key objectKey) *T {
 	return typed
 }
 
-func (a *server) create(object any) {
+func (a *testServer) create(object any) {
 	a.t.Helper()
 	o := &unstructured.Unstructured{}
 	mustConvert(object, &o.Object)
@@ -171,8 +173,8 @@ func (a *server) create(object any) {
 	}
 }
 
-// edit is a foreign writer's change of a typed object, its status included.
-func edit[T any](a *server, key objectKey, change func(*T)) {
+// edit modifies a typed object, including its status, as another client would.
+func edit[T any](a *testServer, key objectKey, change func(*T)) {
 	a.t.Helper()
 	typed := read[T](a, key)
 	change(typed)
@@ -183,8 +185,8 @@ func edit[T any](a *server, key objectKey, change func(*T)) {
 
 type object = map[string]any
 
-// editRaw changes members that no type of ours has.
-func editRaw(a *server, key objectKey, change func(object)) {
+// editRaw is like edit for fields that the Go types do not have.
+func editRaw(a *testServer, key objectKey, change func(object)) {
 	a.t.Helper()
 	next := object{}
 	mustConvert(a.stored(key), &next)
@@ -192,7 +194,7 @@ func editRaw(a *server, key objectKey, change func(object)) {
 	a.replace(key, next)
 }
 
-func (a *server) replace(key objectKey, next object) {
+func (a *testServer) replace(key objectKey, next object) {
 	a.t.Helper()
 	status := next["status"]
 	stored, err := a.client(key.kind).Update(context.Background(), &unstructured.Unstructured{Object: next}, metav1.UpdateOptions{FieldManager: "intruder"})
@@ -205,13 +207,13 @@ func (a *server) replace(key objectKey, next object) {
 	must(a.t, err)
 }
 
-func (a *server) remove(key objectKey) {
+func (a *testServer) remove(key objectKey) {
 	a.t.Helper()
 	must(a.t, a.client(key.kind).Delete(context.Background(), key.name, metav1.DeleteOptions{}))
 }
 
-// names lists what is stored of a kind.
-func (a *server) names(kind string) []string {
+// names returns the sorted names of the stored objects of a kind.
+func (a *testServer) names(kind string) []string {
 	var names []string
 	for _, o := range a.Objects(resources[kind].Resource) {
 		names = append(names, o["metadata"].(map[string]any)["name"].(string))
@@ -220,49 +222,49 @@ func (a *server) names(kind string) []string {
 	return names
 }
 
-// children reads every stored file, whatever its labels, as no request.
-func (a *server) children() []*checkpoint.StoredChild {
+// children returns every stored file, regardless of labels, without sending a request.
+func (a *testServer) children() []*checkpoint.StoredChild {
 	var all []*checkpoint.StoredChild
-	each(a, v1alpha1.KindMapFile, &all, record.MapFile)
-	each(a, v1alpha1.KindGeneralFile, &all, record.GeneralFile)
-	each(a, v1alpha1.KindCRTListFile, &all, record.CRTListFile)
-	each(a, v1alpha1.KindSecret, &all, record.Secret)
+	appendChildren(a, v1alpha1.KindMapFile, &all, convert.MapFile)
+	appendChildren(a, v1alpha1.KindGeneralFile, &all, convert.GeneralFile)
+	appendChildren(a, v1alpha1.KindCRTListFile, &all, convert.CRTListFile)
+	appendChildren(a, v1alpha1.KindSecret, &all, convert.Secret)
 	return all
 }
 
-// readOnce remembers what was made of one version of an object: a reader that
-// looks after every step would decode the same thousands of times.
-type readOnce struct {
-	mu   sync.Mutex
-	made map[objectKey]madeOf
+// decodeCache caches decoded objects by resourceVersion. Tests that verify after every step would
+// otherwise decode the same object thousands of times.
+type decodeCache struct {
+	mu      sync.Mutex
+	entries map[objectKey]cacheEntry
 }
 
-type madeOf struct {
+type cacheEntry struct {
 	version any
 	value   any
 }
 
-func madeOnce[T, V any](a *server, kind string, o object, translate func(*T) V) V {
+func decodeCached[T, V any](a *testServer, kind string, o object, translate func(*T) V) V {
 	meta := o["metadata"].(object)
 	key := objectKey{kind, meta["name"].(string)}
-	a.once.mu.Lock()
-	defer a.once.mu.Unlock()
-	if made, ok := a.once.made[key]; ok && made.version == meta["resourceVersion"] {
+	a.cache.mu.Lock()
+	defer a.cache.mu.Unlock()
+	if made, ok := a.cache.entries[key]; ok && made.version == meta["resourceVersion"] {
 		return made.value.(V)
 	}
 	typed := new(T)
 	mustConvert(o, typed)
-	if a.once.made == nil {
-		a.once.made = map[objectKey]madeOf{}
+	if a.cache.entries == nil {
+		a.cache.entries = map[objectKey]cacheEntry{}
 	}
-	made := madeOf{version: meta["resourceVersion"], value: translate(typed)}
-	a.once.made[key] = made
+	made := cacheEntry{version: meta["resourceVersion"], value: translate(typed)}
+	a.cache.entries[key] = made
 	return made.value.(V)
 }
 
-func each[T any](a *server, kind string, all *[]*checkpoint.StoredChild, translate func(*T) *checkpoint.StoredChild) {
+func appendChildren[T any](a *testServer, kind string, all *[]*checkpoint.StoredChild, translate func(*T) *checkpoint.StoredChild) {
 	for _, o := range a.Objects(resources[kind].Resource) {
-		*all = append(*all, madeOnce(a, kind, o, translate))
+		*all = append(*all, decodeCached(a, kind, o, translate))
 	}
 }
 

@@ -12,21 +12,24 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 )
 
-// objectKey names a stored file.
+// objectKey identifies an object in the template's namespace.
 type objectKey struct {
 	kind, name string
 }
 
-// list reads files live, each kind once and side by side. Those of the ordinary
-// output carry the same label in every form that was ever published. Those of one
-// checkpoint, which HAPTIC 0.5 wrote, have no label in common: without a selector
-// every file in the namespace is read. All Secrets that store files have a role.
-func list(ctx context.Context, kinds []*kind, selector string) ([]*child, error) {
-	lists := make([][]*child, len(kinds))
+// listFiles lists the file objects of the given kinds from the API server, with one concurrent
+// request per kind.
+//
+// The files of the ordinary output have the same label in every release, so a selector finds them.
+// Checkpoint files that HAPTIC 0.5 wrote have no label in common, so callers pass an empty
+// selector to list every file in the namespace. Secrets are then still filtered by the type label,
+// which every Secret that stores a file has.
+func listFiles(ctx context.Context, kinds []*kindClient, selector string) ([]*storedObject, error) {
+	lists := make([][]*storedObject, len(kinds))
 	var group errgroup.Group
 	for i, k := range kinds {
 		group.Go(func() (err error) {
@@ -46,83 +49,84 @@ func list(ctx context.Context, kinds []*kind, selector string) ([]*child, error)
 	return slices.Concat(lists...), nil
 }
 
-// childSet is the children that a publication needs, and what it knows of them.
+// childSet describes the file objects that one publication needs.
 type childSet struct {
 	owner  *metav1.OwnerReference
 	labels labels.Set
-	// claim is this publication's own.
+	// claim is the random token of this publication.
 	claim string
-	// name gives a file's object name.
-	name func(*file) string
-	// committed are the children that committed references already name. They
-	// keep their claim; all others get a fresh one, so that a deletion which is
-	// under way loses.
+	// name returns the name of the object that stores a file.
+	name func(*encodedFile) string
+	// committed holds the children that a committed reference list already names. They keep their
+	// claim. All other children get the new claim, which changes their resourceVersion and so
+	// makes a concurrent deletion fail.
 	committed map[objectKey]bool
-	listed    []*child
+	listed    []*storedObject
 }
 
-// wantedObject is an object as it should be, and what is stored of it.
-type wantedObject struct {
+// desiredObject pairs the desired state of an object with its stored state.
+type desiredObject struct {
 	key    objectKey
 	want   metav1.Object
-	stored *child
-	// committed says that committed references name it already.
+	stored *storedObject
+	// committed is true if a committed reference list already names the object.
 	committed bool
-	// file is what it stores, nil for an output.
-	file *file
+	// file is the file that the object stores. It is nil for a HAProxyCfg.
+	file *encodedFile
 }
 
-// ensureChildren makes every file of the output exist as it should be. It gives
-// what is stored of each, and whether anything had to be written.
-func (p *Publisher) ensureChildren(ctx context.Context, e *encoded, set childSet) (children []wantedObject, wrote bool, err error) {
-	found := make(map[objectKey]*child, len(set.listed))
+// ensureChildren creates or updates an object for every file of the output. It returns these
+// objects and whether any of them needed a write.
+func (p *Publisher) ensureChildren(ctx context.Context, e *encodedOutput, set childSet) (children []desiredObject, wrote bool, err error) {
+	found := make(map[objectKey]*storedObject, len(set.listed))
 	for _, c := range set.listed {
 		found[c.key()] = c
 	}
-	children = make([]wantedObject, len(e.files))
-	var due []*wantedObject
+	children = make([]desiredObject, len(e.files))
+	var toWrite []*desiredObject
 	for i := range e.files {
 		f := &e.files[i]
 		key := objectKey{kind: f.Family.Kind(), name: set.name(f)}
 		c := &children[i]
-		*c = wantedObject{
+		*c = desiredObject{
 			key: key, file: f, stored: found[key], committed: set.committed[key],
 			want: buildChild(f, metav1.ObjectMeta{
 				Name: key.name, Namespace: p.settings.Template.Namespace, Labels: set.labels, OwnerReferences: []metav1.OwnerReference{*set.owner},
 			}, set.claim),
 		}
-		write, err := c.due()
+		write, err := c.needsWrite()
 		if err != nil {
 			return nil, false, fmt.Errorf("publish %s: %w", f.Path, err)
 		}
 		if write {
-			due = append(due, c)
+			toWrite = append(toWrite, c)
 		}
 	}
-	err = p.writeTogether(ctx, len(due), func(i int) error {
-		if err := p.writeObject(ctx, due[i]); err != nil {
-			return fmt.Errorf("publish %s: %w", due[i].file.Path, err)
+	err = p.writeInBatches(ctx, len(toWrite), func(i int) error {
+		if err := p.writeObject(ctx, toWrite[i]); err != nil {
+			return fmt.Errorf("publish %s: %w", toWrite[i].file.Path, err)
 		}
 		return nil
 	})
-	return children, len(due) > 0, err
+	return children, len(toWrite) > 0, err
 }
 
-// writeObject is called right behind a check of the Leases.
-func (p *Publisher) writeObject(ctx context.Context, c *wantedObject) error {
-	var written *child
+// writeObject creates or updates the object. The caller must have checked the Leases immediately
+// before.
+func (p *Publisher) writeObject(ctx context.Context, c *desiredObject) error {
+	var written *storedObject
 	var err error
 	if c.stored == nil {
-		written, err = p.clients.kind(c.key).create(ctx, c.want)
+		written, err = p.clients.forKey(c.key).create(ctx, c.want)
 	} else {
 		written, err = c.stored.update(ctx, c.want)
 	}
 	if apierrors.IsAlreadyExists(err) {
-		// It lost the label by which it is listed.
-		if c.stored, err = p.clients.kind(c.key).get(ctx, c.key.name); err != nil {
+		// The object exists but was not listed, because it lost the label that the list selects.
+		if c.stored, err = p.clients.forKey(c.key).get(ctx, c.key.name); err != nil {
 			return err
 		}
-		if write, err := c.due(); err != nil || !write {
+		if write, err := c.needsWrite(); err != nil || !write {
 			return err
 		}
 		if err := p.fence.Check(ctx); err != nil {
@@ -131,17 +135,18 @@ func (p *Publisher) writeObject(ctx context.Context, c *wantedObject) error {
 		return p.writeObject(ctx, c)
 	}
 	if err != nil {
-		return explain(err, "write %s %s", c.key.kind, c.key.name)
+		return wrapWriteError(err, "write %s %s", c.key.kind, c.key.name)
 	}
 	c.stored = written
 	return nil
 }
 
-// due decides whether an object must be written, and sets the claim that it then
-// carries. An object that is being deleted cannot satisfy a publication, and one
-// that another controller owns is not ours to change. An owner that was taken off
-// our object is put back like anything else.
-func (c *wantedObject) due() (write bool, err error) {
+// needsWrite reports whether the stored object differs from the desired one. For a committed
+// object, it also copies the stored claim into the desired object.
+//
+// It returns errTerminating if the object is being deleted, and errForeignOwner if another
+// controller owns it. A missing owner reference is restored like any other difference.
+func (c *desiredObject) needsWrite() (write bool, err error) {
 	current, ours := c.stored, c.stored != nil && isControlledBy(c.stored, metav1.GetControllerOf(c.want))
 	switch {
 	case current == nil:
@@ -149,26 +154,26 @@ func (c *wantedObject) due() (write bool, err error) {
 	case current.GetDeletionTimestamp() != nil:
 		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errTerminating)
 	case !ours && metav1.GetControllerOf(current) != nil:
-		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errForeign)
+		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errForeignOwner)
 	}
 	if claim := current.claim(); c.committed && claim != "" {
 		c.want.GetAnnotations()[v1alpha1.AnnotationAuxiliaryClaim] = claim
 	}
-	if !ours || !contains(current.GetLabels(), c.want.GetLabels()) || !contains(current.GetAnnotations(), c.want.GetAnnotations()) {
+	if !ours || !hasLabels(current.GetLabels(), c.want.GetLabels()) || !hasLabels(current.GetAnnotations(), c.want.GetAnnotations()) {
 		return true, nil
 	}
 	if c.file == nil {
-		return changedField(current.output(), c.want.(*v1alpha1.HAProxyCfg)) != "", nil
+		return changedField(current.haproxyCfg(), c.want.(*v1alpha1.HAProxyCfg)) != "", nil
 	}
-	return !storesFile(current.stored, c.file), nil
+	return !storesFile(current.file, c.file), nil
 }
 
-func contains(current, want labels.Set) bool { return want.AsSelector().Matches(current) }
+func hasLabels(current, want labels.Set) bool { return want.AsSelector().Matches(current) }
 
-// storesFile tells whether an object holds exactly the file: the bytes, not the
-// text by which a compressor may spell them. Certificates are compared by their
-// bytes too.
-func storesFile(stored *checkpoint.StoredChild, f *file) bool {
+// storesFile reports whether the object holds exactly this file. It compares the decompressed
+// bytes, because compressors may encode the same content differently. This includes certificates,
+// whose checksum annotation alone is not trusted.
+func storesFile(stored *checkpoint.StoredChild, f *encodedFile) bool {
 	if stored.Family != f.Family || stored.Path != f.Path || stored.Checksum != f.checksum || len(stored.Problems) > 0 {
 		return false
 	}
@@ -178,21 +183,20 @@ func storesFile(stored *checkpoint.StoredChild, f *file) bool {
 	if !f.Family.IsSecret() && stored.Empty != (len(f.content) == 0) {
 		return false
 	}
-	content, err := checkpoint.Load(stored.Text, stored.Compressed, nil)
+	content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, nil)
 	return err == nil && bytes.Equal(content, f.content)
 }
 
-// maxParallelWrites bounds the writes of one publication that are under way at
-// once: many files must not take many round trips one after another, and the
-// API server must not get them all at once.
+// maxParallelWrites limits the concurrent writes of one publication. Sequential writes would be
+// slow for many files, and unlimited concurrency would overload the API server.
 const maxParallelWrites = 8
 
-// writeTogether makes n writes, as many side by side as may be. Those leave in
-// the moment in which one check of the Leases allows them all; a write that is
-// tried again needs a check of its own. After an error no other group begins, and
-// what is under way is waited for, since a write that is broken off may have
-// happened all the same.
-func (p *Publisher) writeTogether(ctx context.Context, n int, write func(i int) error) error {
+// writeInBatches calls write for 0 to n-1, in concurrent batches of maxParallelWrites. It checks
+// the Leases once before each batch. A write that retries must check them again itself.
+//
+// After an error, no further batch starts. The writes in flight are awaited, not canceled, because
+// a canceled write may still take effect.
+func (p *Publisher) writeInBatches(ctx context.Context, n int, write func(i int) error) error {
 	for from := 0; from < n; from += maxParallelWrites {
 		if err := p.fence.Check(ctx); err != nil {
 			return err
@@ -211,31 +215,32 @@ func (p *Publisher) writeTogether(ctx context.Context, n int, write func(i int) 
 	return nil
 }
 
-// deleteChildren deletes what was listed and is garbage.
-func (p *Publisher) deleteChildren(ctx context.Context, found []*child, garbage func(*child) bool) error {
-	candidates := slices.DeleteFunc(slices.Clone(found), func(c *child) bool { return !garbage(c) })
-	return p.writeTogether(ctx, len(candidates), func(i int) error {
+// deleteChildren deletes the listed objects for which garbage returns true.
+func (p *Publisher) deleteChildren(ctx context.Context, found []*storedObject, garbage func(*storedObject) bool) error {
+	candidates := slices.DeleteFunc(slices.Clone(found), func(c *storedObject) bool { return !garbage(c) })
+	return p.writeInBatches(ctx, len(candidates), func(i int) error {
 		_, err := p.deleteChild(ctx, candidates[i])
 		return err
 	})
 }
 
-// deleteChild deletes an object that nothing references, as it was judged. Only
-// a write that left its claim alone, such as a status, may be in between: a new
-// claim means that a publication is about to reference it. It is called right
-// behind a check of the Leases, and tells whether the object is gone.
-func (p *Publisher) deleteChild(ctx context.Context, judged *child) (gone bool, err error) {
-	if judged.GetDeletionTimestamp() != nil {
+// deleteChild deletes an unreferenced object and reports whether it is gone. The caller must have
+// checked the Leases immediately before.
+//
+// After a conflict, it retries only if the UID and the claim are unchanged, as they are after a
+// status update. A new claim means that a publication is about to reference the object.
+func (p *Publisher) deleteChild(ctx context.Context, object *storedObject) (gone bool, err error) {
+	if object.GetDeletionTimestamp() != nil {
 		return false, nil
 	}
-	err = judged.delete(ctx)
-	for tries := 1; tries < maxRaces && apierrors.IsConflict(err); tries++ {
-		var current *child
-		if current, err = judged.kind.get(ctx, judged.GetName()); err != nil {
+	err = object.delete(ctx)
+	for tries := 1; tries < maxConflictAttempts && apierrors.IsConflict(err); tries++ {
+		var current *storedObject
+		if current, err = object.kind.get(ctx, object.GetName()); err != nil {
 			break
 		}
-		if current.GetUID() != judged.GetUID() || current.claim() != judged.claim() {
-			klog.FromContext(ctx).V(2).Info("Kept an object that was claimed again", "kind", judged.kind.name, "object", klog.KObj(judged))
+		if current.GetUID() != object.GetUID() || current.claim() != object.claim() {
+			klog.FromContext(ctx).V(2).Info("Skipped deleting an object because a publication claimed it again", "kind", object.kind.name, "object", klog.KObj(object))
 			return false, nil
 		}
 		if err = p.fence.Check(ctx); err == nil {
@@ -243,9 +248,9 @@ func (p *Publisher) deleteChild(ctx context.Context, judged *child) (gone bool, 
 		}
 	}
 	if err == nil {
-		p.metrics.Collected.WithLabelValues(judged.kind.name).Inc()
+		p.metrics.Collected.WithLabelValues(object.kind.name).Inc()
 	} else if !apierrors.IsNotFound(err) {
-		return false, fmt.Errorf("delete %s %s: %w", judged.kind.name, judged.GetName(), err)
+		return false, fmt.Errorf("delete %s %s: %w", object.kind.name, object.GetName(), err)
 	}
 	return true, nil
 }

@@ -11,58 +11,61 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// damage is what was wrong with a checkpoint that had been promoted.
+// damage identifies a promoted checkpoint that another client modified or deleted, and describes
+// the change.
 type damage struct{ checksum, cause string }
 
-// damaged reports once what another client did to a promoted checkpoint: its repair
-// leaves no other trace.
-func (p *Publisher) damaged(ctx context.Context, r *retention) {
-	found := damage{checksum: r.receipt.key.checksum, cause: r.cause + writerOf(r.wrong)}
-	// What the next leader does is no damage.
+// reportDamage reports that a promoted checkpoint was modified or deleted, because the repair
+// would otherwise leave no trace. The same damage is reported only once.
+func (p *Publisher) reportDamage(ctx context.Context, r *checkpointPublication) {
+	found := damage{checksum: r.receipt.key.Checksum, cause: r.cause + lastWriterSuffix(r.damagedObject)}
+	// If the term has ended, the change may be the next leader's, which is not damage.
 	if found == p.damage || p.fence.Check(ctx) != nil {
 		return
 	}
 	p.damage = found
 	p.metrics.Damaged.Inc()
-	klog.FromContext(ctx).Info("Found a promoted checkpoint damaged, will publish it again", "checksum", found.checksum, "cause", found.cause)
-	p.sink.Damaged(fmt.Sprintf("Checkpoint with checksum %s: %s", found.checksum, found.cause))
+	klog.FromContext(ctx).Info("Promoted checkpoint is damaged, will publish it again", "checksum", found.checksum, "cause", found.cause)
+	p.sink.OnCheckpointDamaged(r.checkpoint, fmt.Sprintf("Checkpoint with checksum %s: %s", found.checksum, found.cause))
 }
 
-// repaired reports that a checkpoint is sound which was damaged.
-func (p *Publisher) repaired(ctx context.Context, r *retention) {
+// reportRepair reports the repair if the checkpoint that was just verified had been reported as
+// damaged.
+func (p *Publisher) reportRepair(ctx context.Context, r *checkpointPublication) {
 	was := p.damage
-	if was.checksum != r.receipt.key.checksum {
+	if was.checksum != r.receipt.key.Checksum {
 		return
 	}
 	p.damage = damage{}
 	p.metrics.Repaired.Inc()
 	klog.FromContext(ctx).Info("Repaired a damaged checkpoint", "checkpoint", klog.KObj(r.checkpoint), "checksum", was.checksum)
-	p.sink.Repaired(fmt.Sprintf("Checkpoint with checksum %s is complete and verified again. It was damaged: %s", was.checksum, was.cause))
+	p.sink.OnCheckpointRepaired(r.checkpoint, fmt.Sprintf("Checkpoint with checksum %s was repaired and verified again. The damage was: %s", was.checksum, was.cause))
 }
 
-// displaced tells whether a checkpoint was promoted and is not any more.
-func (r *retention) displaced(name string) bool {
-	r.wrong = r.ordinary
+// detectLostPromotion reports whether the named checkpoint, which is not promoted now, was
+// promoted earlier. If so, it records the cause in r.
+func (r *checkpointPublication) detectLostPromotion(name string) bool {
+	r.damagedObject = r.ordinary
 	named := slices.ContainsFunc(r.pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
 	switch {
 	case named && r.checkpoint == nil:
-		r.cause, r.wrong = fmt.Sprintf("HAProxyCfg/%s was deleted, and a pointer names it", name), nil
+		r.cause, r.damagedObject = fmt.Sprintf("HAProxyCfg/%s was deleted, but status.retainedConfigs still points to it", name), nil
 	case named:
-		r.cause = fmt.Sprintf("HAProxyCfg/%s has another UID than the pointer to it", name)
+		r.cause = fmt.Sprintf("the UID of HAProxyCfg/%s does not match its pointer in status.retainedConfigs", name)
 	case r.receipt.stored:
-		r.cause = fmt.Sprintf("HAProxyCfg/%s: status.retainedConfigs has no pointer to %s any more", r.ordinary.Name, name)
+		r.cause = fmt.Sprintf("HAProxyCfg/%s: the pointer to %s was removed from status.retainedConfigs", r.ordinary.Name, name)
 	default:
 		return false
 	}
 	return true
 }
 
-// blame finds in a verdict what is wrong, and with which object.
-func (r *retention) blame(verdict *checkpoint.Verdict) {
-	r.cause, r.wrong = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message), r.checkpoint
+// recordVerifyFailure records in r why verification failed and which object is at fault.
+func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verdict) {
+	r.cause, r.damagedObject = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message), r.checkpoint
 	if verdict.State == checkpoint.Verified {
 		r.cause = fmt.Sprintf("%s: HAProxyCfg/%s has no receipt", checkpoint.ReasonReceiptMissing, r.checkpoint.Name)
 		return
@@ -72,15 +75,16 @@ func (r *retention) blame(verdict *checkpoint.Verdict) {
 		return
 	}
 	a := &verdict.Artifacts[i]
-	r.cause, r.wrong = fmt.Sprintf("file %s: %s", a.Path, r.cause), nil
-	if at := slices.IndexFunc(r.found, func(c *child) bool { return c.key() == objectKey{a.Kind, a.Object} }); at >= 0 {
-		r.wrong = r.found[at]
+	r.cause, r.damagedObject = fmt.Sprintf("file %s: %s", a.Path, r.cause), nil
+	if at := slices.IndexFunc(r.files, func(c *storedObject) bool { return c.key() == objectKey{a.Kind, a.Object} }); at >= 0 {
+		r.damagedObject = r.files[at]
 	}
 }
 
-// writerOf names the client that wrote an object last, unless it is this one. A client
-// that only removes fields is not recorded.
-func writerOf(object metav1.Object) string {
+// lastWriterSuffix returns a message suffix that names the field manager that last wrote the
+// object. It returns "" if that is this process or unknown. Managed fields do not record a client
+// that only removed fields.
+func lastWriterSuffix(object metav1.Object) string {
 	if object == nil {
 		return ""
 	}

@@ -16,11 +16,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// shared are the files of the newest checkpoint of one kind.
-func shared(t testing.TB, api *server, kind string) []objectKey {
+// sharedFiles returns the newest checkpoint's files of one kind.
+func sharedFiles(t testing.TB, api *testServer, kind string) []objectKey {
 	t.Helper()
 	var keys []objectKey
-	for key := range referenced(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0))) {
+	for key := range referencedObjects(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0))) {
 		if key.kind == kind {
 			keys = append(keys, key)
 		}
@@ -31,10 +31,10 @@ func shared(t testing.TB, api *server, kind string) []objectKey {
 	return keys
 }
 
-// ofSecrets changes every shared Secret of one role.
-func ofSecrets(role string, change func(o *corev1.Secret)) func(t *testing.T, api *server) {
-	return func(t *testing.T, api *server) {
-		for _, key := range shared(t, api, v1alpha1.KindSecret) {
+// editSecrets returns a function that modifies every shared Secret with the given type label.
+func editSecrets(role string, change func(o *corev1.Secret)) func(t *testing.T, api *testServer) {
+	return func(t *testing.T, api *testServer) {
+		for _, key := range sharedFiles(t, api, v1alpha1.KindSecret) {
 			if read[corev1.Secret](api, key).Labels[v1alpha1.LabelType] == role {
 				edit(api, key, change)
 			}
@@ -42,104 +42,103 @@ func ofSecrets(role string, change func(o *corev1.Secret)) func(t *testing.T, ap
 	}
 }
 
-func ofCheckpoint(change func(o *v1alpha1.HAProxyCfg)) func(t *testing.T, api *server) {
-	return func(t *testing.T, api *server) { edit(api, checkpointKey(t, api, 0), change) }
+func editCheckpoint(change func(o *v1alpha1.HAProxyCfg)) func(t *testing.T, api *testServer) {
+	return func(t *testing.T, api *testServer) { edit(api, checkpointKey(t, api, 0), change) }
 }
 
-func gone(kind string) func(t *testing.T, api *server) {
-	return func(t *testing.T, api *server) { api.remove(shared(t, api, kind)[0]) }
+func deleteSharedFile(kind string) func(t *testing.T, api *testServer) {
+	return func(t *testing.T, api *testServer) { api.remove(sharedFiles(t, api, kind)[0]) }
 }
 
-var damages = map[string]func(t *testing.T, api *server){
-	"a map's entries": func(t *testing.T, api *server) {
+var damages = map[string]func(t *testing.T, api *testServer){
+	"map entries modified": func(t *testing.T, api *testServer) {
 		edit(api, sharedMap(t, api), func(o *v1alpha1.HAProxyMapFile) { o.Spec.Entries = "other backend\n" })
 	},
-	"a map's declared checksum": func(t *testing.T, api *server) {
+	"map checksum modified": func(t *testing.T, api *testServer) {
 		edit(api, sharedMap(t, api), func(o *v1alpha1.HAProxyMapFile) { o.Spec.Checksum = "sha256:00" })
 	},
-	"a map's path": func(t *testing.T, api *server) {
+	"map path modified": func(t *testing.T, api *testServer) {
 		edit(api, sharedMap(t, api), func(o *v1alpha1.HAProxyMapFile) { o.Spec.Path = "maps/other.map" })
 	},
-	"a map's owner": func(t *testing.T, api *server) {
+	"map owner removed": func(t *testing.T, api *testServer) {
 		edit(api, sharedMap(t, api), func(o *v1alpha1.HAProxyMapFile) { o.OwnerReferences = nil })
 	},
-	"a general file that was empty": func(t *testing.T, api *server) {
-		edit(api, shared(t, api, v1alpha1.KindGeneralFile)[0], func(o *v1alpha1.HAProxyGeneralFile) {
+	"empty general file given content": func(t *testing.T, api *testServer) {
+		edit(api, sharedFiles(t, api, v1alpha1.KindGeneralFile)[0], func(o *v1alpha1.HAProxyGeneralFile) {
 			o.Spec.Content, o.Spec.Empty = "not any more", false
 		})
 	},
-	"a general file's name": func(t *testing.T, api *server) {
-		edit(api, shared(t, api, v1alpha1.KindGeneralFile)[0], func(o *v1alpha1.HAProxyGeneralFile) { o.Spec.FileName = "other" })
+	"general file name modified": func(t *testing.T, api *testServer) {
+		edit(api, sharedFiles(t, api, v1alpha1.KindGeneralFile)[0], func(o *v1alpha1.HAProxyGeneralFile) { o.Spec.FileName = "other" })
 	},
-	"a crt-list": func(t *testing.T, api *server) {
-		edit(api, shared(t, api, v1alpha1.KindCRTListFile)[0], func(o *v1alpha1.HAProxyCRTListFile) { o.Spec.Entries = "other\n" })
+	"crt-list entries modified": func(t *testing.T, api *testServer) {
+		edit(api, sharedFiles(t, api, v1alpha1.KindCRTListFile)[0], func(o *v1alpha1.HAProxyCRTListFile) { o.Spec.Entries = "other\n" })
 	},
-	"a certificate's bytes alone": ofSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
+	"certificate modified with checksum unchanged": editSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
 		o.Data[v1alpha1.SecretKeyCertificate] = []byte("forged")
 	}),
-	"a certificate's checksum": ofSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
+	"certificate checksum modified": editSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
 		o.Annotations[v1alpha1.AnnotationChecksum] = "sha256:00"
 	}),
-	"a certificate's role, by which it is listed": ofSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
+	"certificate type label removed": editSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) {
 		delete(o.Labels, v1alpha1.LabelType)
 	}),
-	"a third key beside a certificate": ofSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) { o.Data["x"] = []byte("x") }),
-	"a CA bundle":                      ofSecrets(v1alpha1.SecretTypeCA, func(o *corev1.Secret) { o.Data[v1alpha1.SecretKeyCA] = []byte("forged") }),
-	"a map is gone":                    gone(v1alpha1.KindMapFile),
-	"a general file is gone":           gone(v1alpha1.KindGeneralFile),
-	"a crt-list is gone":               gone(v1alpha1.KindCRTListFile),
-	"a Secret is gone":                 gone(v1alpha1.KindSecret),
-	"the configuration":                ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.Content += "\n" }),
-	"the payload":                      ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.RetainedPlan = "AAAA" }),
-	"the checksum":                     ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.Checksum = "0000000000000000" }),
-	"the references":                   ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles = nil }),
-	"one list of references":           ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles.MapFiles = nil }),
-	"the set ID": ofCheckpoint(func(o *v1alpha1.HAProxyCfg) {
+	"extra key added to certificate Secret": editSecrets(v1alpha1.SecretTypeCertificate, func(o *corev1.Secret) { o.Data["x"] = []byte("x") }),
+	"CA bundle modified":                    editSecrets(v1alpha1.SecretTypeCA, func(o *corev1.Secret) { o.Data[v1alpha1.SecretKeyCA] = []byte("forged") }),
+	"map deleted":                           deleteSharedFile(v1alpha1.KindMapFile),
+	"general file deleted":                  deleteSharedFile(v1alpha1.KindGeneralFile),
+	"crt-list deleted":                      deleteSharedFile(v1alpha1.KindCRTListFile),
+	"Secret deleted":                        deleteSharedFile(v1alpha1.KindSecret),
+	"configuration modified":                editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.Content += "\n" }),
+	"payload modified":                      editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.RetainedPlan = "AAAA" }),
+	"checksum modified":                     editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Spec.Checksum = "0000000000000000" }),
+	"references removed":                    editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles = nil }),
+	"one reference list removed":            editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles.MapFiles = nil }),
+	"set ID modified": editCheckpoint(func(o *v1alpha1.HAProxyCfg) {
 		o.Annotations[v1alpha1.AnnotationAuxiliarySetID] = "content-sha256:00"
 	}),
-	"the receipt":                  ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods = nil }),
-	"a receipt for another output": ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods[0].Checksum = "other" }),
-	"the owner of the checkpoint":  ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences = nil }),
-	"the label of the checkpoint":  ofCheckpoint(func(o *v1alpha1.HAProxyCfg) { delete(o.Labels, v1alpha1.LabelRetainedFor) }),
-	"the checkpoint is gone":       func(t *testing.T, api *server) { api.remove(checkpointKey(t, api, 0)) },
-	"the ordinary output is gone":  func(_ *testing.T, api *server) { api.remove(ordinaryKey) },
-	"the owner of the ordinary one": func(_ *testing.T, api *server) {
+	"receipt removed":              editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods = nil }),
+	"receipt names another output": editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods[0].Checksum = "other" }),
+	"checkpoint owner removed":     editCheckpoint(func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences = nil }),
+	"checkpoint label removed":     editCheckpoint(func(o *v1alpha1.HAProxyCfg) { delete(o.Labels, v1alpha1.LabelRetainedFor) }),
+	"checkpoint deleted":           func(t *testing.T, api *testServer) { api.remove(checkpointKey(t, api, 0)) },
+	"ordinary output deleted":      func(_ *testing.T, api *testServer) { api.remove(ordinaryKey) },
+	"ordinary output owner removed": func(_ *testing.T, api *testServer) {
 		edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences = nil })
 	},
-	"the pointer's UID": func(_ *testing.T, api *server) {
+	"pointer UID modified": func(_ *testing.T, api *testServer) {
 		edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.RetainedConfigs[0].UID = "other" })
 	},
-	"the pointer list": func(_ *testing.T, api *server) {
+	"pointer list removed": func(_ *testing.T, api *testServer) {
 		edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.RetainedConfigs = nil })
 	},
-	"all of the checkpoint's objects": func(t *testing.T, api *server) {
-		for key := range referenced(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0))) {
+	"checkpoint and all its files deleted": func(t *testing.T, api *testServer) {
+		for key := range referencedObjects(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0))) {
 			api.remove(key)
 		}
 		api.remove(checkpointKey(t, api, 0))
 	},
 }
 
-// A healthy leader finds its current checkpoint damaged without a new receipt,
-// and what it publishes then is whole as soon as it has written anything. Both are
-// reported once, with the cause.
-func TestP49ADamagedCheckpointIsPublishedAgainAndReported(t *testing.T) {
+// The leader detects damage to its current checkpoint without a new receipt and publishes a
+// complete checkpoint again. It reports the damage and the repair once each, with the cause.
+func TestDamage_IsRepairedAndReported(t *testing.T) {
 	t.Parallel()
 	tried := 0
 	for name, damage := range damages {
-		if tried++; thin && tried > 8 {
-			break // of a map, so each time others
+		if tried++; raceEnabled && tried > 8 {
+			break // Map order is random, so each run covers different cases.
 		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := run(t, newAPI(t), &fence{})
+				r := startPublisher(t, newAPI(t), &fakeFence{})
 				defer r.stop()
-				r.deploy(site(t, "a"), 1)
+				r.deploy(sampleOutput(t, "a"), 1)
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
 				wantPointers(t, r.api, "a")
-				if got := r.notes(); len(got) > 0 {
-					t.Errorf("a first publication reported %q", got)
+				if got := r.takeReports(); len(got) > 0 {
+					t.Errorf("first publication reported %q, want no reports", got)
 				}
 				before := len(r.api.names(v1alpha1.KindCfg))
 				damage(t, r.api)
@@ -149,15 +148,15 @@ func TestP49ADamagedCheckpointIsPublishedAgainAndReported(t *testing.T) {
 				if after := len(r.api.names(v1alpha1.KindCfg)); after != before {
 					t.Errorf("%d outputs are stored, want %d", after, before)
 				}
-				got := r.notes()
-				if name == "the label of the checkpoint" || name == "the owner of the ordinary one" {
-					return // by which no reader judges it
+				got := r.takeReports()
+				if name == "checkpoint label removed" || name == "ordinary output owner removed" {
+					return // Verification ignores this metadata, so nothing is reported.
 				}
 				if len(got) != 2 || !strings.HasPrefix(got[0], "damaged: ") || !strings.HasPrefix(got[1], "repaired: ") {
 					t.Errorf("reported %q, want the damage and its repair", got)
 				}
 				for _, want := range []string{": file maps/hosts.map: ChecksumMismatch: ", " (last written by intruder at 2000-01-01T00:00:10Z)"} {
-					if name == "a map's entries" && !strings.Contains(got[0], want) {
+					if name == "map entries modified" && !strings.Contains(got[0], want) {
 						t.Errorf("reported %q, want %q in it", got[0], want)
 					}
 				}
@@ -166,30 +165,31 @@ func TestP49ADamagedCheckpointIsPublishedAgainAndReported(t *testing.T) {
 	}
 }
 
-// A second damage while the first is repaired must not be promoted over.
-func TestACheckpointIsNotPromotedWhileItsRepairFails(t *testing.T) {
+// A damaged checkpoint must not be promoted again until its repair succeeds.
+func TestDamage_BlocksPromotionUntilRepaired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		key := sharedMap(t, r.api)
 		edit(r.api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = []string{"example.org/held"} })
 		r.api.remove(key)
-		r.api.took()
-		r.deploy(site(t, "b"), 2)
+		r.api.takeRequests()
+		r.deploy(sampleOutput(t, "b"), 2)
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
-		// b does not need the held file and is promoted; a's pointer is history.
-		if got := checkpointSums(r.api); len(got) != 2 || got[0] != site(t, "b").Checksum() {
-			t.Errorf("pointers %v, want b in front", got)
+		// Output "b" does not need the file that is being deleted, so it is promoted before output
+		// "a".
+		if got := checkpointSums(r.api); len(got) != 2 || got[0] != sampleOutput(t, "b").Checksum() {
+			t.Errorf("pointers = %v, want b first", got)
 		}
-		r.deploy(site(t, "a"), 3)
+		r.deploy(sampleOutput(t, "a"), 3)
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
-		if got := checkpointSums(r.api); got[0] != site(t, "b").Checksum() {
+		if got := checkpointSums(r.api); got[0] != sampleOutput(t, "b").Checksum() {
 			t.Errorf("pointers %v, a was promoted with a file that is being deleted", got)
 		}
 		edit(r.api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = nil })
@@ -199,7 +199,7 @@ func TestACheckpointIsNotPromotedWhileItsRepairFails(t *testing.T) {
 	})
 }
 
-func checkpointSums(api *server) []string {
+func checkpointSums(api *testServer) []string {
 	var sums []string
 	for _, pointer := range read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.RetainedConfigs {
 		sums = append(sums, pointer.Checksum)
@@ -207,20 +207,20 @@ func checkpointSums(api *server) []string {
 	return sums
 }
 
-// ADR-0033's forged ownership: an object under one of our names with another
-// owner is neither used nor changed.
-func TestForgedOwnershipIsNeverPromoted(t *testing.T) {
+// ADR-0033 requires a test for forged ownership: an object that has the required name but a
+// different owner is neither used nor modified.
+func TestCheckpoint_ForgedOwnershipIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	forge := func(api *server, owners []metav1.OwnerReference) {
+	forge := func(api *testServer, owners []metav1.OwnerReference) {
 		owners[0].Name, owners[0].UID = api.other.Name, types.UID(api.other.UID)
 	}
-	tests := map[string]func(t *testing.T, api *server) objectKey{
-		"a shared file": func(t *testing.T, api *server) objectKey {
+	tests := map[string]func(t *testing.T, api *testServer) objectKey{
+		"shared file": func(t *testing.T, api *testServer) objectKey {
 			key := sharedMap(t, api)
 			edit(api, key, func(o *v1alpha1.HAProxyMapFile) { forge(api, o.OwnerReferences) })
 			return key
 		},
-		"the checkpoint": func(t *testing.T, api *server) objectKey {
+		"checkpoint": func(t *testing.T, api *testServer) objectKey {
 			key := checkpointKey(t, api, 0)
 			edit(api, key, func(o *v1alpha1.HAProxyCfg) { forge(api, o.OwnerReferences) })
 			return key
@@ -228,11 +228,11 @@ func TestForgedOwnershipIsNeverPromoted(t *testing.T) {
 	}
 	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
-			api, p := published(t, &fence{}, "a", "b", "a")
+			api, p := publishVersions(t, &fakeFence{}, "a", "b", "a")
 			key := change(t, api)
 			edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.RetainedConfigs = o.Status.RetainedConfigs[1:] })
 			was := api.stored(key)
-			if err := p.checkpointNow(t, site(t, "a")); !errors.Is(err, errForeign) {
+			if err := p.checkpointNow(t, sampleOutput(t, "a")); !errors.Is(err, errForeignOwner) {
 				t.Errorf("publication = %v, want errForeign", err)
 			}
 			if diff := cmp.Diff(was, api.stored(key)); diff != "" {
@@ -243,47 +243,47 @@ func TestForgedOwnershipIsNeverPromoted(t *testing.T) {
 	}
 }
 
-// ADR-0033's mismatched content and incomplete publication: whatever the store
-// shows other than what was sent keeps a checkpoint out of the list.
-func TestWhatDoesNotReadBackIsNeverPromoted(t *testing.T) {
+// ADR-0033 requires tests for mismatched content and incomplete publication: a checkpoint is not
+// promoted if the stored objects differ from what was sent.
+func TestCheckpoint_FailedReadBackIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	tests := map[string]func(api *server, r request) bool{
-		"a map with other entries": func(api *server, r request) bool {
+	tests := map[string]func(api *testServer, r request) bool{
+		"map modified": func(api *testServer, r request) bool {
 			if r.Verb != "create" || r.Kind != v1alpha1.KindMapFile {
 				return false
 			}
 			edit(api, objectKey{r.Kind, r.Name}, func(o *v1alpha1.HAProxyMapFile) { o.Spec.Entries = "other backend\n" })
 			return true
 		},
-		"a map that is gone": func(api *server, r request) bool {
+		"map deleted": func(api *testServer, r request) bool {
 			if r.Verb != "create" || r.Kind != v1alpha1.KindMapFile {
 				return false
 			}
 			api.remove(objectKey{r.Kind, r.Name})
 			return true
 		},
-		"another configuration": func(api *server, r request) bool {
+		"configuration modified": func(api *testServer, r request) bool {
 			if r.Verb != "status" || !strings.Contains(r.Name, "-retained-") {
 				return false
 			}
 			edit(api, objectKey{r.Kind, r.Name}, func(o *v1alpha1.HAProxyCfg) { o.Spec.Content = "other" })
 			return true
 		},
-		"no references": func(api *server, r request) bool {
+		"references removed": func(api *testServer, r request) bool {
 			if r.Verb != "status" || !strings.Contains(r.Name, "-retained-") {
 				return false
 			}
 			edit(api, objectKey{r.Kind, r.Name}, func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles = nil })
 			return true
 		},
-		"no receipt": func(api *server, r request) bool {
+		"receipt removed": func(api *testServer, r request) bool {
 			if r.Verb != "status" || !strings.Contains(r.Name, "-retained-") {
 				return false
 			}
 			edit(api, objectKey{r.Kind, r.Name}, func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods = nil })
 			return true
 		},
-		"nothing at all": func(api *server, r request) bool {
+		"checkpoint deleted": func(api *testServer, r request) bool {
 			if r.Verb != "status" || !strings.Contains(r.Name, "-retained-") {
 				return false
 			}
@@ -293,24 +293,24 @@ func TestWhatDoesNotReadBackIsNeverPromoted(t *testing.T) {
 	}
 	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
-			api, p := published(t, &fence{}, "a")
-			must(t, p.outputNow(t, site(t, "b")))
-			var changed atomic.Bool // lists of several kinds are under way at once
-			api.hooks(nil, func(r request) error {
+			api, p := publishVersions(t, &fakeFence{}, "a")
+			must(t, p.outputNow(t, sampleOutput(t, "b")))
+			var changed atomic.Bool // The hook runs concurrently.
+			api.setHooks(nil, func(r request) error {
 				if change(api, r) {
 					changed.Store(true)
 				}
 				return nil
 			})
-			if err := p.checkpointNow(t, site(t, "b")); !errors.Is(err, errNotVerified) {
+			if err := p.checkpointNow(t, sampleOutput(t, "b")); !errors.Is(err, errNotVerified) {
 				t.Errorf("publication = %v, want errNotVerified", err)
 			}
-			api.hooks(nil, nil)
+			api.setHooks(nil, nil)
 			if !changed.Load() {
-				t.Fatal("nothing was changed")
+				t.Fatal("the hook did not modify any object")
 			}
 			wantPointers(t, api, "a")
-			must(t, p.checkpointNow(t, site(t, "b")))
+			must(t, p.checkpointNow(t, sampleOutput(t, "b")))
 			wantPointers(t, api, "b", "a")
 		})
 	}

@@ -1,30 +1,55 @@
-// Package publish stores what a term renders and what its pods acknowledge.
+// Package publish stores the outputs that a leader renders, and the checkpoints of outputs that
+// pods have acknowledged, as Kubernetes objects.
 //
-// The ordinary output (ADR-0031) is the view of what is rendered: files are
-// content-addressed objects that it owns, and one status update commits their
-// references. A checkpoint (ADR-0033) is what recovery uses: it is written only
-// after a pod's receipt, read back and verified, and only then named by the
-// pointer list of the ordinary output. Interrupted at any write, the previous
-// pointers stay usable.
+// # Ordinary output and checkpoints
 //
-// Every write reads its target, checks the term, and carries the
-// resourceVersion that was read; a conflict starts over at the read. One check
-// allows the files that leave side by side in that moment. Deletions carry UID and
-// resourceVersion. What the API server refuses for good is never sent twice, and
-// CheckSize finds it out before an output becomes the intent.
+// The ordinary output (ADR-0031) is the HAProxyCfg that shows the latest rendered configuration.
+// Its files are content-addressed child objects, and a single status update commits the references
+// to all of them.
 //
-// Receipts wait in a bounded queue, one an output. They are promoted in render
-// order, and one that a newer receipt superseded is stored only when the intent
-// names it. What is published is looked at again every minute, so that the
-// current output and checkpoint are repaired when others changed them.
+// A checkpoint (ADR-0033) is a separate HAProxyCfg from which recovery can start pods. It is
+// written only after a pod has returned a receipt for the output. It is then read back and
+// verified, and finally promoted: a pointer to it is added to status.retainedConfigs of the
+// ordinary output. If publication is interrupted at any write, the previous pointers remain
+// usable.
 //
-// Per-pod entries show what each pod runs. Each pod's is applied to the ordinary
-// output; files get theirs in a round that comes every minute, so that a reload
-// costs writes by pods and not by files. They make way for a drain.
+// # Writes
 //
-// One Publisher serves one term, one step at a time, and is thrown away with it;
-// only the files of one output are written side by side. Its limits: a
-// checkpoint whose output the term never saw acknowledged cannot be repaired, a
-// file that is being deleted holds up what needs it, and shared files are known
-// by their owner, so each publication lists all files in the namespace.
+// Every write reads its target, checks that the term still holds both Leases, and sends the
+// resourceVersion that it read. After a conflict, publication restarts from the read. One Lease
+// check covers one batch of concurrent file writes. Deletions have UID and resourceVersion
+// preconditions. An object that the API server rejects permanently is not sent again. CheckSize
+// detects oversized outputs before they become the intent.
+//
+// # Receipts
+//
+// Receipts wait in a bounded queue, one per output, and their checkpoints are promoted in render
+// order. A receipt that a newer one has superseded is stored only if the intent names its output.
+// The current output and checkpoint are verified every minute, and repaired if another client has
+// modified them. A shorter driftPreventionInterval also applies to the ordinary output.
+//
+// # Server deltas
+//
+// While the intent has a server delta against the newest checkpoint, receipts wait. A new
+// checkpoint is written when changes pause for one interval, when the delta reaches half of its
+// limit, after five minutes, and in a drain. A base keeps its pointer for as long as the intent may
+// refer to it.
+//
+// # Pod entries
+//
+// A pod entry is an item of status.deployedToPods that shows what one pod runs. Entries are
+// applied to the ordinary output as pods report them. Files get their entries in a resync that
+// runs every minute, so the number of writes per reload depends on the number of pods, not of
+// files. If an object cannot be read, its entries are applied without comparing them first. Entry
+// writes pause during a drain.
+//
+// # Concurrency and limitations
+//
+// A Publisher belongs to one term and is discarded with it. It runs one step at a time. Only the
+// files of one output are written concurrently.
+//
+//   - A checkpoint can be repaired only if this term has a receipt for its output.
+//   - A file that is being deleted blocks every publication that needs it.
+//   - Shared files are identified by their owner reference, so every checkpoint publication lists
+//     all files in the namespace.
 package publish

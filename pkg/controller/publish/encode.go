@@ -10,135 +10,134 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// encoded is an output in the form in which it is stored, computed once.
-type encoded struct {
-	output   *checkpoint.Output
-	checksum string
-	setID    string
-	payload  string
-	text     string
-	packed   bool
-	files    []file
-	// largest is the size of its largest object, and entryRoom how many bytes of
-	// per-pod entries the fullest one takes.
-	largest, entryRoom int
+// encodedOutput is an output in its stored form. It is computed once per output.
+type encodedOutput struct {
+	output     *checkpoint.Output
+	checksum   string
+	setID      string
+	payload    string
+	text       string
+	compressed bool
+	files      []encodedFile
+	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of
+	// bytes left for pod entries in the fullest object that carries them.
+	largestObjectBytes, podEntryBudget int
 }
 
-// file is one artifact in the form in which it is stored.
-type file struct {
+// encodedFile is one file of an output in its stored form.
+type encodedFile struct {
 	checkpoint.Descriptor
-	content  []byte
-	checksum string
-	text     string
-	packed   bool
-	// shared is the name of the object that checkpoints share.
-	shared string
+	content    []byte
+	checksum   string
+	text       string
+	compressed bool
+	// sharedObjectName is the name of the object in which checkpoints share this file.
+	sharedObjectName string
 }
 
-func (f *file) sharedName() string { return f.shared }
+func (f *encodedFile) sharedName() string { return f.sharedObjectName }
 
-// encode prepares an output. It refuses one that no reader could restore, and
-// with a SizeError one that could not be stored.
-func encode(o *checkpoint.Output, s Settings) (*encoded, error) {
+// encode converts an output to its stored form. It returns an error if the output could not be
+// restored from that form, and a *SizeError if it is too large to store.
+func encode(o *checkpoint.Output, s Settings) (*encodedOutput, error) {
 	payload, err := checkpoint.EncodePayload(o)
 	if err != nil {
 		return nil, err
 	}
-	e := &encoded{output: o, checksum: o.Checksum(), payload: payload}
+	e := &encodedOutput{output: o, checksum: o.Checksum(), payload: payload}
 	checksums := make([]string, len(o.Artifacts))
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
-		f := file{Descriptor: a.Descriptor, content: a.Content, checksum: checkpoint.FileChecksum(a.Content)}
-		f.shared = checkpoint.SharedChildName(f.Descriptor, f.checksum, s.Template.Name, s.Template.UID)
-		room := maxObjectBytes - objectOverhead
+		f := encodedFile{Descriptor: a.Descriptor, content: a.Content, checksum: checkpoint.FileChecksum(a.Content)}
+		f.sharedObjectName = checkpoint.SharedChildName(f.Descriptor, f.checksum, s.Template.Name, s.Template.UID)
+		limit := maxObjectBytes - objectOverhead
 		if f.Family.IsSecret() {
-			room = maxSecretBytes - len(a.Path)
+			limit = maxSecretBytes - len(a.Path)
 		}
-		f.text, f.packed = storeWithin(a.Content, s.CompressionThreshold, room)
+		f.text, f.compressed = compressToFit(a.Content, s.CompressionThreshold, limit)
 		checksums[i] = f.checksum
 		e.files = append(e.files, f)
 	}
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
-	e.text, e.packed = storeWithin(o.Configuration, s.CompressionThreshold, maxObjectBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
+	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxObjectBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
 	return e, e.measure(s.Template.Namespace)
 }
 
-// storeWithin stores by the threshold, and compresses shorter content too when
-// it would not fit otherwise. A threshold of 0 still means never.
-func storeWithin(content []byte, threshold int64, room int) (text string, packed bool) {
-	text, packed = checkpoint.Store(content, threshold)
-	if !packed && threshold > 0 && jsonSize(text) > room {
-		return checkpoint.Store(content, 1)
+// compressToFit compresses content that is longer than threshold. It also compresses shorter
+// content that would exceed limit otherwise. A threshold of 0 disables compression in both cases.
+func compressToFit(content []byte, threshold int64, limit int) (text string, compressed bool) {
+	text, compressed = checkpoint.EncodeContent(content, threshold)
+	if !compressed && threshold > 0 && jsonSize(text) > limit {
+		return checkpoint.EncodeContent(content, 1)
 	}
-	return text, packed
+	return text, compressed
 }
 
-// What the store takes. etcd refuses requests over 1.5 MiB with its defaults.
+// Size limits in bytes. By default, etcd rejects requests larger than 1.5 MiB.
 const (
-	// maxStoredBytes leaves some of that for what surrounds the value in a request.
+	// maxStoredBytes is etcd's limit minus a margin for the rest of the request.
 	maxStoredBytes = 1536<<10 - 16<<10
-	// maxObjectBytes is what an object may take when it is written first. The
-	// entries of 300 pods and more and their managed fields always fit on top.
-	maxObjectBytes = maxStoredBytes - fleetRoom
-	// fleetRoom is that room; statuses.shown keeps a larger fleet within what an
-	// object really has.
-	fleetRoom      = 300 * 900
-	maxSecretBytes = corev1.MaxSecretSize
-	// objectOverhead is what metadata and status without references take at most.
+	// maxObjectBytes is the size limit for an object without its pod entries.
+	maxObjectBytes = maxStoredBytes - reservedPodEntryBytes
+	// reservedPodEntryBytes is enough for the entries of at least 300 pods, including their
+	// managed fields. For a larger fleet, podStatusTracker.visiblePods omits the entries that do
+	// not fit.
+	reservedPodEntryBytes = 300 * 900
+	maxSecretBytes        = corev1.MaxSecretSize
+	// objectOverhead is an upper bound for metadata and status, excluding references.
 	objectOverhead = 8 << 10
-	// referenceBytes is what one reference takes: kind, name and namespace at
-	// their longest.
+	// referenceBytes is an upper bound for one reference with its kind, name and namespace.
 	referenceBytes = 512
 )
 
 const (
-	// easySize is below every limit by what an output may take more because the same
-	// lines are in another order, which packs less well.
-	easySize = maxObjectBytes * 3 / 4
-	// lineGrowth is how much a new line may add to an object for each of its bytes: it
-	// is in the configuration or a map as JSON, and packed in the plan and as text.
-	lineGrowth = 16
-	// lineDigests are bytes that a new line changes in the plan.
-	lineDigests = 32
+	// safeObjectBytes is the estimated size up to which CheckSize skips the exact measurement. The
+	// margin covers reordered lines, which may compress less well.
+	safeObjectBytes = maxObjectBytes * 3 / 4
+	// growthPerByte is an upper bound for how many bytes an object grows per byte of a new line.
+	// The line is stored as JSON in the configuration or a map, and also compressed, both in the
+	// plan and as text.
+	growthPerByte = 16
+	// digestBytesPerLine is the number of digest bytes in the plan that a new line changes.
+	digestBytesPerLine = 32
 )
 
-// bound is more than the largest object of another output takes, found without
-// packing it: what was measured, and what may come of the lines that are new.
-func (e *encoded) bound(o *checkpoint.Output) int {
+// estimateMaxSize returns an upper estimate of the size of o's largest object without compressing
+// o. It adds the possible growth from new lines to the measured size of e.
+func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 	if !slices.Equal(e.output.Descriptors(), o.Descriptors()) {
-		return math.MaxInt // as far as is known here
+		return math.MaxInt // The set of files changed, so there is no estimate.
 	}
-	size := e.largest + growth(e.output.Configuration, o.Configuration)
+	size := e.largestObjectBytes + estimateGrowth(e.output.Configuration, o.Configuration)
 	for i := range o.Artifacts {
-		size += growth(e.output.Artifacts[i].Content, o.Artifacts[i].Content)
+		size += estimateGrowth(e.output.Artifacts[i].Content, o.Artifacts[i].Content)
 	}
 	return size
 }
 
-func growth(from, to []byte) int {
+func estimateGrowth(from, to []byte) int {
 	if bytes.Equal(from, to) {
-		return 0 // as are most, and then they are the same bytes
+		return 0 // The common case. It is fast because unchanged files share their bytes.
 	}
-	from, to = differing(from, to)
+	from, to = trimCommonLines(from, to)
 	known := map[string]bool{}
 	for line := range strings.Lines(string(from)) {
 		known[line] = true
 	}
-	added := max(len(to)-len(from), 0) // known lines may come more often
+	added := max(len(to)-len(from), 0) // Existing lines may be repeated.
 	for line := range bytes.Lines(to) {
 		if !known[string(line)] {
-			added += len(line) + lineDigests
+			added += len(line) + digestBytesPerLine
 		}
 	}
-	return added * lineGrowth
+	return added * growthPerByte
 }
 
-// differing is what two texts have between the lines that are equal at their beginnings
-// and at their ends.
-func differing(a, b []byte) (restA, restB []byte) {
+// trimCommonLines removes the leading and trailing lines that a and b have in common.
+func trimCommonLines(a, b []byte) (restA, restB []byte) {
 	same := 0
 	for same < min(len(a), len(b)) && a[same] == b[same] {
 		same++
@@ -153,51 +152,52 @@ func differing(a, b []byte) (restA, restB []byte) {
 	return a[:len(a)-len(lines)], b[:len(b)-len(lines)]
 }
 
-// SizeError says that an output could not be stored as it is.
+// SizeError reports that an output is too large to store.
 type SizeError struct {
-	// File is the path of the file, or of the configuration.
+	// File is the path of the offending file, or of the main configuration.
 	File string
-	// What was measured: "object", "checkpoint object" or "secret data".
-	What string
-	// Bytes is the stored size, with encoding, and Limit what may be stored.
+	// Subject is what exceeds the limit: "object", "checkpoint object" or "secret data".
+	Subject string
+	// Bytes is the stored size after encoding. Limit is the maximum size in bytes.
 	Bytes, Limit int
 }
 
 func (e *SizeError) Error() string {
-	return fmt.Sprintf("%s would be stored with %d bytes of %s, at most %d can be stored", e.File, e.Bytes, e.What, e.Limit)
+	return fmt.Sprintf("%s is too large: the %s would take %d bytes, but at most %d can be stored", e.File, e.Subject, e.Bytes, e.Limit)
 }
 
-// measure finds the largest object, or what does not fit.
-func (e *encoded) measure(namespace string) error {
+// measure sets largestObjectBytes and podEntryBudget. It returns a *SizeError for the first object
+// that is too large.
+func (e *encodedOutput) measure(namespace string) error {
 	fullest := 0
 	for i := range e.files {
 		f := &e.files[i]
 		what, size, limit := "object", jsonSize(f.text)+2*jsonSize(f.Path)+objectOverhead, maxObjectBytes
 		if f.Family.IsSecret() {
-			// It is stored as protobuf, its data once and as it is, and has no entries.
+			// A Secret is stored as protobuf, so its data is not escaped. It has no pod entries.
 			what, size, limit = "secret data", len(f.text)+len(f.Path), maxSecretBytes
 		} else {
 			fullest = max(fullest, size)
 		}
-		if e.largest = max(e.largest, size); size > limit {
-			return &SizeError{File: f.Path, What: what, Bytes: size, Limit: limit}
+		if e.largestObjectBytes = max(e.largestObjectBytes, size); size > limit {
+			return &SizeError{File: f.Path, Subject: what, Bytes: size, Limit: limit}
 		}
 	}
-	size := jsonSize(e.text) + jsonSize(e.references(namespace, (*file).sharedName)) + objectOverhead
-	// The ordinary output is a checkpoint without the payload, and the room for
-	// pointers is in every object's overhead.
-	e.entryRoom = maxStoredBytes - max(fullest, size)
+	size := jsonSize(e.text) + jsonSize(e.references(namespace, (*encodedFile).sharedName)) + objectOverhead
+	// The ordinary output is as large as a checkpoint without its payload. objectOverhead already
+	// covers the pointers.
+	e.podEntryBudget = maxStoredBytes - max(fullest, size)
 	size += len(e.payload)
-	if e.largest = max(e.largest, size); size > maxObjectBytes {
-		return &SizeError{File: e.heaviest(), What: "checkpoint object", Bytes: size, Limit: maxObjectBytes}
+	if e.largestObjectBytes = max(e.largestObjectBytes, size); size > maxObjectBytes {
+		return &SizeError{File: e.largestContributor(), Subject: "checkpoint object", Bytes: size, Limit: maxObjectBytes}
 	}
 	return nil
 }
 
-// heaviest is the file to blame for a checkpoint's own object: the
-// configuration is in it, and so are the entries of maps and crt-lists, which
-// the plan repeats.
-func (e *encoded) heaviest() string {
+// largestContributor returns the path of the file that contributes most to the checkpoint's
+// HAProxyCfg. That object contains the main configuration and the plan, which repeats the entries
+// of maps and crt-lists.
+func (e *encodedOutput) largestContributor() string {
 	path, size := e.output.ConfigurationPath, len(e.text)
 	for i := range e.files {
 		f := &e.files[i]
@@ -208,9 +208,8 @@ func (e *encoded) heaviest() string {
 	return path
 }
 
-// jsonSize is the size of a value as it is stored: control characters and quotes
-// of a text grow.
+// jsonSize returns the size of value as JSON, in which quotes and control characters are escaped.
 func jsonSize(value any) int {
-	raw, _ := json.Marshal(value) // texts and references always encode
+	raw, _ := json.Marshal(value) // Strings and references always encode.
 	return len(raw)
 }

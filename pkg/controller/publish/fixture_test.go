@@ -13,11 +13,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/pkg/plan"
-	"github.com/holdfast-project/holdfast/pkg/record"
 )
 
 var ordinaryKey = objectKey{kind: v1alpha1.KindCfg, name: "web-haproxycfg"}
@@ -30,16 +30,16 @@ func settingsOf(template checkpoint.Template) Settings {
 	return Settings{Template: template, CompressionThreshold: defaultThreshold, Interval: 10 * time.Second}
 }
 
-// fence is a term that a test can end. It counts its checks.
-type fence struct {
+// fakeFence is a Fence that counts its checks and that a test can make fail.
+type fakeFence struct {
 	mu     sync.Mutex
 	checks int
-	// endAt ends the term at that check, 0 never.
+	// endAt is the number of the first check that fails. 0 means that none fails.
 	endAt  int
 	intent fencing.Intent
 }
 
-func (f *fence) Check(context.Context) error {
+func (f *fakeFence) Check(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.checks++; f.endAt > 0 && f.checks >= f.endAt {
@@ -48,7 +48,7 @@ func (f *fence) Check(context.Context) error {
 	return nil
 }
 
-func (f *fence) Intent(ctx context.Context) (fencing.Intent, error) {
+func (f *fakeFence) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err := f.Check(ctx); err != nil {
 		return fencing.Intent{}, err
 	}
@@ -57,15 +57,15 @@ func (f *fence) Intent(ctx context.Context) (fencing.Intent, error) {
 	return f.intent, nil
 }
 
-func (f *fence) set(change func(*fence)) {
+func (f *fakeFence) set(change func(*fakeFence)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(f)
 }
 
-// output makes an output of a configuration and files by path, a map of
-// contents. The directory decides the family.
-func output(t testing.TB, configuration string, files map[string]string) *checkpoint.Output {
+// newOutput builds an output from a configuration and a map from file path to content. A file's
+// directory determines its family.
+func newOutput(t testing.TB, configuration string, files map[string]string) *checkpoint.Output {
 	t.Helper()
 	o := &checkpoint.Output{
 		ConfigurationPath: "haproxy.cfg", Configuration: []byte(configuration),
@@ -121,10 +121,10 @@ func familyOf(file string) checkpoint.Family {
 	}
 }
 
-// site is an output with one file of each kind; its map and configuration carry
-// the version.
-func site(t testing.TB, version string) *checkpoint.Output {
-	return output(t, "# "+version+"\nglobal\n", map[string]string{
+// sampleOutput returns an output with one file of each kind. Only its map and its configuration
+// depend on version.
+func sampleOutput(t testing.TB, version string) *checkpoint.Output {
+	return newOutput(t, "# "+version+"\nglobal\n", map[string]string{
 		"maps/hosts.map": "host-" + version + " backend\n", "ssl/site.pem": "certificate", "ca/root.pem": "authority",
 		"lists/all.txt": "ssl/site.pem\n", "files/503.http": "",
 	})
@@ -143,57 +143,61 @@ func (noRegistry) Register(prometheus.Collector) error  { return nil }
 func (noRegistry) MustRegister(...prometheus.Collector) {}
 func (noRegistry) Unregister(prometheus.Collector) bool { return true }
 
-func quiet() context.Context { return klog.NewContext(context.Background(), logr.Discard()) }
+func quietContext() context.Context { return klog.NewContext(context.Background(), logr.Discard()) }
 
-func newPublisher(a *server, f Fence) *Publisher {
-	return New(settingsOf(a.web), a.clients("controller"), f, &notes{}, NewMetrics(noRegistry{}))
+func newPublisher(a *testServer, f Fence) *Publisher {
+	return New(settingsOf(a.web), a.clients("controller"), f, &recordingSink{}, NewMetrics(noRegistry{}))
 }
 
-// notes are what an operator would read.
-type notes struct {
-	mu    sync.Mutex
-	taken []string
+// recordingSink is a Sink that records damage and repair reports.
+type recordingSink struct {
+	mu      sync.Mutex
+	reports []string
 }
 
-func (n *notes) Damaged(note string)  { n.add("damaged: " + note) }
-func (n *notes) Repaired(note string) { n.add("repaired: " + note) }
+func (n *recordingSink) OnCheckpointDamaged(_ *v1alpha1.HAProxyCfg, note string) {
+	n.add("damaged: " + note)
+}
+func (n *recordingSink) OnCheckpointRepaired(_ *v1alpha1.HAProxyCfg, note string) {
+	n.add("repaired: " + note)
+}
 
-func (n *notes) Retained(error) {}
+func (n *recordingSink) OnCheckpointResult(error) {}
 
-func (n *notes) add(note string) {
+func (n *recordingSink) add(note string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.taken = append(n.taken, note)
+	n.reports = append(n.reports, note)
 }
 
-// notes gives what was reported since the last call.
-func (p *Publisher) notes() []string {
-	n := p.sink.(*notes)
+// takeReports returns the reports since the last call.
+func (p *Publisher) takeReports() []string {
+	n := p.sink.(*recordingSink)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	taken := n.taken
-	n.taken = nil
+	taken := n.reports
+	n.reports = nil
 	return taken
 }
 
 func (p *Publisher) outputNow(t testing.TB, o *checkpoint.Output) error {
 	t.Helper()
-	e, err := p.prepare(o)
+	e, err := p.encodeCached(o)
 	must(t, err)
-	_, err = p.publishOrdinary(quiet(), e)
+	_, err = p.publishOrdinary(quietContext(), e)
 	return err
 }
 
 func receiptFor(o *checkpoint.Output, pod string, sequence uint64) receipt {
 	return receipt{
-		output: o, key: outputKey{o.Plan.ID, o.Checksum()}, sequence: sequence, entry: entryFor(o, pod),
+		output: o, key: checkpoint.OutputID{PlanID: o.Plan.ID, Checksum: o.Checksum()}, sequence: sequence, entry: entryFor(o, pod),
 	}
 }
 
-// checkpointNow publishes as a later render than any before.
+// checkpointNow publishes a checkpoint with a sequence higher than any promoted one.
 func (p *Publisher) checkpointNow(t testing.TB, o *checkpoint.Output) error {
 	t.Helper()
-	e, err := p.prepare(o)
+	e, err := p.encodeCached(o)
 	must(t, err)
 	p.mu.Lock()
 	var sequence uint64
@@ -201,7 +205,7 @@ func (p *Publisher) checkpointNow(t testing.TB, o *checkpoint.Output) error {
 		sequence = max(sequence, known)
 	}
 	p.mu.Unlock()
-	_, err = p.publishCheckpoint(quiet(), receiptFor(o, "pod-1", sequence+1), e)
+	_, err = p.publishCheckpoint(quietContext(), receiptFor(o, "pod-1", sequence+1), e)
 	return err
 }
 
@@ -212,20 +216,20 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// pointers verifies every committed pointer as an independent reader would, and
-// gives their checksums.
-func pointers(t testing.TB, a *server) []string {
+// verifiedPointers verifies every committed pointer as an independent reader would, and returns
+// their checksums.
+func verifiedPointers(t testing.TB, a *testServer) []string {
 	t.Helper()
 	same := func(cfg *v1alpha1.HAProxyCfg) *v1alpha1.HAProxyCfg { return cfg }
 	outputs := map[string]*v1alpha1.HAProxyCfg{}
 	for _, o := range a.Objects(resources[v1alpha1.KindCfg].Resource) {
-		cfg := madeOnce(a, v1alpha1.KindCfg, o, same)
+		cfg := decodeCached(a, v1alpha1.KindCfg, o, same)
 		outputs[cfg.Name] = cfg
 	}
 	if outputs[ordinaryKey.name] == nil {
 		return nil
 	}
-	committed, _ := record.Ordinary(outputs[ordinaryKey.name])
+	committed, _ := convert.PointersAndPods(outputs[ordinaryKey.name])
 	children := a.children()
 	var checksums []string
 	for _, pointer := range committed {
@@ -235,7 +239,7 @@ func pointers(t testing.TB, a *server) []string {
 			t.Errorf("pointer %s names a checkpoint that does not exist", pointer.Name)
 			continue
 		}
-		verdict, _ := checkpoint.Verify(a.web, record.Checkpoint(cfg), children, &pointer)
+		verdict, _ := checkpoint.Verify(a.web, convert.Checkpoint(cfg), children, &pointer)
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			t.Errorf("pointer %s: %s %s %s, acknowledged %v", pointer.Name, verdict.State, verdict.Reason, verdict.Message, verdict.Acknowledged)
 		}
@@ -245,8 +249,8 @@ func pointers(t testing.TB, a *server) []string {
 
 var errDown = errors.New("down")
 
-// noise does not compress.
-func noise(size int) string {
+// randomText returns deterministic text that compresses poorly.
+func randomText(size int) string {
 	r := rand.New(rand.NewPCG(1, 2))
 	b := make([]byte, size)
 	for i := range b {

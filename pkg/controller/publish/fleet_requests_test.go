@@ -12,18 +12,19 @@ import (
 	"k8s.io/client-go/kubernetes"
 	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// leaseFence looks at both Leases as a term does, so that the server counts it.
+// leaseFence reads both Leases like a real term, so that the reads appear in the server's request
+// log.
 type leaseFence struct {
-	fence
+	fakeFence
 	leases coordination.LeaseInterface
 }
 
-func newLeaseFence(t *testing.T, api *server) *leaseFence {
+func newLeaseFence(t *testing.T, api *testServer) *leaseFence {
 	core, err := kubernetes.NewForConfig(api.Config("controller"))
 	must(t, err)
 	f := &leaseFence{leases: core.CoordinationV1().Leases(namespace)}
@@ -40,18 +41,18 @@ func (f *leaseFence) Check(ctx context.Context) error {
 			return err
 		}
 	}
-	return f.fence.Check(ctx)
+	return f.fakeFence.Check(ctx)
 }
 
 func (f *leaseFence) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err := f.Check(ctx); err != nil {
 		return fencing.Intent{}, err
 	}
-	return f.fence.Intent(ctx)
+	return f.fakeFence.Intent(ctx)
 }
 
-// withMaps is an output with twenty maps, of which that many carry the version.
-func withMaps(t *testing.T, version, changed int) *checkpoint.Output {
+// outputWithMaps returns an output with twenty maps. The first changed maps depend on version.
+func outputWithMaps(t *testing.T, version, changed int) *checkpoint.Output {
 	files := map[string]string{}
 	for i := range 20 {
 		files[fmt.Sprintf("maps/%d.map", i)] = fmt.Sprint("key", i, " value\n")
@@ -59,39 +60,39 @@ func withMaps(t *testing.T, version, changed int) *checkpoint.Output {
 			files[fmt.Sprintf("maps/%d.map", i)] = fmt.Sprint("key", i, " value", version, "\n")
 		}
 	}
-	return output(t, fmt.Sprint("# ", version, "\nglobal\n"), files)
+	return newOutput(t, fmt.Sprint("# ", version, "\nglobal\n"), files)
 }
 
-// reload lets the fleet take an output, one pod after another. Each reload begins
-// another run of the worker.
-func (r *running) reload(o *checkpoint.Output, sequence int, pods []string, living map[string]string) {
-	r.Accepted(o, uint64(sequence))
+// reload simulates deploying an output to one pod after another. Each reload starts a new worker
+// with a new runtime ID.
+func (r *runningPublisher) reload(o *checkpoint.Output, sequence int, pods []string, living map[string]string) {
+	r.EnqueueOutput(o, uint64(sequence))
 	for _, pod := range pods {
 		status := fullStatus(o, pod, living[pod])
 		status.PodRuntimeID = fmt.Sprint("1767225600000000-", sequence)
-		r.PodStatus(status)
-		r.Deployed(o, uint64(sequence), entryFor(o, pod))
+		r.EnqueuePodStatus(status)
+		r.EnqueueReceipt(o, uint64(sequence), entryFor(o, pod))
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// TestP58AReloadCostsWritesByPodsNeverByFiles counts at the server. Of the 18
-// writes and 18 reads of Leases that a change may cost a fleet of ten pods, one
-// write and three reads are the intent's, and as many of the template's status.
-func TestP58AReloadCostsWritesByPodsNeverByFiles(t *testing.T) {
+// The budget for one change in a fleet of ten pods is 18 writes and 18 Lease reads. Recording the
+// intent and updating the template's status each take one write and up to three reads. This test
+// counts the publisher's share at the server.
+func TestPodStatus_WritesPerReloadDoNotScaleWithFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, maxWrites, maxReads = 10, 16, 13
 		api := newAPI(t)
 		f := newLeaseFence(t, api)
-		r := run(t, api, f)
+		r := startPublisher(t, api, f)
 		defer r.stop()
 		names, living := manyPods(pods)
-		r.Pods(living)
+		r.SetPods(living)
 		for sequence, changed := range []int{0, 0, 0, 3} {
-			o := withMaps(t, sequence, changed)
-			f.set(intends(o))
-			api.took()
+			o := outputWithMaps(t, sequence, changed)
+			f.set(setIntent(o))
+			api.takeRequests()
 			r.reload(o, sequence+1, names, living)
 			time.Sleep(20 * time.Second)
 			synctest.Wait()
@@ -99,7 +100,7 @@ func TestP58AReloadCostsWritesByPodsNeverByFiles(t *testing.T) {
 				t.Fatalf("change %d: ordinary output %s, want %s", sequence, got, o.Checksum())
 			}
 			files, writes, reads := 0, 0, 0
-			for _, q := range api.took() {
+			for _, q := range api.takeRequests() {
 				switch {
 				case q.writes() && q.Kind == v1alpha1.KindMapFile:
 					files++
@@ -109,14 +110,15 @@ func TestP58AReloadCostsWritesByPodsNeverByFiles(t *testing.T) {
 					reads++
 				}
 			}
-			t.Logf("change %d: %d writes, %d of files, %d reads of Leases", sequence, writes, files, reads)
+			t.Logf("change %d: %d writes, %d file writes, %d Lease reads", sequence, writes, files, reads)
 			if sequence == 0 {
-				time.Sleep(time.Minute) // a new leader applies all entries once
+				time.Sleep(time.Minute) // A new leader applies all entries once.
 				continue
 			}
-			// A changed file is created and deleted twice, and shows the pods in time.
+			// Each changed file costs two creates and two deletes, because the current output and
+			// the checkpoints have separate copies. It later costs one status write per pod.
 			if most := (4 + pods) * changed; writes > maxWrites || files > most {
-				t.Errorf("change %d: %d writes and %d of files, want at most %d and %d", sequence, writes, files, maxWrites, most)
+				t.Errorf("change %d: %d writes and %d file writes, want at most %d and %d", sequence, writes, files, maxWrites, most)
 			}
 			if changed == 0 && reads > maxReads {
 				t.Errorf("change %d: %d reads of Leases, want at most %d", sequence, reads, maxReads)
@@ -124,7 +126,7 @@ func TestP58AReloadCostsWritesByPodsNeverByFiles(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			synctest.Wait()
 			wantEntries(t, api, names...)
-			for _, q := range api.took() {
+			for _, q := range api.takeRequests() {
 				if q.writes() && changed == 0 {
 					t.Errorf("change %d: a file that did not change was written later: %+v", sequence, q)
 				}
@@ -133,40 +135,40 @@ func TestP58AReloadCostsWritesByPodsNeverByFiles(t *testing.T) {
 	})
 }
 
-// TestP59ADrainGoesBeforeTheEntriesOfALargeFleet: the API server needs a tenth of a
-// second for each request, so that sixty entries take longer than a drain has.
-func TestP59ADrainGoesBeforeTheEntriesOfALargeFleet(t *testing.T) {
+// Each request takes 100ms, so writing sixty pod entries takes longer than a drain may. Flush must
+// not wait for them.
+func TestFlush_InterruptsPodStatusWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, reserve = 60, 4 * time.Second
 		api := newAPI(t)
-		r := run(t, api, newLeaseFence(t, api))
+		r := startPublisher(t, api, newLeaseFence(t, api))
 		defer r.stop()
 		names, living := manyPods(pods)
-		r.Pods(living)
-		r.reload(output(t, "# 1\nglobal\n", nil), 1, names[:1], living)
+		r.SetPods(living)
+		r.reload(newOutput(t, "# 1\nglobal\n", nil), 1, names[:1], living)
 		time.Sleep(5 * time.Second)
-		api.hooks(func(request) error {
+		api.setHooks(func(request) error {
 			time.Sleep(100 * time.Millisecond)
 			return nil
 		}, nil)
-		newest := output(t, "# 2\nglobal\n", nil)
+		newest := newOutput(t, "# 2\nglobal\n", nil)
 		r.reload(newest, 2, names, living)
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if got := len(applies(api.took())); got == 0 {
+		if got := len(appliedKinds(api.takeRequests())); got == 0 {
 			t.Fatal("no entry was being written when the drain began")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), reserve)
 		defer cancel()
 		flushed := r.Flush(ctx)
-		if got := pointers(t, api); len(got) == 0 || got[0] != newest.Checksum() {
+		if got := verifiedPointers(t, api); len(got) == 0 || got[0] != newest.Checksum() {
 			t.Errorf("pointers %v within %s, want the newest receipt's %s; Flush() = %v", got, reserve, newest.Checksum(), flushed)
 		}
-		if got := applies(api.took()); len(got) > 1 {
+		if got := appliedKinds(api.takeRequests()); len(got) > 1 {
 			t.Errorf("%d entries were written while the drain waited", len(got))
 		}
-		// What made way is written afterwards.
+		// The interrupted entries are written after the flush.
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		entries := read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.DeployedToPods
@@ -175,7 +177,7 @@ func TestP59ADrainGoesBeforeTheEntriesOfALargeFleet(t *testing.T) {
 		}
 		for _, entry := range entries {
 			if entry.Checksum != newest.Checksum() {
-				t.Errorf("the entry of %s is of an earlier output", entry.PodName)
+				t.Errorf("the entry of %s still shows an earlier output", entry.PodName)
 			}
 		}
 	})

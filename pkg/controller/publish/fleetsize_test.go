@@ -10,14 +10,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 )
 
-// etcdLimit is what etcd takes of a request by default.
+// etcdLimit is etcd's default request size limit.
 const etcdLimit = 1536 << 10
 
-// manyPods are named as a Deployment names them, with UIDs of full length.
+// manyPods returns n pods with Deployment-style names and full-length UIDs.
 func manyPods(n int) (names []string, living map[string]string) {
 	living = map[string]string{}
 	for i := range n {
@@ -34,35 +34,38 @@ func fullStatus(o *checkpoint.Output, pod, uid string) v1alpha1.PodDeploymentSta
 	return entry
 }
 
-func storedBytes(t *testing.T, api *server, key objectKey) int {
+func storedBytes(t *testing.T, api *testServer, key objectKey) int {
 	t.Helper()
 	raw, err := json.Marshal(api.stored(key))
 	must(t, err)
 	return len(raw)
 }
 
-// TestP17cdeThreeHundredPodsAcknowledgeOneCheckpoint: each pod adds the same number of bytes, so
-// eight are served and the size of three hundred is reckoned: the applies of a
-// fleet cost the server the square of its size, and this test a minute.
-func TestP17cdeThreeHundredPodsAcknowledgeOneCheckpoint(t *testing.T) {
+// Every pod adds the same number of bytes, so this test applies eight entries and extrapolates to
+// 300. Applying all of them would take a minute, because the server's cost grows with the square
+// of the fleet size.
+//
+// The public issues kubernetes/kubernetes #107233 and helm/helm #8281 describe objects that
+// outgrow etcd's limit.
+func TestPodStatus_ThreeHundredPodsFitInObjects(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, served = 300, 8
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
-		o := output(t, "global\n"+noise(64<<10), map[string]string{"maps/hosts.map": noise(64 << 10)})
+		o := newOutput(t, "global\n"+randomText(64<<10), map[string]string{"maps/hosts.map": randomText(64 << 10)})
 		names, living := manyPods(pods)
-		r.Pods(living)
-		r.Accepted(o, 1)
+		r.SetPods(living)
+		r.EnqueueOutput(o, 1)
 		for _, pod := range names {
-			r.Deployed(o, 1, entryFor(o, pod))
+			r.EnqueueReceipt(o, 1, entryFor(o, pod))
 		}
 		time.Sleep(time.Second)
-		mapKey := mapOf(api)
+		mapKey := ordinaryMapKey(api)
 		empty := map[objectKey]int{ordinaryKey: storedBytes(t, api, ordinaryKey), mapKey: storedBytes(t, api, mapKey)}
 		for _, pod := range names[:served] {
-			r.PodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -72,9 +75,9 @@ func TestP17cdeThreeHundredPodsAcknowledgeOneCheckpoint(t *testing.T) {
 			if was, carries := empty[key]; carries {
 				perPod := (size - was + served - 1) / served
 				size = was + pods*perPod
-				t.Logf("%s: %d bytes a pod, %d bytes with %d pods", key.kind, perPod, size, pods)
+				t.Logf("%s: %d bytes per pod, %d bytes with %d pods", key.kind, perPod, size, pods)
 				if bound := entryBytes(fullStatus(o, names[0], living[names[0]])); perPod > bound {
-					t.Errorf("%s: %d bytes a pod, reckoned with %d", key.kind, perPod, bound)
+					t.Errorf("%s: %d bytes per pod, but entryBytes() = %d", key.kind, perPod, bound)
 				}
 			}
 			if size >= etcdLimit/2 {
@@ -84,11 +87,11 @@ func TestP17cdeThreeHundredPodsAcknowledgeOneCheckpoint(t *testing.T) {
 		if list, err := json.Marshal(read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.RetainedConfigs); err != nil || len(list) > 4000 {
 			t.Errorf("the pointer list takes %d bytes, error %v", len(list), err)
 		}
-		if got := valueOf(t, r.metrics.LargestObject); got < 64<<10 || valueOf(t, r.metrics.ObjectLimit) <= got {
-			t.Errorf("largest object %v of %v", got, valueOf(t, r.metrics.ObjectLimit))
+		if got := metricValue(t, r.metrics.LargestObject); got < 64<<10 || metricValue(t, r.metrics.ObjectLimit) <= got {
+			t.Errorf("largest_object_bytes = %v, want at least 64 KiB and less than the limit %v", got, metricValue(t, r.metrics.ObjectLimit))
 		}
 
-		r.Pods(map[string]string{names[7]: living[names[7]]})
+		r.SetPods(map[string]string{names[7]: living[names[7]]})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		wantEntries(t, api, names[7])
@@ -100,22 +103,22 @@ func TestP17cdeThreeHundredPodsAcknowledgeOneCheckpoint(t *testing.T) {
 	})
 }
 
-// A fleet may be larger than what an output leaves room for. Then entries are
-// left out, for a full object could not be changed any more.
-func TestEntriesNeverFillAnObject(t *testing.T) {
+// If the entries of all pods do not fit, some are omitted, because an object at the size limit
+// could no longer be updated.
+func TestPodStatus_OmitsEntriesThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
-		o := site(t, "a")
+		o := sampleOutput(t, "a")
 		names, living := manyPods(15)
-		r.Pods(living)
+		r.SetPods(living)
 		r.deploy(o, 1)
 		time.Sleep(time.Second)
-		r.Publisher.statuses.room = 5 * entryBytes(fullStatus(o, names[0], living[names[0]]))
+		r.Publisher.statuses.budget = 5 * entryBytes(fullStatus(o, names[0], living[names[0]]))
 		for _, pod := range names {
-			r.PodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -123,16 +126,16 @@ func TestEntriesNeverFillAnObject(t *testing.T) {
 		if diff := cmp.Diff(names[:5], shown()); diff != "" {
 			t.Errorf("entries (-want +got):\n%s", diff)
 		}
-		if hidden := valueOf(t, r.metrics.HiddenPods); hidden != 10 {
+		if hidden := metricValue(t, r.metrics.HiddenPods); hidden != 10 {
 			t.Errorf("%v pods are without an entry, want 10", hidden)
 		}
-		// The first five end, and the next five get their places.
+		// Delete the first five pods, which makes room for the next five.
 		for _, pod := range names[:5] {
 			delete(living, pod)
 		}
-		r.Pods(living)
+		r.SetPods(living)
 		for _, pod := range names[5:] {
-			r.PodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -144,24 +147,24 @@ func TestEntriesNeverFillAnObject(t *testing.T) {
 
 func podsOf(cfg *v1alpha1.HAProxyCfg) []string { return names(cfg.Status.DeployedToPods) }
 
-func TestEveryOutputThatIsLetThroughHasRoomForThreeHundredPods(t *testing.T) {
+func TestEncode_ReservesSpaceForThreeHundredPods(t *testing.T) {
 	t.Parallel()
-	entry := fullStatus(site(t, "a"), strings.Repeat("n", 63), strings.Repeat("u", 36))
-	if size := 300 * entryBytes(entry); size > fleetRoom {
-		t.Errorf("300 pods take %d bytes, room is %d", size, fleetRoom)
+	entry := fullStatus(sampleOutput(t, "a"), strings.Repeat("n", 63), strings.Repeat("u", 36))
+	if size := 300 * entryBytes(entry); size > reservedPodEntryBytes {
+		t.Errorf("300 pods take %d bytes, but only %d are reserved", size, reservedPodEntryBytes)
 	}
 	for _, tc := range []struct {
 		name string
 		o    *checkpoint.Output
 	}{
-		{name: "a large configuration", o: output(t, "global\n"+noise(1200*1000), nil)},
-		{name: "a large file", o: output(t, "global\n", map[string]string{"files/a.http": noise(1200 * 1000)})},
-		{name: "a Secret, which carries no entries", o: output(t, "global\n", map[string]string{"ssl/a.pem": noise(1000 * 1000)})},
+		{name: "a large configuration", o: newOutput(t, "global\n"+randomText(1200*1000), nil)},
+		{name: "a large file", o: newOutput(t, "global\n", map[string]string{"files/a.http": randomText(1200 * 1000)})},
+		{name: "a Secret, which carries no entries", o: newOutput(t, "global\n", map[string]string{"ssl/a.pem": randomText(1000 * 1000)})},
 	} {
 		e, err := encode(tc.o, testSettings())
 		must(t, err)
-		if e.entryRoom < fleetRoom {
-			t.Errorf("%s leaves %d bytes for entries, want %d", tc.name, e.entryRoom, fleetRoom)
+		if e.podEntryBudget < reservedPodEntryBytes {
+			t.Errorf("%s leaves %d bytes for entries, want %d", tc.name, e.podEntryBudget, reservedPodEntryBytes)
 		}
 	}
 }

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// TestMain lets the compressor make its channels outside of every bubble, since
-// one bubble may not use another's.
+// TestMain initializes the compressor outside any synctest bubble. The compressor creates its
+// channels on first use, and a channel from one bubble cannot be used in another.
 func TestMain(m *testing.M) {
-	text, packed := checkpoint.Store([]byte(strings.Repeat("a", 1<<10)), 1)
-	if _, err := checkpoint.Load(text, packed, nil); err != nil {
+	text, packed := checkpoint.EncodeContent([]byte(strings.Repeat("a", 1<<10)), 1)
+	if _, err := checkpoint.DecodeContent(text, packed, nil); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())

@@ -2,14 +2,15 @@ package publish
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Metrics are the numbers an operator watches publication by.
+// Metrics holds the Prometheus metrics of publication. All terms of a process share them.
 type Metrics struct {
 	Publishes, Collected                                *prometheus.CounterVec
 	LargestObject, ObjectLimit, Pointers, HiddenPods    prometheus.Gauge
 	DroppedPointers, DroppedReceipts, Damaged, Repaired prometheus.Counter
 }
 
-// NewMetrics makes and registers them.
+// NewMetrics creates the metrics and registers them with reg. It panics if they are already
+// registered.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	opts := func(name, help string) prometheus.Opts {
 		return prometheus.Opts{Namespace: "holdfast", Subsystem: "controller", Name: name, Help: help}
@@ -22,18 +23,18 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 	m := &Metrics{
 		Publishes: prometheus.NewCounterVec(prometheus.CounterOpts(opts("publishes_total",
-			"Publications by what (output, checkpoint, status) and outcome: stored, unchanged, blocked, fenced, refused or failed.")),
+			"Number of publication attempts, by what was published (output, checkpoint or status) and by outcome (stored, unchanged, blocked, fenced, refused or failed).")),
 			[]string{"what", "outcome"}),
 		Collected: prometheus.NewCounterVec(prometheus.CounterOpts(opts("collected_objects_total",
-			"Stored objects deleted because nothing references them, by kind.")), []string{"kind"}),
-		LargestObject:   gauge("largest_object_bytes", "Stored size of the largest object of the newest accepted output."),
-		ObjectLimit:     gauge("object_limit_bytes", "Stored size at which an object is refused before anything is applied."),
-		Pointers:        gauge("checkpoint_pointers", "Checkpoints that the ordinary output points at."),
-		HiddenPods:      gauge("pods_without_entry", "Living pods whose status entries do not fit into the stored objects."),
-		DroppedPointers: counter("checkpoint_pointers_dropped_total", "Checkpoints that a pod still reports and that had no room in the pointer list."),
-		DroppedReceipts: counter("receipts_dropped_total", "Receipts of superseded outputs that made room for newer ones before they were stored."),
-		Damaged:         counter("checkpoints_damaged_total", "Promoted checkpoints that the leader found changed or deleted by another client."),
-		Repaired:        counter("checkpoints_repaired_total", "Damaged checkpoints that the leader published again."),
+			"Number of objects that were deleted because nothing references them, by kind.")), []string{"kind"}),
+		LargestObject:   gauge("largest_object_bytes", "Stored size in bytes of the largest object of the most recently measured output."),
+		ObjectLimit:     gauge("object_limit_bytes", "Maximum stored size in bytes of an object. An output with a larger object is rejected before it is deployed."),
+		Pointers:        gauge("checkpoint_pointers", "Number of checkpoint pointers in status.retainedConfigs of the ordinary output."),
+		HiddenPods:      gauge("pods_without_entry", "Number of pods that are omitted from status.deployedToPods because of the object size limit."),
+		DroppedPointers: counter("checkpoint_pointers_dropped_total", "Number of checkpoints that were dropped from the full pointer list although a pod still reported them."),
+		DroppedReceipts: counter("receipts_dropped_total", "Number of receipts for superseded outputs that were dropped from the full queue before their checkpoint was stored."),
+		Damaged:         counter("checkpoints_damaged_total", "Number of times that the leader found a promoted checkpoint modified or deleted by another client."),
+		Repaired:        counter("checkpoints_repaired_total", "Number of damaged checkpoints that the leader repaired by publishing them again."),
 	}
 	m.ObjectLimit.Set(maxObjectBytes)
 	reg.MustRegister(m.Publishes, m.LargestObject, m.ObjectLimit, m.Pointers, m.DroppedPointers,
@@ -41,7 +42,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-// What was published.
+// Values of the "what" label of Metrics.Publishes.
 const (
 	whatOutput     = "output"
 	whatCheckpoint = "checkpoint"

@@ -2,4 +2,4 @@
 
 package publish
 
-const thin = false
+const raceEnabled = false

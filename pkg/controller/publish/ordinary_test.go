@@ -4,24 +4,26 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-func TestUnchangedFilesKeepTheirObjectsAndClaims(t *testing.T) {
+func TestOrdinary_UnchangedFilesAreNotRewritten(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	secrets, maps := api.names(v1alpha1.KindSecret), api.names(v1alpha1.KindMapFile)
 	before := read[corev1.Secret](api, objectKey{v1alpha1.KindSecret, secrets[0]})
-	must(t, p.outputNow(t, site(t, "b")))
+	must(t, p.outputNow(t, sampleOutput(t, "b")))
 	if diff := cmp.Diff(secrets, api.names(v1alpha1.KindSecret)); diff != "" {
 		t.Errorf("Secrets (-want +got):\n%s", diff)
 	}
@@ -29,19 +31,19 @@ func TestUnchangedFilesKeepTheirObjectsAndClaims(t *testing.T) {
 		t.Errorf("an unchanged Secret was written:\n%s", cmp.Diff(before, after))
 	}
 	if now := api.names(v1alpha1.KindMapFile); len(now) != 1 || now[0] == maps[0] {
-		t.Errorf("maps are %v, were %v, want one new", now, maps)
+		t.Errorf("maps = %v, previously %v, want one new map", now, maps)
 	}
 }
 
-func TestARepublishRepairsWhatWasChangedOrDeleted(t *testing.T) {
+func TestOrdinary_RepublishRepairsModifiedObjects(t *testing.T) {
 	t.Parallel()
-	changes := map[string]func(api *server){
-		"a map's entries": func(api *server) {
+	changes := map[string]func(api *testServer){
+		"map entries modified": func(api *testServer) {
 			edit(api, objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]}, func(o *v1alpha1.HAProxyMapFile) {
 				o.Spec.Entries = "other backend\n"
 			})
 		},
-		"a certificate's bytes alone": func(api *server) {
+		"certificate modified with checksum unchanged": func(api *testServer) {
 			for _, name := range api.names(v1alpha1.KindSecret) {
 				edit(api, objectKey{v1alpha1.KindSecret, name}, func(o *corev1.Secret) {
 					for key := range o.Data {
@@ -52,46 +54,46 @@ func TestARepublishRepairsWhatWasChangedOrDeleted(t *testing.T) {
 				})
 			}
 		},
-		"an owner": func(api *server) {
+		"owner removed": func(api *testServer) {
 			edit(api, objectKey{v1alpha1.KindCRTListFile, api.names(v1alpha1.KindCRTListFile)[0]}, func(o *v1alpha1.HAProxyCRTListFile) {
 				o.OwnerReferences = nil
 			})
 		},
-		"a label, so that no list shows the file": func(api *server) {
+		"labels removed so that the file is not listed": func(api *testServer) {
 			edit(api, objectKey{v1alpha1.KindGeneralFile, api.names(v1alpha1.KindGeneralFile)[0]}, func(o *v1alpha1.HAProxyGeneralFile) {
 				o.Labels = nil
 			})
 		},
-		"a deleted file": func(api *server) {
+		"file deleted": func(api *testServer) {
 			api.remove(objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]})
 		},
-		"the configuration": func(api *server) {
+		"configuration modified": func(api *testServer) {
 			edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Spec.Content = "other" })
 		},
-		"the references": func(api *server) {
+		"references removed": func(api *testServer) {
 			edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.AuxiliaryFiles = nil })
 		},
 	}
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			api := newAPI(t)
-			p := newPublisher(api, &fence{})
-			must(t, p.outputNow(t, site(t, "a")))
-			want := contentOf(t, api)
+			p := newPublisher(api, &fakeFence{})
+			must(t, p.outputNow(t, sampleOutput(t, "a")))
+			want := storedContent(t, api)
 			change(api)
-			if cmp.Equal(want, contentOf(t, api)) {
-				t.Fatal("the change changed nothing")
+			if cmp.Equal(want, storedContent(t, api)) {
+				t.Fatal("the test case did not modify the stored content")
 			}
-			must(t, p.outputNow(t, site(t, "a")))
-			if diff := cmp.Diff(want, contentOf(t, api)); diff != "" {
+			must(t, p.outputNow(t, sampleOutput(t, "a")))
+			if diff := cmp.Diff(want, storedContent(t, api)); diff != "" {
 				t.Errorf("after the repair (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// contentOf is everything stored but versions, UIDs, claims and generations.
-func contentOf(t *testing.T, api *server) map[string]string {
+// storedContent returns all stored content except resourceVersions, UIDs, claims and generations.
+func storedContent(t *testing.T, api *testServer) map[string]string {
 	t.Helper()
 	content := map[string]string{}
 	for _, c := range api.children() {
@@ -109,53 +111,53 @@ func contentOf(t *testing.T, api *server) map[string]string {
 	return content
 }
 
-func TestAnObjectWithAnotherOwnerIsLeftAlone(t *testing.T) {
+func TestOrdinary_DoesNotModifyForeignObject(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences[0].UID = types.UID(api.other.UID) })
-	api.took()
-	if err := p.outputNow(t, site(t, "b")); !errors.Is(err, errForeign) {
+	api.takeRequests()
+	if err := p.outputNow(t, sampleOutput(t, "b")); !errors.Is(err, errForeignOwner) {
 		t.Errorf("publication over a foreign output = %v, want errForeign", err)
 	}
-	for _, r := range api.took() {
+	for _, r := range api.takeRequests() {
 		if r.writes() {
-			t.Errorf("wrote %+v", r)
+			t.Errorf("unexpected write: %+v", r)
 		}
 	}
 }
 
-func TestP61AnOwnerReferenceOfAnotherVersionIsOurs(t *testing.T) {
+func TestOrdinary_AcceptsOwnerWithOtherAPIVersion(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.OwnerReferences[0].APIVersion = v1alpha1.GroupName + "/v1" })
-	must(t, p.outputNow(t, site(t, "b")))
+	must(t, p.outputNow(t, sampleOutput(t, "b")))
 }
 
-func TestAFileThatIsBeingDeletedCannotSatisfyAPublication(t *testing.T) {
+func TestOrdinary_FailsWhileFileIsTerminating(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	key := objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]}
 	edit(api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = []string{"example.org/held"} })
 	api.remove(key)
-	if err := p.outputNow(t, site(t, "a")); !errors.Is(err, errTerminating) {
+	if err := p.outputNow(t, sampleOutput(t, "a")); !errors.Is(err, errTerminating) {
 		t.Errorf("publication = %v, want errTerminating", err)
 	}
 	edit(api, key, func(o *v1alpha1.HAProxyMapFile) { o.Finalizers = nil })
-	must(t, p.outputNow(t, site(t, "a")))
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 }
 
-// A collector that stops at each of its points while another publisher returns
-// to the earlier output (case P16 of docs/cases.md, ADR-0031's A to B to A).
-func TestReuseWinsAgainstADeletionThatIsUnderWay(t *testing.T) {
+// The A-to-B-to-A race from ADR-0031: a garbage collector pauses while another publisher returns
+// to the earlier output and reuses its file.
+func TestOrdinary_ReusedFileSurvivesConcurrentDeletion(t *testing.T) {
 	t.Parallel()
-	// At each point the request is a deletion's: before it, or before the read
-	// that its retry makes.
+	// Garbage collection pauses either before it deletes the file, or before it reads the file
+	// again to retry the deletion.
 	points := map[string]func(r request, deletes *int) bool{
 		"just before the delete": func(r request, _ *int) bool { return r.Verb == "delete" },
 		"between the delete and its retry": func(r request, deletes *int) bool {
@@ -168,14 +170,14 @@ func TestReuseWinsAgainstADeletionThatIsUnderWay(t *testing.T) {
 	for name, stopAt := range points {
 		t.Run(name, func(t *testing.T) {
 			api := newAPI(t)
-			collector, other := newPublisher(api, &fence{}), newPublisher(api, &fence{})
-			a := site(t, "a")
+			collector, other := newPublisher(api, &fakeFence{}), newPublisher(api, &fakeFence{})
+			a := sampleOutput(t, "a")
 			must(t, collector.outputNow(t, a))
 			mapOfA := api.names(v1alpha1.KindMapFile)[0]
 			deletes, stopped := 0, false
-			api.hooks(func(r request) error {
+			api.setHooks(func(r request) error {
 				if r.Verb == "delete" && name != "just before the delete" && deletes == 0 {
-					// A mere status write makes the first delete conflict.
+					// A status update makes the first delete conflict without changing the claim.
 					edit(api, objectKey{v1alpha1.KindMapFile, mapOfA}, func(o *v1alpha1.HAProxyMapFile) {
 						o.Status.DeployedToPods = []v1alpha1.PodDeploymentStatus{{PodName: "pod-1"}}
 					})
@@ -186,10 +188,10 @@ func TestReuseWinsAgainstADeletionThatIsUnderWay(t *testing.T) {
 				}
 				return nil
 			}, nil)
-			must(t, collector.outputNow(t, site(t, "b")))
-			api.hooks(nil, nil)
+			must(t, collector.outputNow(t, sampleOutput(t, "b")))
+			api.setHooks(nil, nil)
 			if !stopped {
-				t.Fatal("the collector never came to that point")
+				t.Fatal("the collector never reached the pause point")
 			}
 			if read[v1alpha1.HAProxyMapFile](api, objectKey{v1alpha1.KindMapFile, mapOfA}) == nil {
 				t.Error("the collector deleted a file that was claimed again")
@@ -198,14 +200,14 @@ func TestReuseWinsAgainstADeletionThatIsUnderWay(t *testing.T) {
 	}
 }
 
-func TestAStatusWriteDoesNotSaveAnUnreferencedFile(t *testing.T) {
+func TestOrdinary_DeletesUnreferencedFileAfterStatusConflict(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	mapOfA := objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]}
 	wrote := false
-	api.hooks(func(r request) error {
+	api.setHooks(func(r request) error {
 		if r.Verb == "delete" && !wrote {
 			wrote = true
 			edit(api, mapOfA, func(o *v1alpha1.HAProxyMapFile) {
@@ -214,33 +216,33 @@ func TestAStatusWriteDoesNotSaveAnUnreferencedFile(t *testing.T) {
 		}
 		return nil
 	}, nil)
-	must(t, p.outputNow(t, site(t, "b")))
+	must(t, p.outputNow(t, sampleOutput(t, "b")))
 	if read[v1alpha1.HAProxyMapFile](api, mapOfA) != nil {
-		t.Error("the file is still there")
+		t.Error("the unreferenced file was not deleted")
 	}
 }
 
-func TestATermThatEndsWritesNothingMore(t *testing.T) {
+func TestPublisher_StopsWritingWhenFenced(t *testing.T) {
 	t.Parallel()
 	for endAt := 1; ; endAt++ {
 		api := newAPI(t)
-		f := &fence{}
+		f := &fakeFence{}
 		p := newPublisher(api, f)
-		must(t, p.outputNow(t, site(t, "a")))
-		must(t, p.checkpointNow(t, site(t, "a")))
-		f.set(func(f *fence) { f.checks, f.endAt = 0, endAt })
-		api.took()
-		err := errors.Join(p.outputNow(t, site(t, "b")), p.checkpointNow(t, site(t, "b")))
+		must(t, p.outputNow(t, sampleOutput(t, "a")))
+		must(t, p.checkpointNow(t, sampleOutput(t, "a")))
+		f.set(func(f *fakeFence) { f.checks, f.endAt = 0, endAt })
+		api.takeRequests()
+		err := errors.Join(p.outputNow(t, sampleOutput(t, "b")), p.checkpointNow(t, sampleOutput(t, "b")))
 		writes := 0
-		for _, r := range api.took() {
+		for _, r := range api.takeRequests() {
 			if r.writes() {
 				writes++
 			}
 		}
 		if writes > endAt-1 {
-			t.Errorf("%d writes with %d passed checks", writes, endAt-1)
+			t.Errorf("%d writes after only %d successful Lease checks", writes, endAt-1)
 		}
-		pointers(t, api)
+		verifiedPointers(t, api)
 		if err == nil {
 			if endAt < 8 {
 				t.Errorf("only %d checks were made", endAt-1)
@@ -253,15 +255,35 @@ func TestATermThatEndsWritesNothingMore(t *testing.T) {
 	}
 }
 
-func TestAFileOfAnotherOwnerUnderOurLabelIsNotPruned(t *testing.T) {
+func TestOrdinary_DoesNotDeleteForeignFile(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fence{})
-	must(t, p.outputNow(t, site(t, "a")))
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.outputNow(t, sampleOutput(t, "a")))
 	key := objectKey{v1alpha1.KindMapFile, api.names(v1alpha1.KindMapFile)[0]}
 	edit(api, key, func(o *v1alpha1.HAProxyMapFile) { o.OwnerReferences[0].UID = types.UID(api.other.UID) })
-	must(t, p.outputNow(t, site(t, "b")))
+	must(t, p.outputNow(t, sampleOutput(t, "b")))
 	if read[v1alpha1.HAProxyMapFile](api, key) == nil {
 		t.Error("a file of another owner was deleted")
+	}
+}
+
+func TestOrdinary_IsRepairedWithinDriftInterval(t *testing.T) {
+	t.Parallel()
+	for drift, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, 0: verifyInterval, time.Hour: verifyInterval} {
+		synctest.Test(t, func(t *testing.T) {
+			api := newAPI(t)
+			p := newPublisher(api, &fakeFence{})
+			p.settings.DriftInterval = drift
+			go p.Run(t.Context())
+			p.EnqueueOutput(sampleOutput(t, "a"), 1)
+			time.Sleep(2 * receiptWait)
+			before := api.names(v1alpha1.KindMapFile)
+			api.remove(objectKey{v1alpha1.KindMapFile, before[0]})
+			time.Sleep(want)
+			if after := api.names(v1alpha1.KindMapFile); len(after) != len(before) {
+				t.Errorf("drift interval %s: got maps %v after %s, want %v", drift, after, want, before)
+			}
+		})
 	}
 }

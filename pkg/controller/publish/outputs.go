@@ -9,12 +9,12 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/record"
 )
 
-// getOutput reads an output live; nil does not exist.
+// getOutput reads a HAProxyCfg from the API server. It returns nil if the object does not exist.
 func (p *Publisher) getOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
 	c, err := p.clients.outputs.get(ctx, name)
 	if apierrors.IsNotFound(err) {
@@ -23,37 +23,38 @@ func (p *Publisher) getOutput(ctx context.Context, name string) (*v1alpha1.HAPro
 	if err != nil {
 		return nil, fmt.Errorf("read output %s: %w", name, err)
 	}
-	return c.output(), nil
+	return c.haproxyCfg(), nil
 }
 
-// usable requires an output to be the template's and not to be on its way out.
-func (p *Publisher) usable(cfg *v1alpha1.HAProxyCfg) error {
+// checkUsable returns an error if cfg is being deleted or the template is not its controller.
+func (p *Publisher) checkUsable(cfg *v1alpha1.HAProxyCfg) error {
 	if cfg.DeletionTimestamp != nil {
 		return fmt.Errorf("output %s: %w", cfg.Name, errTerminating)
 	}
 	if !isControlledBy(cfg, templateOwner(p.settings.Template)) {
-		return fmt.Errorf("output %s: %w", cfg.Name, errForeign)
+		return fmt.Errorf("output %s: %w", cfg.Name, errForeignOwner)
 	}
 	return nil
 }
 
-// ensureOutput makes the output's object what it should be, without its
-// status. current is what was read of it, nil if it does not exist.
+// ensureOutput creates or updates a HAProxyCfg, except for its status. current is the stored
+// object, or nil if there is none.
 func (p *Publisher) ensureOutput(ctx context.Context, current, want *v1alpha1.HAProxyCfg) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
-	c := &wantedObject{key: objectKey{kind: v1alpha1.KindCfg, name: want.Name}, want: want}
+	c := &desiredObject{key: objectKey{kind: v1alpha1.KindCfg, name: want.Name}, want: want}
 	if current != nil {
-		c.stored = p.clients.outputs.child(current)
+		c.stored = p.clients.outputs.wrap(current)
 	}
-	if wrote, err = c.due(); err != nil || !wrote {
+	if wrote, err = c.needsWrite(); err != nil || !wrote {
 		return current, false, err
 	}
-	if err := p.writeTogether(ctx, 1, func(int) error { return p.writeObject(ctx, c) }); err != nil {
+	if err := p.writeInBatches(ctx, 1, func(int) error { return p.writeObject(ctx, c) }); err != nil {
 		return nil, true, err
 	}
-	return c.stored.output(), true, nil
+	return c.stored.haproxyCfg(), true, nil
 }
 
-// changedField is the first field of the spec that differs, by decoded bytes.
+// changedField returns the path of the first spec field that differs, or "". Content is compared
+// after decompression.
 func changedField(current, want *v1alpha1.HAProxyCfg) string {
 	switch {
 	case current.Spec.Path != want.Spec.Path:
@@ -63,16 +64,17 @@ func changedField(current, want *v1alpha1.HAProxyCfg) string {
 	case current.Spec.RetainedPlan != want.Spec.RetainedPlan:
 		return "spec.retainedPlan"
 	}
-	stored, err := checkpoint.Load(current.Spec.Content, current.Spec.Compressed, nil)
-	wanted, wantedErr := checkpoint.Load(want.Spec.Content, want.Spec.Compressed, nil)
+	stored, err := checkpoint.DecodeContent(current.Spec.Content, current.Spec.Compressed, nil)
+	wanted, wantedErr := checkpoint.DecodeContent(want.Spec.Content, want.Spec.Compressed, nil)
 	if err != nil || wantedErr != nil || !bytes.Equal(stored, wanted) {
 		return "spec.content"
 	}
 	return ""
 }
 
-// updateStatus changes an output's status with the resourceVersion it was read
-// with: status written over another one's spec would bind the wrong set.
+// updateStatus applies change to a copy of current and writes the status if change returns true.
+// The write carries the resourceVersion of current, so references are never committed to a spec
+// that another writer has replaced.
 func (p *Publisher) updateStatus(ctx context.Context, current *v1alpha1.HAProxyCfg, change func(*v1alpha1.HAProxyCfg) bool) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	changed := current.DeepCopy()
 	if !change(changed) {
@@ -83,33 +85,33 @@ func (p *Publisher) updateStatus(ctx context.Context, current *v1alpha1.HAProxyC
 	}
 	updated, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
-		return nil, false, explain(err, "write the status of output %s", current.Name)
+		return nil, false, wrapWriteError(err, "write the status of output %s", current.Name)
 	}
-	return updated.output(), true, nil
+	return updated.haproxyCfg(), true, nil
 }
 
-// publishOrdinary stores an accepted output as the view of what is rendered:
-// one list per kind, then the object, its files, one status update that commits
-// the references, and only then the deletion of files that nothing names.
-func (p *Publisher) publishOrdinary(ctx context.Context, e *encoded) (changed bool, err error) {
+// publishOrdinary stores an accepted output as the ordinary output. It lists the files of each
+// kind, writes the HAProxyCfg, writes its files, and commits the references in one status update.
+// Only then does it delete unreferenced files.
+func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (changed bool, err error) {
 	want := buildOrdinary(e, p.settings.Template)
 	current, err := p.getOutput(ctx, want.Name)
 	if err != nil {
 		return false, err
 	}
-	found, err := list(ctx, p.clients.files, ordinaryLabels(want.Name).String())
+	found, err := listFiles(ctx, p.clients.files, ordinaryLabels(want.Name).String())
 	if err != nil {
 		return false, err
 	}
 	before := map[objectKey]bool{}
 	if current != nil {
-		before = referenced(current)
+		before = referencedObjects(current)
 	}
 	cfg, wrote, err := p.ensureOutput(ctx, current, want)
 	if err != nil {
 		return wrote, err
 	}
-	name := func(f *file) string {
+	name := func(f *encodedFile) string {
 		return checkpoint.OrdinaryChildName(f.Descriptor, f.checksum, cfg.Name, string(cfg.UID))
 	}
 	files, changed, err := p.ensureChildren(ctx, e, childSet{
@@ -120,8 +122,8 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encoded) (changed bo
 		return true, err
 	}
 	refs := e.references(cfg.Namespace, name)
-	// An output that changed without its files has its references already. Its
-	// generation is written by the promotion, or by the next look at it.
+	// If only the spec changed, the references are already correct and the status update is
+	// skipped. The promotion or the next periodic verification sets observedGeneration.
 	if changed = changed || wrote; !wrote || !reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs) {
 		cfg, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
 			return setReferences(c, refs)
@@ -130,12 +132,12 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encoded) (changed bo
 			return changed, err
 		}
 	}
-	p.statuses.published(e, files)
-	// The output's own files that were listed before the first write and that the
-	// committed references do not name go, those of older forms included.
-	want.Status.AuxiliaryFiles = refs // cfg may lack some that its definition does not know
-	named, self := referenced(want), outputOwner(cfg)
-	if err := p.deleteChildren(ctx, found, func(c *child) bool {
+	p.statuses.setPublished(e, cfg.UID, files)
+	// Delete the files that this HAProxyCfg owns but no longer references, including files in
+	// older formats. Only files that were listed before the first write are candidates.
+	want.Status.AuxiliaryFiles = refs // cfg may lack lists that an outdated CRD pruned.
+	named, self := referencedObjects(want), outputOwner(cfg)
+	if err := p.deleteChildren(ctx, found, func(c *storedObject) bool {
 		return !named[c.key()] && isControlledBy(c, self)
 	}); err != nil {
 		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
@@ -143,7 +145,8 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encoded) (changed bo
 	return changed, nil
 }
 
-// setReferences commits references, unless they are committed already.
+// setReferences sets the references and observedGeneration in cfg's status, and reports whether
+// that changed anything.
 func setReferences(cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences) bool {
 	if reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs) && cfg.Status.ObservedGeneration == cfg.Generation {
 		return false
@@ -153,10 +156,10 @@ func setReferences(cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferen
 	return true
 }
 
-// referenced are the objects that an output's committed references name.
-func referenced(cfg *v1alpha1.HAProxyCfg) map[objectKey]bool {
+// referencedObjects returns the objects that the references in cfg's status name.
+func referencedObjects(cfg *v1alpha1.HAProxyCfg) map[objectKey]bool {
 	named := map[objectKey]bool{}
-	if refs := record.Checkpoint(cfg).References; refs != nil {
+	if refs := convert.Checkpoint(cfg).References; refs != nil {
 		for _, ref := range refs.Lists {
 			named[objectKey{kind: ref.Kind, name: ref.Name}] = true
 		}

@@ -11,180 +11,225 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const (
-	// managerPrefix starts the field manager under which a pod's entries are
-	// applied, one a pod, so that each can be changed and removed alone.
+	// managerPrefix is the prefix of the field managers that apply pod entries. Each pod has its
+	// own manager, so its entry can be changed or removed independently.
 	managerPrefix = "haptic-pod-status-"
-	// maxManagerLength is the API server's limit.
+	// maxManagerLength is the API server's length limit for a field manager name.
 	maxManagerLength = 128
-	// maxAppliesPerStep bounds the entries written in one go: a large fleet must
-	// not keep a publication waiting.
+	// maxAppliesPerStep limits the status.deployedToPods entries written in one step, so that a
+	// large fleet does not delay publication.
 	maxAppliesPerStep = 64
-	// gatherTime is what entries wait for others: the pods of a fleet reload one
-	// after another, and some report it twice.
-	gatherTime = time.Second
-	// confirmedFor is how long one check of the Leases allows entries.
-	confirmedFor = time.Second
+	// entryBatchDelay is how long a new entry waits for others before it is written. The pods of a
+	// fleet reload one after another, and some report twice.
+	entryBatchDelay = time.Second
+	// leaseCheckValidity is how long status.deployedToPods may be written after checking that the
+	// term still holds both Leases.
+	leaseCheckValidity = time.Second
 )
 
-// errStepFull says that there are more entries than one step writes.
-var errStepFull = errors.New("more entries than one step writes")
+// errApplyLimit means that entries remain after maxAppliesPerStep writes.
+var errApplyLimit = errors.New("reached the limit of pod entry writes per step")
 
-// runStatuses applies entries, and in drift rounds removes those of gone pods and
-// compares what was applied with live objects. A failure leaves it due. It goes
-// on while rendering is blocked, since pods come and go then too, and makes way
-// for a flush at any moment.
-func (p *Publisher) runStatuses(ctx context.Context) time.Duration {
+// syncPodStatuses applies pending pod entries and returns the delay until it should run again. In
+// a resync, it also removes the entries of deleted pods and restores entries that differ from what
+// was applied. After a failure, the work stays pending.
+//
+// It also runs while rendering is blocked, because pods are still created and deleted. Flush can
+// interrupt it at any time.
+func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, now := p.statuses, time.Now()
 	p.mu.Lock()
-	flushing, waited := p.flushing, s.pending()
-	p.makeWay = cancel
-	s.take(p.entries, p.living)
+	flushing, wasPending := p.flushing, s.pending()
+	p.cancelEntryWrites = cancel
+	s.update(p.entries, p.pods)
 	p.entries = map[string]v1alpha1.PodDeploymentStatus{}
 	p.mu.Unlock()
-	if s.pending() && !waited && p.status.next.Before(now.Add(gatherTime)) {
-		p.status.next = now.Add(gatherTime)
+	if s.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
+		p.statusThrottle.next = now.Add(entryBatchDelay)
 	}
-	round := s.fleetChanged || len(s.entries) > 0 && now.Sub(s.compared) >= verifyInterval
-	switch wait := p.status.next.Sub(now); {
+	resync := s.fleetChanged || len(s.entries) > 0 && now.Sub(s.lastResync) >= verifyInterval
+	switch wait := p.statusThrottle.next.Sub(now); {
 	case flushing > 0:
-		return verifyInterval // the flush wakes the publisher
-	case !round && !s.pending():
-		return s.untilRound(now)
+		return verifyInterval // Flush wakes the publisher when it is done.
+	case !resync && !s.pending():
+		return s.untilResync(now)
 	case wait > 0:
 		return wait
 	}
-	err := p.applyEntries(ctx, round)
+	err := p.applyEntries(ctx, resync)
 	switch {
 	case ctx.Err() != nil || errors.Is(err, errNoOrdinary):
-		return verifyInterval // a flush or the publication of the output comes first
-	case errors.Is(err, errStepFull):
+		return verifyInterval // Wait for the flush, or for the ordinary output to be published.
+	case errors.Is(err, errApplyLimit):
 		return 0
 	case apierrors.IsConflict(err):
-		p.confirmed = time.Time{}
-		return gatherTime
+		p.lastLeaseCheck = time.Time{}
+		return entryBatchDelay
 	case err != nil:
-		p.status.settle(time.Now(), err, 0)
-		p.report(ctx, whatStatus, false, err)
-		return time.Until(p.status.next)
+		p.statusThrottle.record(time.Now(), err, 0)
+		p.recordResult(ctx, whatStatus, false, err)
+		return time.Until(p.statusThrottle.next)
 	}
-	p.status.settle(time.Now(), nil, 0)
-	if round {
-		s.compared, s.fleetChanged = time.Now(), false
+	p.statusThrottle.record(time.Now(), nil, 0)
+	if resync {
+		s.lastResync, s.fleetChanged = time.Now(), false
+		s.resyncs++
 	}
-	return s.untilRound(time.Now())
+	return s.untilResync(time.Now())
 }
 
-// applyEntries writes the entries that are due on the output and, in a drift
-// round, all that it and its files do not show, at most as many as one step may.
-// Files wait for the round, so that a reload costs writes by pods alone, whatever
-// the number of files that changed.
-func (p *Publisher) applyEntries(ctx context.Context, round bool) error {
-	ordinary, err := p.readOrdinary(ctx)
+// applyEntries applies the pending entries to the ordinary output. In a resync, it also applies
+// every entry that is missing from the output or its files. It returns errApplyLimit if entries
+// remain after maxAppliesPerStep writes.
+//
+// Files are updated only in a resync, so that the number of writes per reload does not depend on
+// the number of changed files.
+func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
+	ordinary, err := p.readEntryOutput(ctx)
 	if err != nil {
 		return err
 	}
-	carriers := []*child{p.clients.outputs.child(ordinary)}
-	if round {
-		kinds := slices.DeleteFunc(slices.Clone(p.clients.files), func(k *kind) bool { return k.name == v1alpha1.KindSecret })
-		files, err := list(ctx, kinds, ordinaryLabels(ordinary.Name).String())
-		if err != nil {
-			return err
-		}
-		carriers = append(carriers, slices.DeleteFunc(files, func(c *child) bool { return !isControlledBy(c, outputOwner(ordinary)) })...)
-		p.statuses.forget(carriers)
-		if err := p.removeEntries(ctx, carriers); err != nil {
+	targets := []*storedObject{p.clients.outputs.wrap(ordinary)}
+	if resync {
+		targets = append(targets, p.readEntryFiles(ctx, ordinary)...)
+		p.statuses.pruneApplied(targets)
+		if err := p.removeEntries(ctx, targets); err != nil {
 			return err
 		}
 	}
-	shown := p.statuses.shown()
-	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(shown)))
-	room := maxAppliesPerStep
-	for _, on := range carriers {
-		for _, pod := range shown {
-			entry, wanted := p.statuses.missing(on, pod, ordinary.Spec.Checksum)
+	visible := p.statuses.visiblePods()
+	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(visible)))
+	remaining := maxAppliesPerStep
+	for _, target := range targets {
+		for _, pod := range visible {
+			entry, wanted := p.statuses.entryToApply(target, pod, ordinary.Spec.Checksum, resync)
 			if !wanted {
 				continue
 			}
-			if room--; room < 0 {
-				return errStepFull
+			if remaining--; remaining < 0 {
+				return errApplyLimit
 			}
-			if err := p.applyEntry(ctx, on, entry); err != nil {
+			if err := p.applyEntry(ctx, target, entry); err != nil {
 				return err
 			}
-			if on.kind == p.clients.outputs {
-				delete(p.statuses.due, pod)
+			if target.kind == p.clients.outputs {
+				delete(p.statuses.dirty, pod)
 			}
 		}
 	}
-	clear(p.statuses.due) // the rest are refused, or there is no room for them
+	clear(p.statuses.dirty) // The remaining entries were rejected or do not fit.
 	return nil
 }
 
-// removeEntries takes off the entries of pods that are gone. Checkpoints keep
-// theirs: a receipt is history. A fleet that is not known yet removes nothing.
-func (p *Publisher) removeEntries(ctx context.Context, carriers []*child) error {
-	if p.statuses.living == nil {
+// readEntryOutput returns the ordinary output. If the read fails, it returns an unread placeholder
+// for the output that this term last published, so that entries are still applied (ADR-0031).
+func (p *Publisher) readEntryOutput(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
+	name, published := checkpoint.OrdinaryName(p.settings.Template.Name), p.statuses.output
+	ordinary, err := p.getOutput(ctx, name)
+	switch {
+	case err != nil && published.uid != "":
+		p.recordResult(ctx, whatStatus, false, err)
+		return &v1alpha1.HAProxyCfg{ObjectMeta: metav1.ObjectMeta{Name: name, UID: published.uid}, Spec: v1alpha1.HAProxyCfgSpec{Checksum: published.checksum}}, nil
+	case err != nil:
+		return nil, err
+	case ordinary == nil:
+		return nil, errNoOrdinary
+	}
+	return ordinary, p.checkUsable(ordinary)
+}
+
+// readEntryFiles returns the ordinary output's files that have pod entries. For a kind that cannot
+// be listed, it returns unread placeholders for the files that this term last published.
+func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAProxyCfg) (files []*storedObject) {
+	for _, kind := range p.clients.files {
+		if kind.name == v1alpha1.KindSecret {
+			continue
+		}
+		listed, err := kind.list(ctx, ordinaryLabels(ordinary.Name).String())
+		if err != nil {
+			p.recordResult(ctx, whatStatus, false, fmt.Errorf("list %s objects: %w", kind.name, err))
+			files = append(files, p.statuses.unreadFiles(kind)...)
+			continue
+		}
+		files = append(files, slices.DeleteFunc(listed, func(c *storedObject) bool { return !isControlledBy(c, outputOwner(ordinary)) })...)
+	}
+	return files
+}
+
+// removeEntries removes the entries of deleted pods, and those that no longer fit, from targets.
+// It does nothing until the set of pods is known. Checkpoints are never targets, because a receipt
+// must outlive its pod.
+func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) error {
+	if p.statuses.pods == nil {
 		return nil
 	}
-	unwanted := p.statuses.unwanted()
-	carriers = slices.DeleteFunc(slices.Clone(carriers), func(c *child) bool { return !slices.ContainsFunc(*c.entries, unwanted) })
-	return p.writeTogether(ctx, len(carriers), func(i int) error {
-		c := carriers[i]
+	unwanted := p.statuses.removalFilter()
+	targets = slices.DeleteFunc(slices.Clone(targets), func(c *storedObject) bool { return !slices.ContainsFunc(*c.entries, unwanted) })
+	return p.writeInBatches(ctx, len(targets), func(i int) error {
+		c := targets[i]
 		written, err := c.setEntries(ctx, slices.DeleteFunc(slices.Clone(*c.entries), unwanted))
 		if err != nil {
-			return explain(err, "remove entries from %s %s", c.kind.name, c.GetName())
+			return wrapWriteError(err, "remove entries from %s %s", c.kind.name, c.GetName())
 		}
 		*c = *written
 		return nil
 	})
 }
 
-// applyEntry applies one entry and remembers what the object showed then. What
-// the API server refuses for good is logged and left.
-func (p *Publisher) applyEntry(ctx context.Context, on *child, entry v1alpha1.PodDeploymentStatus) error {
-	// Entries go out many at a time behind one check of the Leases, where any other
-	// write has its own. An entry names no file and moves no pointer, and it carries
-	// the version of its object: it loses against whatever a later term wrote there,
-	// and then the Leases are checked again.
-	if now := time.Now(); now.Sub(p.confirmed) >= confirmedFor {
+// applyEntry writes one entry with server-side apply and records the resulting state of the
+// object. A permanent rejection is logged and recorded, not returned.
+func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry v1alpha1.PodDeploymentStatus) error {
+	// Unlike other writes, entries share one Lease check for leaseCheckValidity. That is safe
+	// because an entry changes neither references nor pointers, and because it carries the
+	// object's resourceVersion. It conflicts with any write by a later term, and a conflict forces
+	// a new Lease check. An unread object has no resourceVersion, so it gets a check of its own.
+	if now := time.Now(); target.isUnread() || now.Sub(p.lastLeaseCheck) >= leaseCheckValidity {
 		if err := p.fence.Check(ctx); err != nil {
 			return err
 		}
-		p.confirmed = now
+		p.lastLeaseCheck = now
 	}
 	manager := managerOf(entry.PodName)
-	shown, err := on.apply(ctx, entryPatch(on, entry), manager)
-	known := applied{uid: on.GetUID(), entry: entry}
-	if err != nil {
-		err = explain(err, "apply the entry of pod %s to %s %s", entry.PodName, on.kind.name, on.GetName())
-		if !errors.Is(err, errRefused) {
+	updated, err := target.apply(ctx, entryPatch(target, entry), manager)
+	known := appliedEntry{uid: target.GetUID(), entry: entry, resync: p.statuses.resyncs}
+	if target.isUnread() && apierrors.IsNotFound(err) {
+		known.uid = "" // The next verification creates the object again.
+	} else if err != nil {
+		err = wrapWriteError(err, "apply the entry of pod %s to %s %s", entry.PodName, target.kind.name, target.GetName())
+		if !errors.Is(err, errRejected) {
 			return err
 		}
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()
-		klog.FromContext(ctx).Error(err, "The API server refused a pod's entry, will not retry")
-		known.refused = true
-	} else {
-		on.Object, known.managed = shown.Object, managedBy(shown, manager)
+		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
+		known.rejected = true
+	} else if known.managed = managedBy(updated, manager); !target.isUnread() {
+		target.Object = updated.Object
 	}
-	p.statuses.applied[appliedKey{pod: entry.PodName, object: on.key()}] = known
+	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = known
 	return nil
 }
 
-// entryPatch is the applied form of one entry. The API server does not compare
-// the UID when a status is applied, but it does compare the version, and that
-// keeps the entry off an object that was created again under the same name.
-func entryPatch(on *child, entry v1alpha1.PodDeploymentStatus) []byte {
+// entryPatch returns the server-side apply patch for one entry. The API server ignores the UID
+// when it applies a status, but it checks the resourceVersion. That keeps the entry off an object
+// that was recreated with the same name. An unread object has no resourceVersion to check.
+func entryPatch(target *storedObject, entry v1alpha1.PodDeploymentStatus) []byte {
+	metadata := map[string]any{"name": target.GetName(), "uid": target.GetUID()}
+	if !target.isUnread() {
+		metadata["resourceVersion"] = target.GetResourceVersion()
+	}
 	raw, err := json.Marshal(map[string]any{
-		"apiVersion": v1alpha1.SchemeGroupVersion.String(), "kind": on.kind.name,
-		"metadata": map[string]any{"name": on.GetName(), "uid": on.GetUID(), "resourceVersion": on.GetResourceVersion()},
+		"apiVersion": v1alpha1.SchemeGroupVersion.String(), "kind": target.kind.name,
+		"metadata": metadata,
 		"status":   map[string]any{"deployedToPods": []v1alpha1.PodDeploymentStatus{entry}},
 	})
 	if err != nil {

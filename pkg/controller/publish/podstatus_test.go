@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,11 +11,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 func statusFor(o *checkpoint.Output, pod string) v1alpha1.PodDeploymentStatus {
@@ -25,8 +27,8 @@ func statusFor(o *checkpoint.Output, pod string) v1alpha1.PodDeploymentStatus {
 	}
 }
 
-// fleet are pods with the UIDs of their entries.
-func fleet(pods ...string) map[string]string {
+// podUIDs maps pod names to the UIDs that entryFor gives them.
+func podUIDs(pods ...string) map[string]string {
 	living := map[string]string{}
 	for _, pod := range pods {
 		living[pod] = pod + "-uid"
@@ -34,29 +36,29 @@ func fleet(pods ...string) map[string]string {
 	return living
 }
 
-// reporting is a publisher whose pods have reported that they run a.
-func reporting(t *testing.T, pods ...string) (*running, *checkpoint.Output) {
+// startWithPods starts a publisher whose pods have all reported output "a".
+func startWithPods(t *testing.T, pods ...string) (*runningPublisher, *checkpoint.Output) {
 	t.Helper()
-	r, a := run(t, newAPI(t), &fence{}), site(t, "a")
-	r.Pods(fleet(pods...))
+	r, a := startPublisher(t, newAPI(t), &fakeFence{}), sampleOutput(t, "a")
+	r.SetPods(podUIDs(pods...))
 	r.deploy(a, 1)
 	for _, pod := range pods {
-		r.PodStatus(statusFor(a, pod))
+		r.EnqueuePodStatus(statusFor(a, pod))
 	}
 	time.Sleep(time.Second)
 	synctest.Wait()
-	r.api.took()
+	r.api.takeRequests()
 	return r, a
 }
 
-// mapOf is the key of the ordinary output's map.
-func mapOf(api *server) objectKey {
+// ordinaryMapKey returns the key of the ordinary output's map.
+func ordinaryMapKey(api *testServer) objectKey {
 	cfg := read[v1alpha1.HAProxyCfg](api, ordinaryKey)
 	return objectKey{v1alpha1.KindMapFile, cfg.Status.AuxiliaryFiles.MapFiles[0].Name}
 }
 
-// applies are the kinds of the objects that entries were applied to.
-func applies(requests []request) []string {
+// appliedKinds returns the sorted kinds of the objects to which entries were applied.
+func appliedKinds(requests []request) []string {
 	var kinds []string
 	for _, r := range requests {
 		if r.Verb == "apply" && !r.Failed {
@@ -67,73 +69,73 @@ func applies(requests []request) []string {
 	return kinds
 }
 
-func TestAnIdenticalReportIsAppliedToTheOutputAlone(t *testing.T) {
+func TestPodStatus_IdenticalReportUpdatesOnlyTheOutput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, a := reporting(t, "pod-1", "pod-2")
+		r, a := startWithPods(t, "pod-1", "pod-2")
 		defer r.stop()
 		wantEntries(t, r.api, "pod-1", "pod-2")
-		r.PodStatus(statusFor(a, "pod-1"))
+		r.EnqueuePodStatus(statusFor(a, "pod-1"))
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if diff := cmp.Diff([]string{v1alpha1.KindCfg}, applies(r.api.took())); diff != "" {
+		if diff := cmp.Diff([]string{v1alpha1.KindCfg}, appliedKinds(r.api.takeRequests())); diff != "" {
 			t.Errorf("applies of an identical report (-want +got):\n%s", diff)
 		}
 	})
 }
 
-// A drift round applies again exactly what an object no longer shows: the UID,
-// the entry and the pod's managed fields are compared.
-func TestADriftRoundAppliesAgainWhatDiffers(t *testing.T) {
+// A resync applies an entry again only if the object no longer shows it. It compares the UID, the
+// entry and the pod's managed fields.
+func TestPodStatus_ResyncReappliesChangedEntries(t *testing.T) {
 	t.Parallel()
 	dropFirst := func(entries []v1alpha1.PodDeploymentStatus) []v1alpha1.PodDeploymentStatus {
 		return slices.DeleteFunc(entries, func(e v1alpha1.PodDeploymentStatus) bool { return e.PodName == "pod-1" })
 	}
 	tests := []struct {
 		name   string
-		change func(t *testing.T, api *server)
+		change func(t *testing.T, api *testServer)
 		want   []string
 	}{
-		{name: "nothing", change: func(*testing.T, *server) {}},
-		{name: "an entry taken off a file", want: []string{v1alpha1.KindMapFile}, change: func(_ *testing.T, api *server) {
-			edit(api, mapOf(api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods = dropFirst(o.Status.DeployedToPods) })
+		{name: "no change", change: func(*testing.T, *testServer) {}},
+		{name: "entry removed from a file", want: []string{v1alpha1.KindMapFile}, change: func(_ *testing.T, api *testServer) {
+			edit(api, ordinaryMapKey(api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods = dropFirst(o.Status.DeployedToPods) })
 		}},
-		{name: "an entry taken off the output", want: []string{v1alpha1.KindCfg}, change: func(_ *testing.T, api *server) {
+		{name: "entry removed from the output", want: []string{v1alpha1.KindCfg}, change: func(_ *testing.T, api *testServer) {
 			edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) { o.Status.DeployedToPods = dropFirst(o.Status.DeployedToPods) })
 		}},
-		{name: "an entry changed on a file", want: []string{v1alpha1.KindMapFile}, change: func(_ *testing.T, api *server) {
-			edit(api, mapOf(api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods[0].Checksum = "other" })
+		{name: "entry modified on a file", want: []string{v1alpha1.KindMapFile}, change: func(_ *testing.T, api *testServer) {
+			edit(api, ordinaryMapKey(api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods[0].Checksum = "other" })
 		}},
-		{name: "the same entry taken over by another manager", want: []string{v1alpha1.KindMapFile}, change: func(t *testing.T, api *server) {
-			o := read[v1alpha1.HAProxyMapFile](api, mapOf(api))
+		{name: "entry taken over by another field manager", want: []string{v1alpha1.KindMapFile}, change: func(t *testing.T, api *testServer) {
+			o := read[v1alpha1.HAProxyMapFile](api, ordinaryMapKey(api))
 			entry := o.Status.DeployedToPods[0]
-			// First the pod's manager gives it up, then the other one has it alone.
-			on := api.clients(fakeapi.Admin).files[0].child(o)
-			_, err := on.apply(context.Background(), entryPatch(on, entry), "other-manager")
+			// Let another manager co-own the entry, then make the pod's manager release it.
+			target := api.clients(fakeapi.Admin).files[0].wrap(o)
+			_, err := target.apply(context.Background(), entryPatch(target, entry), "other-manager")
 			must(t, err)
-			on.Object = read[v1alpha1.HAProxyMapFile](api, on.key())
+			target.Object = read[v1alpha1.HAProxyMapFile](api, target.key())
 			other := entry
 			other.PodName = "pod-x"
-			_, err = on.apply(context.Background(), entryPatch(on, other), managerOf("pod-1"))
+			_, err = target.apply(context.Background(), entryPatch(target, other), managerOf("pod-1"))
 			must(t, err)
 		}},
-		{name: "a recreated file", want: []string{v1alpha1.KindMapFile, v1alpha1.KindMapFile}, change: func(_ *testing.T, api *server) {
-			api.remove(mapOf(api))
+		{name: "file recreated", want: []string{v1alpha1.KindMapFile, v1alpha1.KindMapFile}, change: func(_ *testing.T, api *testServer) {
+			api.remove(ordinaryMapKey(api))
 		}},
-		{name: "a change by another client", change: func(_ *testing.T, api *server) {
-			edit(api, mapOf(api), func(o *v1alpha1.HAProxyMapFile) { o.Labels["example.org/mine"] = "1" })
+		{name: "unrelated label added", change: func(_ *testing.T, api *testServer) {
+			edit(api, ordinaryMapKey(api), func(o *v1alpha1.HAProxyMapFile) { o.Labels["example.org/mine"] = "1" })
 		}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, _ := reporting(t, "pod-1", "pod-2")
+				r, _ := startWithPods(t, "pod-1", "pod-2")
 				defer r.stop()
 				tc.change(t, r.api)
 				time.Sleep(3 * time.Minute)
 				synctest.Wait()
-				if diff := cmp.Diff(tc.want, applies(r.api.took())); diff != "" {
-					t.Errorf("applies in the drift rounds (-want +got):\n%s", diff)
+				if diff := cmp.Diff(tc.want, appliedKinds(r.api.takeRequests())); diff != "" {
+					t.Errorf("applies during resyncs (-want +got):\n%s", diff)
 				}
 				wantEntries(t, r.api, "pod-1", "pod-2")
 			})
@@ -141,37 +143,37 @@ func TestADriftRoundAppliesAgainWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestDriftRoundsGoOnWhileRenderingIsBlocked(t *testing.T) {
+func TestPodStatus_ResyncRunsWhileBlocked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := reporting(t, "pod-1", "pod-2")
+		r, _ := startWithPods(t, "pod-1", "pod-2")
 		defer r.stop()
 		r.Block()
-		edit(r.api, mapOf(r.api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods = nil })
-		r.Pods(fleet("pod-2"))
+		edit(r.api, ordinaryMapKey(r.api), func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods = nil })
+		r.SetPods(podUIDs("pod-2"))
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
 		wantEntries(t, r.api, "pod-2")
 	})
 }
 
-func TestANewLeaderAppliesEverythingOnce(t *testing.T) {
+func TestPodStatus_NewLeaderAppliesAllEntriesOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, a := reporting(t, "pod-1", "pod-2")
+		r, a := startWithPods(t, "pod-1", "pod-2")
 		r.stop()
-		next := run(t, r.api, &fence{})
+		next := startPublisher(t, r.api, &fakeFence{})
 		defer next.stop()
-		next.Pods(fleet("pod-1", "pod-2"))
+		next.SetPods(podUIDs("pod-1", "pod-2"))
 		next.deploy(a, 1)
 		for range 3 {
-			next.PodStatus(statusFor(a, "pod-1"))
-			next.PodStatus(statusFor(a, "pod-2"))
+			next.EnqueuePodStatus(statusFor(a, "pod-1"))
+			next.EnqueuePodStatus(statusFor(a, "pod-2"))
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
 		counts := map[string]int{}
-		for _, kind := range applies(next.api.took()) {
+		for _, kind := range appliedKinds(next.api.takeRequests()) {
 			counts[kind]++
 		}
 		want := map[string]int{
@@ -183,19 +185,19 @@ func TestANewLeaderAppliesEverythingOnce(t *testing.T) {
 	})
 }
 
-func TestARecreatedObjectGetsNoEntryOfTheOldOne(t *testing.T) {
+func TestPodStatus_RecreatedObjectGetsNoStaleEntries(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, a := reporting(t, "pod-1")
+		r, a := startWithPods(t, "pod-1")
 		defer r.stop()
-		key := mapOf(r.api)
+		key := ordinaryMapKey(r.api)
 		o := read[v1alpha1.HAProxyMapFile](r.api, key)
 		r.api.remove(key)
 		o.ObjectMeta = metav1.ObjectMeta{Name: o.Name, Namespace: namespace, Labels: o.Labels, Annotations: o.Annotations, OwnerReferences: o.OwnerReferences}
 		o.Status = v1alpha1.AuxiliaryFileStatus{}
 		r.api.create(o)
-		r.Pods(fleet("pod-1", "pod-2"))
-		r.PodStatus(statusFor(a, "pod-2"))
+		r.SetPods(podUIDs("pod-1", "pod-2"))
+		r.EnqueuePodStatus(statusFor(a, "pod-2"))
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if got := read[v1alpha1.HAProxyMapFile](r.api, key).Status.DeployedToPods; len(got) > 0 {
@@ -207,21 +209,21 @@ func TestARecreatedObjectGetsNoEntryOfTheOldOne(t *testing.T) {
 	})
 }
 
-func TestEntriesOfGonePodsGoAndReceiptsStay(t *testing.T) {
+func TestPodStatus_RemovesDeletedPodsButKeepsReceipts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, a := reporting(t, "pod-1", "pod-2")
+		r, a := startWithPods(t, "pod-1", "pod-2")
 		defer r.stop()
 		step := func(living map[string]string, want ...string) {
 			t.Helper()
-			r.Pods(living)
+			r.SetPods(living)
 			time.Sleep(time.Second)
 			synctest.Wait()
 			wantEntries(t, r.api, want...)
 		}
-		step(fleet("pod-2"), "pod-2")
-		r.PodStatus(statusFor(a, "pod-1")) // a report that was under way
-		step(fleet("pod-2"), "pod-2")
+		step(podUIDs("pod-2"), "pod-2")
+		r.EnqueuePodStatus(statusFor(a, "pod-1")) // A report that was in flight when the pod was deleted.
+		step(podUIDs("pod-2"), "pod-2")
 		step(map[string]string{"pod-2": "another-uid"})
 		cfg := read[v1alpha1.HAProxyCfg](r.api, checkpointKey(t, r.api, 0))
 		if got := cfg.Status.DeployedToPods; len(got) != 1 || got[0].PodName != "pod-1" {
@@ -230,43 +232,43 @@ func TestEntriesOfGonePodsGoAndReceiptsStay(t *testing.T) {
 	})
 }
 
-func TestAnEntryThatIsRefusedForGoodHoldsUpNoOther(t *testing.T) {
+func TestPodStatus_RejectedEntryDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r, a := reporting(t, "pod-1")
+		r, a := startWithPods(t, "pod-1")
 		defer r.stop()
 		bad := statusFor(a, "pod-0")
 		bad.Mode = "unheard-of"
-		r.Pods(fleet("pod-0", "pod-1", "pod-2"))
-		r.PodStatus(bad)
-		r.PodStatus(statusFor(a, "pod-2"))
+		r.SetPods(podUIDs("pod-0", "pod-1", "pod-2"))
+		r.EnqueuePodStatus(bad)
+		r.EnqueuePodStatus(statusFor(a, "pod-2"))
 		time.Sleep(3 * time.Minute)
-		r.PodStatus(bad)
+		r.EnqueuePodStatus(bad)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		refused := 0
-		for _, q := range r.api.took() {
+		for _, q := range r.api.takeRequests() {
 			if q.Verb == "apply" && q.Failed {
 				refused++
 			}
 		}
 		if refused != 1 {
-			t.Errorf("%d refused applies, want 1", refused)
+			t.Errorf("%d rejected applies, want 1", refused)
 		}
-		// Its entries on files are in order.
+		// Check only the output: entries on files have no mode, so pod-0's are accepted there.
 		if got := names(read[v1alpha1.HAProxyCfg](r.api, ordinaryKey).Status.DeployedToPods); !slices.Equal(got, []string{"pod-1", "pod-2"}) {
-			t.Errorf("entries of %v", got)
+			t.Errorf("entries for %v, want pod-1 and pod-2", got)
 		}
 	})
 }
 
-func TestEntriesAreBounded(t *testing.T) {
+func TestTruncateEntry_LimitsErrorAndReasons(t *testing.T) {
 	t.Parallel()
 	long := v1alpha1.PodDeploymentStatus{PodName: "p", LastError: strings.Repeat("ü", 1000)}
 	for i := range 20 {
 		long.Reasons = append(long.Reasons, fmt.Sprint(i, strings.Repeat("r", 100)))
 	}
-	got := bounded(long)
+	got := truncateEntry(long)
 	if len(got.LastError) != maxErrorBytes || strings.Trim(got.LastError, "ü") != "" {
 		t.Errorf("error of %d bytes: %q", len(got.LastError), got.LastError)
 	}
@@ -275,23 +277,23 @@ func TestEntriesAreBounded(t *testing.T) {
 	}
 }
 
-func TestATermThatEndedAppliesNothing(t *testing.T) {
+func TestPodStatus_NotAppliedWhenFenced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := &fence{}
-		r := run(t, newAPI(t), f)
+		f := &fakeFence{}
+		r := startPublisher(t, newAPI(t), f)
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Second)
-		f.set(func(f *fence) { f.endAt = 1 })
-		r.api.took()
-		r.Pods(fleet("pod-1"))
-		r.PodStatus(statusFor(site(t, "a"), "pod-1"))
+		f.set(func(f *fakeFence) { f.endAt = 1 })
+		r.api.takeRequests()
+		r.SetPods(podUIDs("pod-1"))
+		r.EnqueuePodStatus(statusFor(sampleOutput(t, "a"), "pod-1"))
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range r.api.took() {
+		for _, q := range r.api.takeRequests() {
 			if q.writes() {
-				t.Errorf("wrote %+v", q)
+				t.Errorf("unexpected write: %+v", q)
 			}
 		}
 	})
@@ -306,14 +308,14 @@ func names(entries []v1alpha1.PodDeploymentStatus) []string {
 	return found
 }
 
-// wantEntries requires exactly these pods on the ordinary output and its map.
-func wantEntries(t *testing.T, api *server, pods ...string) {
+// wantEntries checks that the ordinary output and its map have entries for exactly these pods.
+func wantEntries(t *testing.T, api *testServer, pods ...string) {
 	t.Helper()
 	cfg := read[v1alpha1.HAProxyCfg](api, ordinaryKey)
 	if diff := cmp.Diff(pods, names(cfg.Status.DeployedToPods)); diff != "" {
 		t.Errorf("entries on the output (-want +got):\n%s", diff)
 	}
-	o := read[v1alpha1.HAProxyMapFile](api, mapOf(api))
+	o := read[v1alpha1.HAProxyMapFile](api, ordinaryMapKey(api))
 	if diff := cmp.Diff(pods, names(o.Status.DeployedToPods)); diff != "" {
 		t.Errorf("entries on %s (-want +got):\n%s", o.Name, diff)
 	}
@@ -321,5 +323,59 @@ func wantEntries(t *testing.T, api *server, pods ...string) {
 		if entry.Checksum != o.Spec.Checksum || entry.Mode != "" {
 			t.Errorf("entry on a file = %+v", entry)
 		}
+	}
+}
+
+// ADR-0031: a failed read must neither hold back entries nor hide a removed one.
+func TestPodStatus_FailedReadAppliesUnverified(t *testing.T) {
+	t.Parallel()
+	// More entries than one step may write.
+	var pods []string
+	for i := range maxAppliesPerStep + 1 {
+		pods = append(pods, fmt.Sprintf("pod-%02d", i))
+	}
+	for name, fails := range map[string]func(request) bool{
+		"another kind":    func(q request) bool { return q.Verb == "list" && q.Kind == v1alpha1.KindCRTListFile },
+		"the file's kind": func(q request) bool { return q.Verb == "list" && q.Kind == v1alpha1.KindMapFile },
+		"every kind":      func(q request) bool { return !q.writes() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pods := pods
+				if name != "every kind" {
+					pods = pods[:2]
+				}
+				r, a := startWithPods(t, pods...)
+				defer r.stop()
+				key := ordinaryMapKey(r.api)
+				r.api.setHooks(func(q request) error {
+					if q.Client != fakeapi.Admin && fails(q) {
+						return apierrors.NewInternalError(errors.New("the read failed"))
+					}
+					return nil
+				}, nil)
+				edit(r.api, key, func(o *v1alpha1.HAProxyMapFile) { o.Status.DeployedToPods = nil })
+				time.Sleep(verifyInterval + 5*time.Second)
+				synctest.Wait()
+				if got := read[v1alpha1.HAProxyMapFile](r.api, key).Status.DeployedToPods; len(got) != len(pods) {
+					t.Errorf("the map has %d entries after a resync, want %d", len(got), len(pods))
+				}
+
+				r.api.takeRequests()
+				failed := statusFor(a, pods[0])
+				failed.LastError = "new error"
+				r.EnqueuePodStatus(failed)
+				time.Sleep(2 * entryBatchDelay)
+				synctest.Wait()
+				if got := read[v1alpha1.HAProxyCfg](r.api, ordinaryKey).Status.DeployedToPods; !slices.ContainsFunc(got, func(e v1alpha1.PodDeploymentStatus) bool {
+					return e.LastError == failed.LastError
+				}) {
+					t.Error("the pod's new error was not written")
+				}
+				if diff := cmp.Diff([]string{v1alpha1.KindCfg}, appliedKinds(r.api.takeRequests())); diff != "" {
+					t.Errorf("applies between two resyncs (-want +got):\n%s", diff)
+				}
+			})
+		})
 	}
 }

@@ -9,37 +9,39 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/record"
 )
 
-// promote puts a verified checkpoint where its receipt belongs among the
-// pointers, in one status update of the ordinary output, and then collects what
-// no pointer names.
-func (p *Publisher) promote(ctx context.Context, by *retention) (changed bool, err error) {
-	cfg := by.checkpoint
-	// The intent is read with a check of the term, which this write needs too.
+// promote inserts a verified checkpoint into the pointer list in render order, with one status
+// update of the ordinary output. It then garbage collects unreferenced checkpoints and files.
+func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
+	cfg := pub.checkpoint
+	// Intent also checks the Leases, which the status update below requires.
 	intent, err := p.fence.Intent(ctx)
 	if err != nil {
 		return false, fmt.Errorf("promote checkpoint %s: read the intent: %w", cfg.Name, err)
 	}
-	previous, entries := record.Ordinary(by.ordinary)
-	keep := checkpoint.KeepRule{IntendedChecksum: intent.Checksum, Reported: p.reported(entries)}
+	previous, entries := convert.PointersAndPods(pub.ordinary)
+	keep := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	// The checkpoint takes its place in render order.
 	others := slices.DeleteFunc(slices.Clone(previous), func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
 	p.mu.Lock()
-	all := slices.Insert(others, p.receipts.position(others, by.receipt.sequence), pointer)
+	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
+	keep.Bases = maps.Clone(p.bases.pinned)
 	p.mu.Unlock()
+	if intent.Delta != nil {
+		keep.Bases[intent.Delta.Base.Checksum] = true
+	}
 	kept, dropped := checkpoint.NextPointers(all[0], all[1:], keep)
 	if changed = !slices.Equal(kept, previous); changed {
-		if err := p.writePointers(ctx, by.ordinary, kept); err != nil {
+		if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
 			return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
 		}
 		p.metrics.DroppedPointers.Add(float64(len(dropped)))
 		klog.FromContext(ctx).Info("Promoted a checkpoint", "checkpoint", klog.KObj(cfg), "checksum", cfg.Spec.Checksum, "pointers", len(kept))
-		p.collectDue = true
+		p.gcPending = true
 		select {
 		case p.Promoted <- struct{}{}:
 		default:
@@ -47,23 +49,26 @@ func (p *Publisher) promote(ctx context.Context, by *retention) (changed bool, e
 	}
 	p.metrics.Pointers.Set(float64(len(kept)))
 	p.mu.Lock()
-	p.receipts.promoted(by.receipt, cfg.Name, kept)
+	p.receipts.markPromoted(pub.receipt, cfg.Name, kept)
 	p.pointers = kept
+	if kept[0] == pointer {
+		p.setNewestBase(pub.receipt)
+	}
 	p.mu.Unlock()
-	p.repaired(ctx, by)
-	if !p.collectDue {
+	p.reportRepair(ctx, pub)
+	if !p.gcPending {
 		return changed, nil
 	}
-	if err := p.collect(ctx, kept, intent.Checksum, by.found); err != nil {
+	if err := p.collectGarbage(ctx, kept, intent.Checksum, pub.files); err != nil {
 		return changed, fmt.Errorf("collect checkpoints: %w", err)
 	}
-	p.collectDue = false
+	p.gcPending = false
 	return changed, nil
 }
 
-// reported are the checksums that pods report, those that are not written yet
-// included.
-func (p *Publisher) reported(entries []checkpoint.PodEntry) map[string]bool {
+// reportedChecksums returns the checksums that pods report, both in the stored entries and in
+// entries that have not been written yet.
+func (p *Publisher) reportedChecksums(entries []checkpoint.PodEntry) map[string]bool {
 	reported := map[string]bool{}
 	for _, entry := range entries {
 		reported[entry.Checksum] = true
@@ -91,26 +96,29 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	}
 	c, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
-		return explain(err, "write the pointers of output %s", ordinary.Name)
+		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
 	}
-	if !slices.Equal(c.output().Status.RetainedConfigs, changed.Status.RetainedConfigs) {
-		return fmt.Errorf("%w: HAProxyCfg/%s: status.retainedConfigs was not stored as it was written; see whether the definition of HAProxyCfg lacks it", errNotVerified, ordinary.Name)
+	if !slices.Equal(c.haproxyCfg().Status.RetainedConfigs, changed.Status.RetainedConfigs) {
+		return fmt.Errorf("%w: HAProxyCfg/%s: the API server did not store status.retainedConfigs as written; check that the HAProxyCfg CRD has this field", errNotVerified, ordinary.Name)
 	}
 	return nil
 }
 
-// collect deletes checkpoints that no pointer names, and then shared files that
-// no remaining checkpoint references. A complete checkpoint of the intended
-// output stays even without a pointer, as after a deletion of the list. Files
-// that a checkpoint of HAPTIC 0.5 or 0.6 owns go with their owner. The files come from the list made before
-// the references are read here, so that one created since is left for the next
-// time.
-func (p *Publisher) collect(ctx context.Context, pointers []checkpoint.Pointer, intended string, found []*child) error {
+// collectGarbage deletes the checkpoints that no pointer names, and then the shared files that no
+// remaining checkpoint references.
+//
+// A committed checkpoint of the intended output is kept even without a pointer, for example after
+// the pointer list was deleted. Files that a checkpoint from HAPTIC 0.5 or 0.6 owns are left to
+// the Kubernetes garbage collector.
+//
+// found must have been listed before this call reads the references. A file that was created in
+// between is then not a candidate until the next collection.
+func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Pointer, intended string, found []*storedObject) error {
 	stored, err := p.listCheckpoints(ctx)
 	if err != nil {
 		return err
 	}
-	if stored, err = p.withUnlisted(ctx, stored, pointers); err != nil {
+	if stored, err = p.templateCheckpoints(ctx, stored, pointers); err != nil {
 		return err
 	}
 	named := map[objectKey]bool{}
@@ -120,7 +128,7 @@ func (p *Publisher) collect(ctx context.Context, pointers []checkpoint.Pointer, 
 			if err := p.fence.Check(ctx); err != nil {
 				return err
 			}
-			gone, err := p.deleteChild(ctx, p.clients.outputs.child(cfg))
+			gone, err := p.deleteChild(ctx, p.clients.outputs.wrap(cfg))
 			if err != nil {
 				return err
 			}
@@ -132,22 +140,22 @@ func (p *Publisher) collect(ctx context.Context, pointers []checkpoint.Pointer, 
 			committed = false
 			continue
 		}
-		maps.Copy(named, referenced(cfg))
+		maps.Copy(named, referencedObjects(cfg))
 	}
 	if !committed {
-		// What that checkpoint will reference cannot be known yet.
-		klog.FromContext(ctx).V(2).Info("Kept shared files, because a checkpoint is not committed")
+		// It is not yet known which files the uncommitted checkpoint will reference.
+		klog.FromContext(ctx).V(2).Info("Skipped garbage collection of shared files because a checkpoint is not committed")
 		return nil
 	}
-	return p.deleteChildren(ctx, found, func(c *child) bool {
+	return p.deleteChildren(ctx, found, func(c *storedObject) bool {
 		return !named[c.key()] && p.isShared(c)
 	})
 }
 
-// withUnlisted leaves out what is not the template's and adds promoted
-// checkpoints that lost the label by which they are listed: their files must not
-// be taken for garbage.
-func (p *Publisher) withUnlisted(ctx context.Context, listed []*v1alpha1.HAProxyCfg, pointers []checkpoint.Pointer) ([]*v1alpha1.HAProxyCfg, error) {
+// templateCheckpoints returns the listed checkpoints that are promoted or that the template
+// controls. It adds promoted checkpoints that the list missed because they lost their label, so
+// that their files are not garbage collected.
+func (p *Publisher) templateCheckpoints(ctx context.Context, listed []*v1alpha1.HAProxyCfg, pointers []checkpoint.Pointer) ([]*v1alpha1.HAProxyCfg, error) {
 	var all []*v1alpha1.HAProxyCfg
 	known := map[string]bool{}
 	for _, cfg := range listed {
@@ -171,17 +179,17 @@ func (p *Publisher) withUnlisted(ctx context.Context, listed []*v1alpha1.HAProxy
 	return all, nil
 }
 
-// isCommitted tells whether a checkpoint's references are known. A list of a
-// later release may reference any file, so with one they are not.
+// isCommitted reports whether all references of cfg are known. They are not if the status has a
+// reference list from a later release, which could name any file.
 func isCommitted(cfg *v1alpha1.HAProxyCfg) bool {
 	refs := cfg.Status.AuxiliaryFiles
 	return refs != nil && refs.SetID == cfg.Annotations[v1alpha1.AnnotationAuxiliarySetID] && len(refs.Unsupported) == 0
 }
 
-// isShared tells whether an object is one that this template's checkpoints share:
-// labelled for the template, and owned by it and by nothing else.
-func (p *Publisher) isShared(c *child) bool {
+// isShared reports whether c is a file that this template's checkpoints share. Such a file has the
+// template's label, and the template is its only owner.
+func (p *Publisher) isShared(c *storedObject) bool {
 	owners := c.GetOwnerReferences()
-	return len(owners) == 1 && isSame(&owners[0], templateOwner(p.settings.Template)) &&
+	return len(owners) == 1 && isSameOwner(&owners[0], templateOwner(p.settings.Template)) &&
 		c.GetLabels()[v1alpha1.LabelRetainedFor] == p.settings.Template.UID
 }

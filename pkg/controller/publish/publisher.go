@@ -14,17 +14,23 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// Publisher publishes for one term. Its queues are bounded: the newest accepted
-// output, one receipt for each of a few outputs, and one entry per living pod.
-// None of its methods but Run and Flush blocks.
+// Publisher publishes outputs, checkpoints and pod entries for one term.
+//
+// Its queues are bounded: it holds the newest accepted output, one receipt each for a limited
+// number of outputs, and one entry per pod. Its methods are safe for concurrent use. Only Run and
+// Flush block.
 type Publisher struct {
-	// Promoted holds at most one notice that another checkpoint was promoted.
+	// Promoted receives a signal when the pointer list changes. It buffers one signal, and further
+	// signals are dropped while that one is pending.
 	Promoted chan struct{}
+	// BaseChanged receives a signal when PinNewestBase would return another checkpoint. It buffers
+	// one signal.
+	BaseChanged chan struct{}
 
 	settings Settings
 	clients  Clients
@@ -33,114 +39,128 @@ type Publisher struct {
 	metrics  *Metrics
 
 	wake chan struct{}
-	// busy is held for a step of Run, or for a flush.
+	// busy is held during a step of Run and during Flush.
 	busy *semaphore.Weighted
 
-	// prepared is the output that was encoded last.
-	prepared atomic.Pointer[encoded]
+	// lastEncoded caches the most recently encoded output.
+	lastEncoded atomic.Pointer[encodedOutput]
 
 	mu sync.Mutex
-	// accepted is the newest by render order.
+	// accepted is the newest accepted output in render order.
 	accepted *acceptedOutput
-	receipts receipts
-	// pointers are the committed ones, as this term saw them last.
+	receipts receiptQueue
+	bases    baseState
+	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
 	entries  map[string]v1alpha1.PodDeploymentStatus
-	// living is nil until the fleet is known.
-	living  map[string]string
+	// pods maps pod names to UIDs. It is nil until SetPods is called.
+	pods    map[string]string
 	blocked bool
-	// interrupt cancels the publication under way, if there is one.
-	interrupt context.CancelCauseFunc
-	// flushing counts the flushes that wait or run, and makeWay ends the
-	// writes of per-pod entries for them.
-	flushing int
-	makeWay  context.CancelFunc
+	// cancelPublication cancels the publication in progress, if any.
+	cancelPublication context.CancelCauseFunc
+	// flushing counts the Flush calls that are waiting or running. They call cancelEntryWrites to
+	// interrupt the writing of pod entries.
+	flushing          int
+	cancelEntryWrites context.CancelFunc
 
-	// The rest belongs to the holder of busy.
-	statuses                   *statuses
-	output, checkpoint, status slot
-	// outputDone was published last, and outputRefused is what the API server
-	// refused for good.
-	outputDone    *acceptedOutput
-	outputRefused outputKey
-	// confirmed is when the Leases last allowed per-pod entries.
-	confirmed time.Time
-	// collectDue says that unreferenced objects may be there.
-	collectDue bool
-	// damage is what was reported last as damaged, until it is repaired.
+	// The remaining fields are guarded by busy.
+	statuses                                           *podStatusTracker
+	outputThrottle, checkpointThrottle, statusThrottle throttle
+	// baseThrottle paces the verification of the newest checkpoint while it is the base of a delta.
+	baseThrottle throttle
+	// publishedOutput is the output that was last published successfully. rejectedOutput is the
+	// last output that was rejected permanently.
+	publishedOutput *acceptedOutput
+	rejectedOutput  checkpoint.OutputID
+	// lastLeaseCheck is when the Leases were last checked before writing status.deployedToPods.
+	lastLeaseCheck time.Time
+	// gcPending is true if unreferenced objects may exist.
+	gcPending bool
+	// damage is the damage that was last reported. A repair clears it.
 	damage damage
 }
 
 type acceptedOutput struct {
 	output   *checkpoint.Output
-	key      outputKey
+	key      checkpoint.OutputID
 	sequence uint64
-	// since is when it, or one shortly before, was accepted.
+	// since is when the wait for a receipt began (see receiptWait). Outputs that are accepted in
+	// quick succession inherit it from the first one.
 	since time.Time
 }
 
-// Sink takes what an operator must know of checkpoints. None of it blocks.
+// Sink receives the checkpoint events that an operator needs to see. Its methods must not block.
 type Sink interface {
-	// Damaged takes what was found wrong with a promoted checkpoint, and Repaired that
-	// it is sound again.
-	Damaged(note string)
-	Repaired(note string)
-	// Retained takes why what pods acknowledged cannot be retained, nil once it is.
-	Retained(err error)
+	// OnCheckpointDamaged reports that a promoted checkpoint was modified or deleted. stored is
+	// nil if its HAProxyCfg no longer exists.
+	OnCheckpointDamaged(stored *v1alpha1.HAProxyCfg, note string)
+	// OnCheckpointRepaired reports that a damaged checkpoint passes verification again.
+	OnCheckpointRepaired(stored *v1alpha1.HAProxyCfg, note string)
+	// OnCheckpointResult reports that an acknowledged output could not be stored as a checkpoint.
+	// A nil error clears the failure.
+	OnCheckpointResult(err error)
 }
 
-// New makes the publisher of a term.
+// New returns the Publisher for one term. It publishes nothing until Run or Flush is called.
 func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Metrics) *Publisher {
 	return &Publisher{
 		settings: settings, clients: clients, fence: fence, sink: sink, metrics: metrics,
-		Promoted: make(chan struct{}, 1), wake: make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
-		interrupt: func(error) {}, makeWay: func() {},
+		Promoted: make(chan struct{}, 1), BaseChanged: make(chan struct{}, 1), bases: baseState{pinned: map[string]bool{}},
+		wake: make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
+		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
 		entries: map[string]v1alpha1.PodDeploymentStatus{},
-		statuses: &statuses{
-			room: fleetRoom, entries: map[string]v1alpha1.PodDeploymentStatus{}, due: map[string]bool{}, applied: map[appliedKey]applied{},
+		statuses: &podStatusTracker{
+			budget: reservedPodEntryBytes, entries: map[string]v1alpha1.PodDeploymentStatus{}, dirty: map[string]bool{}, applied: map[appliedKey]appliedEntry{},
 		},
-		// What an earlier term left unreferenced is found once.
-		collectDue: true,
+		// Run garbage collection once at the start, because an earlier term may have left
+		// unreferenced objects.
+		gcPending: true,
 	}
 }
 
-// Accepted queues an output that is the intent by now. Only the newest by render
-// order is published.
-func (p *Publisher) Accepted(o *checkpoint.Output, sequence uint64) {
-	key := keyOf(o)
-	p.change(func() {
+// EnqueueOutput queues an output for publication. The output must already be recorded as the
+// intent. sequence is its position in render order, and only the output with the highest sequence
+// is published.
+func (p *Publisher) EnqueueOutput(o *checkpoint.Output, sequence uint64) {
+	key := o.ID()
+	p.updateAndWake(func() {
 		if p.accepted == nil || sequence > p.accepted.sequence {
 			since := time.Now()
-			if last := p.accepted; last != nil && since.Sub(last.since) < podsFirst {
-				since = last.since // many in a row wait no longer than one
+			if last := p.accepted; last != nil && since.Sub(last.since) < receiptWait {
+				since = last.since // A burst of outputs must not extend the wait.
 			}
 			p.accepted = &acceptedOutput{output: o, key: key, sequence: sequence, since: since}
+			if until := p.bases.deferUntil(time.Now(), p.settings.Interval); !until.IsZero() {
+				p.bases.deferredSequence, p.bases.deferredUntil = sequence, until
+			}
 			p.receipts.intended = key
 		}
 	})
 }
 
-// Deployed queues a receipt. One that does not prove the output is ignored. One
-// for an older output than the newest acknowledged never becomes the newest; it
-// is stored only when the intent names it.
-func (p *Publisher) Deployed(o *checkpoint.Output, sequence uint64, entry checkpoint.PodEntry) {
-	key := keyOf(o)
-	if !entry.Confirms(key.checksum, key.planID) {
+// EnqueueReceipt queues a pod's receipt, so that the output is stored as a checkpoint. It ignores
+// an entry that does not prove that the pod runs the output.
+//
+// sequence is the output's position in render order. A late receipt for an older output never
+// displaces the newest checkpoint, and is stored only if the intent names that output.
+func (p *Publisher) EnqueueReceipt(o *checkpoint.Output, sequence uint64, entry checkpoint.PodEntry) {
+	key := o.ID()
+	if !entry.Confirms(key.Checksum, key.PlanID) {
 		return
 	}
-	p.change(func() {
-		dropped := p.receipts.put(receipt{output: o, key: key, sequence: sequence, entry: entry})
+	p.updateAndWake(func() {
+		dropped := p.receipts.add(receipt{output: o, key: key, sequence: sequence, entry: entry})
 		p.metrics.DroppedReceipts.Add(float64(dropped))
 	})
 }
 
-// Outcomes are what became of outputs, by checksum, as far as this term knows.
-func (p *Publisher) Outcomes() map[string]fencing.Outcome {
+// Outcomes returns, by checksum, the outputs that this term knows to be acknowledged or retained.
+func (p *Publisher) Outcomes() map[string]fencing.DeploymentOutcome {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	found := map[string]fencing.Outcome{}
+	found := map[string]fencing.DeploymentOutcome{}
 	for i := range p.receipts.queue {
-		found[p.receipts.queue[i].key.checksum] = fencing.OutcomeAcknowledged
+		found[p.receipts.queue[i].key.Checksum] = fencing.OutcomeAcknowledged
 	}
 	for _, pointer := range p.pointers {
 		found[pointer.Checksum] = fencing.OutcomeRetained
@@ -148,57 +168,68 @@ func (p *Publisher) Outcomes() map[string]fencing.Outcome {
 	return found
 }
 
-// PodStatus queues a pod's account of an output, failed attempts included.
-func (p *Publisher) PodStatus(entry v1alpha1.PodDeploymentStatus) {
-	entry = bounded(entry)
-	p.change(func() { p.entries[entry.PodName] = entry })
+// EnqueuePodStatus queues a pod's entry for status.deployedToPods. The entry may describe a failed
+// deployment. Long errors and reasons are truncated.
+func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus) {
+	entry = truncateEntry(entry)
+	p.updateAndWake(func() { p.entries[entry.PodName] = entry })
 }
 
-// Pods takes the whole fleet, pod names to UIDs. Entries of other pods are
-// removed.
-func (p *Publisher) Pods(living map[string]string) {
-	p.change(func() { p.living = maps.Collect(maps.All(living)) }) // not nil, even for none
+// SetPods sets the complete fleet, as a map from pod name to UID. The entries of all other pods
+// are removed.
+func (p *Publisher) SetPods(pods map[string]string) {
+	p.updateAndWake(func() { p.pods = maps.Collect(maps.All(pods)) }) // Never nil: nil means unknown.
 }
 
-// Block cancels the publication under way and starts no other until Unblock.
-// Receipts wait. Requests that the API server already took cannot be undone.
+// Block cancels the publication in progress and prevents new ones until Unblock is called.
+// Receipts stay queued. Requests that the API server has already accepted cannot be undone.
 func (p *Publisher) Block() {
-	p.change(func() {
+	p.updateAndWake(func() {
 		p.blocked = true
-		p.interrupt(errBlocked)
+		p.cancelPublication(errBlocked)
 	})
 }
 
-// Unblock lets publication go on with what is newest, also when the output is
-// the one that was there before.
+// Unblock resumes publication with the newest output and receipts, even if the output has not
+// changed since Block.
 func (p *Publisher) Unblock() {
-	p.change(func() { p.blocked = false })
+	p.updateAndWake(func() { p.blocked = false })
 }
 
-// Flush publishes the newest receipt and the one that the intent names at once,
-// past the throttle, and returns when they are stored. Per-pod entries make way
-// for it: a large fleet has more of them than a drain has seconds. While
-// rendering is blocked it publishes nothing. It retries until ctx ends, which
-// must be no later than the term does.
+// IsActive reports whether the publisher stores and verifies checkpoints. It does not while it is
+// blocked, or before the term has an output.
+func (p *Publisher) IsActive() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted != nil && !p.blocked
+}
+
+// Flush immediately publishes the newest receipt, the receipt that the intent names, and the
+// ordinary output, ignoring Settings.Interval. It interrupts the writing of pod entries, which for
+// a large fleet takes longer than a drain may.
+//
+// Flush retries until ctx is done, which must be no later than the end of the term. It returns an
+// error without retrying if publication is blocked, the term is fenced, or the API server rejects
+// an object permanently.
 func (p *Publisher) Flush(ctx context.Context) error {
-	p.change(func() {
+	p.updateAndWake(func() {
 		p.flushing++
-		p.makeWay()
+		p.cancelEntryWrites()
 	})
-	defer p.change(func() { p.flushing-- })
+	defer p.updateAndWake(func() { p.flushing-- })
 	if err := p.busy.Acquire(ctx, 1); err != nil {
 		return context.Cause(ctx)
 	}
 	defer p.busy.Release(1)
 	var last error
-	err := wait.PollUntilContextCancel(ctx, flushRetry, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextCancel(ctx, flushRetryDelay, true, func(ctx context.Context) (bool, error) {
 		last = p.flushOnce(ctx)
-		return last == nil || errors.Is(last, fencing.ErrFenced) || errors.Is(last, errRefused) || errors.Is(last, errBlocked), nil
+		return last == nil || errors.Is(last, fencing.ErrFenced) || errors.Is(last, errRejected) || errors.Is(last, errBlocked), nil
 	})
 	return cmp.Or(last, err)
 }
 
-func (p *Publisher) change(do func()) {
+func (p *Publisher) updateAndWake(do func()) {
 	p.mu.Lock()
 	do()
 	p.mu.Unlock()
@@ -208,52 +239,64 @@ func (p *Publisher) change(do func()) {
 	}
 }
 
-// Run publishes until ctx ends. It must be called once.
+// Run publishes until ctx is done. It must be called only once.
 func (p *Publisher) Run(ctx context.Context) {
 	for p.busy.Acquire(ctx, 1) == nil {
-		pause := p.step(ctx)
+		delay := p.step(ctx)
 		p.busy.Release(1)
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 	}
 }
 
-// Defaults of a template's publication settings.
+// Defaults for Settings.Interval and Settings.CompressionThreshold.
 const (
 	defaultInterval  = 10 * time.Second
 	defaultThreshold = 1 << 20
 )
 
-// verifyInterval is how often something published and unchanged is looked at
-// again, so that what was changed or deleted behind our back is repaired.
+// verifyInterval is how often published objects are verified, so that objects that other clients
+// modified or deleted are repaired.
 const verifyInterval = time.Minute
 
-// Fence is the term by which everything is published.
+// Fence is the leadership term that authorizes a Publisher's writes.
 type Fence interface {
-	// Check requires that the term holds both Leases.
+	// Check returns an error unless the term holds both Leases. The error wraps fencing.ErrFenced
+	// if the term has lost them.
 	Check(ctx context.Context) error
-	// Intent is the recorded intent, after a Check.
+	// Intent performs the same check as Check and returns the recorded intent.
 	Intent(ctx context.Context) (fencing.Intent, error)
 }
 
-// Settings are what a template says about publication.
+// Settings are the publication settings of a HAProxyTemplateConfig.
 type Settings struct {
 	Template checkpoint.Template
-	// CompressionThreshold in bytes: longer content is stored compressed. 0 never
-	// compresses.
+	// CompressionThreshold is the size in bytes above which content is stored compressed. 0
+	// disables compression.
 	CompressionThreshold int64
-	// Interval is the shortest time between two publications.
+	// Interval is the minimum time between two publications.
 	Interval time.Duration
+	// DriftInterval is the template's driftPreventionInterval, or 0 if it has none.
+	DriftInterval time.Duration
 }
 
-// SettingsFor reads a template's settings, with defaults.
+// refreshInterval returns how often the ordinary output is verified and repaired.
+func (s Settings) refreshInterval() time.Duration {
+	if s.DriftInterval <= 0 {
+		return verifyInterval
+	}
+	return min(s.DriftInterval, verifyInterval)
+}
+
+// SettingsFor returns the template's publication settings with defaults applied.
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig) Settings {
 	return Settings{
 		Template:             checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
 		CompressionThreshold: ptr.Deref(template.Spec.Controller.ConfigPublishing.CompressionThreshold, defaultThreshold),
 		Interval:             ptr.Deref(template.Spec.Dataplane.ConfigPublishInterval, metav1.Duration{Duration: defaultInterval}).Duration,
+		DriftInterval:        ptr.Deref(template.Spec.Dataplane.DriftPreventionInterval, metav1.Duration{}).Duration,
 	}
 }

@@ -11,83 +11,84 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
 )
 
-// running is a publisher whose loop runs in the bubble.
-type running struct {
+// runningPublisher is a Publisher whose Run loop runs in the test's synctest bubble.
+type runningPublisher struct {
 	*Publisher
-	api  *server
+	api  *testServer
 	stop func()
 }
 
-func run(t *testing.T, api *server, f Fence) *running {
+func startPublisher(t *testing.T, api *testServer, f Fence) *runningPublisher {
 	t.Helper()
-	ctx, cancel := context.WithCancel(quiet())
+	ctx, cancel := context.WithCancel(quietContext())
 	p := newPublisher(api, f)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		p.Run(ctx)
 	}()
-	return &running{Publisher: p, api: api, stop: func() { cancel(); <-done }}
+	return &runningPublisher{Publisher: p, api: api, stop: func() { cancel(); <-done }}
 }
 
-// deploy accepts an output and acknowledges it at once.
-func (r *running) deploy(o *checkpoint.Output, sequence uint64) {
-	r.Accepted(o, sequence)
-	r.Deployed(o, sequence, entryFor(o, "pod-1"))
+// deploy queues an output together with a receipt for it.
+func (r *runningPublisher) deploy(o *checkpoint.Output, sequence uint64) {
+	r.EnqueueOutput(o, sequence)
+	r.EnqueueReceipt(o, sequence, entryFor(o, "pod-1"))
 }
 
-func (r *running) ordinary() string {
+func (r *runningPublisher) ordinary() string {
 	if cfg := read[v1alpha1.HAProxyCfg](r.api, ordinaryKey); cfg != nil {
 		return cfg.Spec.Checksum
 	}
 	return ""
 }
 
-func TestTheFirstPublicationIsImmediateAndTheRestIsThrottled(t *testing.T) {
+func TestPublisher_ThrottlesAfterFirstPublication(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		synctest.Wait()
 		wantPointers(t, r.api, "a")
 
 		time.Sleep(time.Second)
-		r.deploy(site(t, "b"), 2)
+		r.deploy(sampleOutput(t, "b"), 2)
 		time.Sleep(time.Second)
-		r.deploy(site(t, "c"), 3)
+		r.deploy(sampleOutput(t, "c"), 3)
 		synctest.Wait()
 		wantPointers(t, r.api, "a")
 		time.Sleep(9 * time.Second)
 		synctest.Wait()
-		// b was superseded while it waited: receipts coalesce to the newest.
+		// Output "b" is never stored, because output "c" superseded it during the throttle
+		// interval.
 		wantPointers(t, r.api, "c", "a")
-		if got := r.ordinary(); got != site(t, "c").Checksum() {
+		if got := r.ordinary(); got != sampleOutput(t, "c").Checksum() {
 			t.Errorf("ordinary output %s, want c", got)
 		}
 	})
 }
 
-func TestPodsAreServedBeforeAnOutputIsPublished(t *testing.T) {
+func TestPublisher_WaitsForReceiptBeforePublishingOutput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
-		a := site(t, "a")
-		r.Accepted(a, 1)
-		time.Sleep(podsFirst / 2)
+		a := sampleOutput(t, "a")
+		r.EnqueueOutput(a, 1)
+		time.Sleep(receiptWait / 2)
 		synctest.Wait()
 		if got := r.ordinary(); got != "" {
-			t.Errorf("ordinary output %s was published while pods were brought to it", got)
+			t.Errorf("ordinary output %s was published before the wait for a receipt ended", got)
 		}
-		b := site(t, "b")
-		r.Accepted(b, 2)
-		time.Sleep(podsFirst / 2) // without an answer
+		b := sampleOutput(t, "b")
+		r.EnqueueOutput(b, 2)
+		time.Sleep(receiptWait / 2) // No receipt arrives.
 		synctest.Wait()
 		if got := r.ordinary(); got != b.Checksum() {
 			t.Errorf("ordinary output %q, want b", got)
@@ -95,78 +96,78 @@ func TestPodsAreServedBeforeAnOutputIsPublished(t *testing.T) {
 	})
 }
 
-func TestAReceiptOfAnOlderOutputNeverBecomesNewest(t *testing.T) {
+func TestReceipts_OlderOutputDoesNotBecomeNewest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "b"), 2)
+		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
-		a := site(t, "a")
-		r.Deployed(a, 1, entryFor(a, "pod-2"))
+		a := sampleOutput(t, "a")
+		r.EnqueueReceipt(a, 1, entryFor(a, "pod-2"))
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
 		wantPointers(t, r.api, "b")
 	})
 }
 
-func TestAnEntryThatProvesNothingIsNoReceipt(t *testing.T) {
+func TestReceipts_ScheduledReloadIsIgnored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
-		a := site(t, "a")
-		r.Accepted(a, 1)
+		a := sampleOutput(t, "a")
+		r.EnqueueOutput(a, 1)
 		scheduled := entryFor(a, "pod-1")
 		scheduled.Mode = v1alpha1.ModeScheduled
-		r.Deployed(a, 1, scheduled)
+		r.EnqueueReceipt(a, 1, scheduled)
 		time.Sleep(time.Minute)
 		wantPointers(t, r.api)
 	})
 }
 
-func TestNothingIsPublishedWhileRenderingIsBlocked(t *testing.T) {
+func TestBlock_PreventsPublication(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := run(t, newAPI(t), &fence{})
+		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
 		r.Block()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range r.api.took() {
+		for _, q := range r.api.takeRequests() {
 			if q.writes() {
-				t.Errorf("wrote %+v", q)
+				t.Errorf("unexpected write: %+v", q)
 			}
 		}
 		if err := r.Flush(t.Context()); !errors.Is(err, errBlocked) {
 			t.Errorf("Flush() = %v, want errBlocked", err)
 		}
-		r.Unblock() // the output is unchanged, and its receipt was kept
+		r.Unblock() // The output is unchanged, and its receipt is still queued.
 		synctest.Wait()
 		wantPointers(t, r.api, "a")
 	})
 }
 
-func TestBlockCancelsThePublicationUnderWay(t *testing.T) {
+func TestBlock_CancelsPublicationInProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		var writes atomic.Int32
-		api.hooks(func(q request) error {
+		api.setHooks(func(q request) error {
 			if q.writes() && writes.Add(1) == 3 {
 				r.Block()
 			}
 			return nil
 		}, nil)
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		synctest.Wait()
-		// Files are written side by side, so some were on their way.
+		// Files are written concurrently, so several writes were in flight.
 		under := writes.Load()
 		if under > 2+maxParallelWrites {
-			t.Errorf("%d writes were under way at the block", under)
+			t.Errorf("%d writes had started when Block was called", under)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -176,7 +177,7 @@ func TestBlockCancelsThePublicationUnderWay(t *testing.T) {
 		if cfg := read[v1alpha1.HAProxyCfg](api, ordinaryKey); cfg.Status.AuxiliaryFiles != nil {
 			t.Error("references were committed after the block")
 		}
-		api.hooks(nil, nil)
+		api.setHooks(nil, nil)
 		r.Unblock()
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -184,18 +185,18 @@ func TestBlockCancelsThePublicationUnderWay(t *testing.T) {
 	})
 }
 
-func TestFlushPublishesTheNewestReceiptPastTheThrottle(t *testing.T) {
+func TestFlush_BypassesThrottle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Second)
-		r.deploy(site(t, "b"), 2)
+		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		failures := 0
-		api.hooks(func(q request) error {
+		api.setHooks(func(q request) error {
 			if q.writes() && failures < 3 {
 				failures++
 				return apierrors.NewInternalError(errDown)
@@ -211,16 +212,16 @@ func TestFlushPublishesTheNewestReceiptPastTheThrottle(t *testing.T) {
 	})
 }
 
-func TestFlushEndsWithItsTime(t *testing.T) {
+func TestFlush_StopsAtDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		synctest.Wait()
-		api.hooks(func(request) error { return apierrors.NewInternalError(errDown) }, nil)
-		r.deploy(site(t, "b"), 2)
+		api.setHooks(func(request) error { return apierrors.NewInternalError(errDown) }, nil)
+		r.deploy(sampleOutput(t, "b"), 2)
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		began := time.Now()
@@ -230,7 +231,7 @@ func TestFlushEndsWithItsTime(t *testing.T) {
 		if took := time.Since(began); took > 15*time.Second {
 			t.Errorf("flush took %s", took)
 		}
-		api.hooks(nil, nil)
+		api.setHooks(nil, nil)
 		wantPointers(t, api, "a")
 	})
 }
@@ -238,95 +239,95 @@ func TestFlushEndsWithItsTime(t *testing.T) {
 func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		api, f := newAPI(t), &fence{}
-		r := run(t, api, f)
+		api, f := newAPI(t), &fakeFence{}
+		r := startPublisher(t, api, f)
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Second)
-		r.deploy(site(t, "b"), 2)
+		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
-		f.set(func(f *fence) { f.endAt = 1 })
-		api.took()
+		f.set(func(f *fakeFence) { f.endAt = 1 })
+		api.takeRequests()
 		if err := r.Flush(t.Context()); !errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Flush() = %v, want ErrFenced", err)
 		}
-		for _, q := range api.took() {
+		for _, q := range api.takeRequests() {
 			if q.writes() {
-				t.Errorf("wrote %+v", q)
+				t.Errorf("unexpected write: %+v", q)
 			}
 		}
 		wantPointers(t, api, "a")
 	})
 }
 
-func TestARefusalForGoodIsNotTriedAgain(t *testing.T) {
+func TestPublisher_DoesNotRetryPermanentRejection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		tries := 0
-		api.hooks(func(q request) error {
+		api.setHooks(func(q request) error {
 			if q.writes() {
 				tries++
 				return statusError(http.StatusInternalServerError, "etcdserver: request is too large")
 			}
 			return nil
 		}, nil)
-		r.Accepted(site(t, "a"), 1)
+		r.EnqueueOutput(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if tries != 1 {
-			t.Errorf("%d tries, want 1", tries)
+			t.Errorf("%d attempts, want 1", tries)
 		}
-		api.hooks(nil, nil)
-		r.Accepted(site(t, "b"), 2)
+		api.setHooks(nil, nil)
+		r.EnqueueOutput(sampleOutput(t, "b"), 2)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := r.ordinary(); got != site(t, "b").Checksum() {
+		if got := r.ordinary(); got != sampleOutput(t, "b").Checksum() {
 			t.Errorf("ordinary output %q, want the next one", got)
 		}
 	})
 }
 
-func TestFailuresAreTriedAgainWithLongerPauses(t *testing.T) {
+func TestPublisher_RetriesWithBackoff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		tries := 0
-		api.hooks(func(q request) error {
+		api.setHooks(func(q request) error {
 			tries++
 			return apierrors.NewInternalError(errDown)
 		}, nil)
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if tries < 60 || tries > 200 {
-			t.Errorf("%d tries of two publications in an hour, want about one a minute each", tries)
+			t.Errorf("%d attempts in an hour, want about one per minute for each of the two publications", tries)
 		}
-		api.hooks(nil, nil)
+		api.setHooks(nil, nil)
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
 		wantPointers(t, api, "a")
 	})
 }
 
-func TestAnIdleHourWritesNothingAndRepairsWhatIsDamaged(t *testing.T) {
+func TestPublisher_WritesWhileIdleOnlyToRepair(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		r := run(t, api, &fence{})
+		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
-		r.deploy(site(t, "a"), 1)
+		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Minute)
-		api.took()
+		api.takeRequests()
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range api.took() {
+		for _, q := range api.takeRequests() {
 			if q.writes() {
-				t.Errorf("wrote %+v", q)
+				t.Errorf("unexpected write: %+v", q)
 			}
 		}
 		api.remove(sharedMap(t, api))
@@ -335,4 +336,11 @@ func TestAnIdleHourWritesNothingAndRepairsWhatIsDamaged(t *testing.T) {
 		synctest.Wait()
 		wantPointers(t, api, "a")
 	})
+}
+
+func TestSettingsFor_PublishIntervalDefaultsToTenSeconds(t *testing.T) {
+	t.Parallel()
+	if got := SettingsFor(&v1alpha1.HAProxyTemplateConfig{}).Interval; got != 10*time.Second {
+		t.Errorf("Interval = %s, want the 10s of ADR-0033", got)
+	}
 }

@@ -2,6 +2,6 @@
 
 package publish
 
-// thin says that cases of one kind may stand for all: what the race detector
-// looks for is in each of them, and it makes everything ten times slower.
-const thin = true
+// raceEnabled makes tests run only a sample of similar cases. The race detector is ten times
+// slower, and any one of the cases would expose the same races.
+const raceEnabled = true

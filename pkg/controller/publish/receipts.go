@@ -5,64 +5,55 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// maxReceipts bounds the queue: each receipt holds a whole output in memory.
+// maxReceipts limits the queue, because each receipt keeps a whole output in memory.
 const maxReceipts = 16
-
-// outputKey names an output.
-type outputKey struct{ planID, checksum string }
 
 // receipt is a pod's proof that its worker runs an output.
 type receipt struct {
 	output *checkpoint.Output
-	key    outputKey
+	key    checkpoint.OutputID
 	entry  checkpoint.PodEntry
-	// sequence is the render order of the newest acknowledgement.
+	// sequence is the position in render order at which the output was last acknowledged.
 	sequence uint64
-	// stored says that its checkpoint is promoted where this receipt belongs, and
-	// refused that the API server will never take it.
-	stored, refused bool
-	// name is the checkpoint's, once stored.
+	// stored is true if the checkpoint is promoted at the right position for sequence. rejected is
+	// true if the API server rejected it permanently.
+	stored, rejected bool
+	// name is the name of the checkpoint. It is set on promotion.
 	name string
 }
 
-// receipts is the queue of what pods acknowledged, one receipt an output. What
-// a newer receipt superseded stays until its place is needed, for an intent may
-// return to it.
-type receipts struct {
+// receiptQueue holds one receipt per acknowledged output. A superseded receipt that is not stored
+// yet stays until the queue is full, because the intent may return to its output.
+type receiptQueue struct {
 	queue []receipt
-	// newest is the output whose checkpoint this term put in front.
-	newest outputKey
-	// order is the render order of promoted checkpoints by name, as far as this
-	// term knows it.
+	// newest is the output whose checkpoint this term last put first in the pointer list.
+	newest checkpoint.OutputID
+	// order maps the names of the checkpoints that this term promoted to their sequence.
 	order map[string]uint64
-	// intended is the output that the intent names: this term records no other before it
-	// is accepted.
-	intended outputKey
+	// intended is the output that the intent names. It is the last accepted output, because the
+	// term records only accepted outputs as the intent.
+	intended checkpoint.OutputID
 }
 
-func (q *receipts) index(key outputKey) int {
+func (q *receiptQueue) index(key checkpoint.OutputID) int {
 	return slices.IndexFunc(q.queue, func(r receipt) bool { return r.key == key })
 }
 
-func keyOf(o *checkpoint.Output) outputKey {
-	return outputKey{planID: o.Plan.ID, checksum: o.Checksum()}
-}
-
-// put takes a receipt and tells how many had to go for it. The intended output's
-// never goes.
-func (q *receipts) put(r receipt) (dropped int) {
+// add queues a receipt and returns the number of unstored receipts that were dropped to make room.
+// The receipts of the intended output and of the newest checkpoint are never dropped.
+func (q *receiptQueue) add(r receipt) (dropped int) {
 	if i := q.index(r.key); i >= 0 {
-		was := &q.queue[i]
-		if r.sequence > was.sequence {
-			was.sequence, was.entry = r.sequence, r.entry
-			if was.stored {
-				q.order[was.name] = r.sequence
+		existing := &q.queue[i]
+		if r.sequence > existing.sequence {
+			existing.sequence, existing.entry = r.sequence, r.entry
+			if existing.stored {
+				q.order[existing.name] = r.sequence
 			}
-			// Its pointer must move to the front, unless it is there.
-			was.stored = was.stored && q.newest == r.key
+			// The pointer must move to the front, unless it is already there.
+			existing.stored = existing.stored && q.newest == r.key
 		}
 		return 0
 	}
@@ -72,7 +63,7 @@ func (q *receipts) put(r receipt) (dropped int) {
 	}
 	oldest := -1
 	for i := range q.queue {
-		if q.queue[i].key != q.intended && (oldest < 0 || q.queue[i].sequence < q.queue[oldest].sequence) {
+		if key := q.queue[i].key; key != q.intended && key != q.newest && (oldest < 0 || q.queue[i].sequence < q.queue[oldest].sequence) {
 			oldest = i
 		}
 	}
@@ -84,39 +75,38 @@ func (q *receipts) put(r receipt) (dropped int) {
 	return 1
 }
 
-// last is the newest receipt by render order that the API server may take, or
-// nil.
-func (q *receipts) last() *receipt {
+// latest returns the newest receipt in render order that was not rejected, or nil.
+func (q *receiptQueue) latest() *receipt {
 	var last *receipt
 	for i := range q.queue {
-		if r := &q.queue[i]; !r.refused && (last == nil || r.sequence > last.sequence) {
+		if r := &q.queue[i]; !r.rejected && (last == nil || r.sequence > last.sequence) {
 			last = r
 		}
 	}
 	return last
 }
 
-// lost tells whether the newest receipt of all is one that was refused.
-func (q *receipts) lost() bool {
-	last := q.last()
+// newestRejected reports whether the newest receipt in the queue was rejected permanently.
+func (q *receiptQueue) newestRejected() bool {
+	last := q.latest()
 	return slices.ContainsFunc(q.queue, func(r receipt) bool {
-		return r.refused && (last == nil || r.sequence > last.sequence)
+		return r.rejected && (last == nil || r.sequence > last.sequence)
 	})
 }
 
-// fresh tells whether there is something to store.
-func (q *receipts) fresh() bool {
-	return slices.ContainsFunc(q.wanted(), func(r receipt) bool { return !r.stored })
+// hasUnstored reports whether a checkpoint is waiting to be stored.
+func (q *receiptQueue) hasUnstored() bool {
+	return slices.ContainsFunc(q.toPublish(), func(r receipt) bool { return !r.stored })
 }
 
-// wanted are the receipts whose checkpoints must be stored and sound, in render
-// order: what the intent names and the newest. Others are superseded. Those that
-// are stored are looked after when no other waits.
-func (q *receipts) wanted() []receipt {
-	last := q.last()
+// toPublish returns the receipts to publish next, in render order. Only the intended output and
+// the newest output need a checkpoint. If either is not stored yet, only the unstored ones are
+// returned. Otherwise the stored ones are returned, to be verified again.
+func (q *receiptQueue) toPublish() []receipt {
+	last := q.latest()
 	var wanted []receipt
 	for _, r := range q.queue {
-		if !r.refused && (r.key == q.intended || r.key == last.key) {
+		if !r.rejected && (r.key == q.intended || r.key == last.key) {
 			wanted = append(wanted, r)
 		}
 	}
@@ -127,9 +117,9 @@ func (q *receipts) wanted() []receipt {
 	return wanted
 }
 
-// position is where a checkpoint of that render order belongs among pointers:
-// behind what this term knows to be newer.
-func (q *receipts) position(pointers []checkpoint.Pointer, sequence uint64) int {
+// position returns the index in pointers at which a checkpoint with this sequence belongs: after
+// the leading checkpoints that this term knows to be newer.
+func (q *receiptQueue) position(pointers []checkpoint.Pointer, sequence uint64) int {
 	i := 0
 	for i < len(pointers) && q.order[pointers[i].Name] > sequence {
 		i++
@@ -137,8 +127,9 @@ func (q *receipts) position(pointers []checkpoint.Pointer, sequence uint64) int 
 	return i
 }
 
-// promoted notes where the checkpoint of a receipt is among the pointers.
-func (q *receipts) promoted(r receipt, name string, pointers []checkpoint.Pointer) {
+// markPromoted records that r's checkpoint was promoted under name. pointers is the resulting
+// pointer list.
+func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoint.Pointer) {
 	if q.order == nil {
 		q.order = map[string]uint64{}
 	}
@@ -150,26 +141,27 @@ func (q *receipts) promoted(r receipt, name string, pointers []checkpoint.Pointe
 		q.newest = r.key
 	}
 	for i := range q.queue {
-		was := &q.queue[i]
+		existing := &q.queue[i]
 		switch {
-		case was.key == r.key:
-			// An acknowledgement since, in a later render, may still have to move it.
-			was.stored, was.name = was.sequence == r.sequence || q.newest == r.key, name
-		case q.newest == r.key && was.sequence > r.sequence:
-			was.stored = false
+		case existing.key == r.key:
+			// If a later render was acknowledged in the meantime, the pointer may still have to
+			// move.
+			existing.stored, existing.name = existing.sequence == r.sequence || q.newest == r.key, name
+		case q.newest == r.key && existing.sequence > r.sequence:
+			existing.stored = false
 		}
 	}
-	// What is stored is needed for repairs only while it is current.
+	// A stored receipt is needed only to repair the newest or the intended checkpoint.
 	q.queue = slices.DeleteFunc(q.queue, func(r receipt) bool {
 		return r.stored && r.key != q.newest && r.key != q.intended
 	})
 }
 
-// failed notes that the checkpoint of a receipt is not as it should be, or never
-// will be stored.
-func (q *receipts) failed(key outputKey, refused bool) {
-	if i := q.index(key); i >= 0 && refused {
-		q.queue[i].refused = true
+// markFailed records that a checkpoint must be published again or, if rejected is true, that it
+// can never be stored.
+func (q *receiptQueue) markFailed(key checkpoint.OutputID, rejected bool) {
+	if i := q.index(key); i >= 0 && rejected {
+		q.queue[i].rejected = true
 	} else if i >= 0 {
 		q.queue[i].stored = false
 	}

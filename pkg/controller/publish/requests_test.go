@@ -10,12 +10,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
 )
 
-// tally counts requests by verb, but those of Leases.
-func tally(requests []request) map[string]int {
+// countByVerb counts requests by verb, excluding requests for Leases.
+func countByVerb(requests []request) map[string]int {
 	counts := map[string]int{}
 	for _, r := range requests {
 		if r.Kind != "" {
@@ -25,28 +25,28 @@ func tally(requests []request) map[string]int {
 	return counts
 }
 
-// wantConfirmed requires every write to leave right behind a look at the Leases:
-// one alone, or those of files side by side.
-func wantConfirmed(t *testing.T, step string, requests []request) {
+// wantLeaseChecks verifies that a Lease check immediately precedes every write, or every batch of
+// file writes.
+func wantLeaseChecks(t *testing.T, step string, requests []request) {
 	t.Helper()
 	allowed := 0
 	for _, r := range requests {
 		switch {
-		case r.Kind == "": // a Lease
+		case r.Kind == "": // A Lease read.
 			allowed = maxParallelWrites
 		case r.writes() && allowed > 0:
 			if allowed--; r.Kind == v1alpha1.KindCfg {
 				allowed = 0
 			}
 		case r.writes():
-			t.Errorf("%s: no look at the Leases allowed %+v", step, r)
+			t.Errorf("%s: write without a preceding Lease check: %+v", step, r)
 		default:
 			allowed = 0
 		}
 	}
 }
 
-func TestOrdinaryPublicationMakesTheFewestRequests(t *testing.T) {
+func TestOrdinary_StaysWithinRequestBudget(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
 	p := newPublisher(api, newLeaseFence(t, api))
@@ -55,19 +55,19 @@ func TestOrdinaryPublicationMakesTheFewestRequests(t *testing.T) {
 		output *checkpoint.Output
 		want   map[string]int
 	}{
-		{name: "the first publication", output: site(t, "a"), want: map[string]int{"get": 1, "list": 4, "create": 6, "status": 1}},
-		{name: "nothing changed", output: site(t, "a"), want: map[string]int{"get": 1, "list": 4}},
+		{name: "the first publication", output: sampleOutput(t, "a"), want: map[string]int{"get": 1, "list": 4, "create": 6, "status": 1}},
+		{name: "nothing changed", output: sampleOutput(t, "a"), want: map[string]int{"get": 1, "list": 4}},
 		{
-			name: "one map changed", output: site(t, "b"),
+			name: "one map changed", output: sampleOutput(t, "b"),
 			want: map[string]int{"get": 1, "list": 4, "update": 1, "create": 1, "status": 1, "delete": 1},
 		},
 	}
 	for _, step := range steps {
-		api.took()
+		api.takeRequests()
 		must(t, p.outputNow(t, step.output))
-		requests := api.took()
-		wantConfirmed(t, step.name, requests)
-		if diff := cmp.Diff(step.want, tally(requests)); diff != "" {
+		requests := api.takeRequests()
+		wantLeaseChecks(t, step.name, requests)
+		if diff := cmp.Diff(step.want, countByVerb(requests)); diff != "" {
 			t.Errorf("%s: requests (-want +got):\n%s", step.name, diff)
 		}
 		for _, r := range requests {
@@ -78,9 +78,9 @@ func TestOrdinaryPublicationMakesTheFewestRequests(t *testing.T) {
 	}
 }
 
-// wide is an output with ten files of each kind, of which that many of each
-// carry the version.
-func wide(t testing.TB, version string, changed int) *checkpoint.Output {
+// outputWithManyFiles returns an output with ten files of each kind. The first changed files of
+// each kind depend on version.
+func outputWithManyFiles(t testing.TB, version string, changed int) *checkpoint.Output {
 	files := map[string]string{}
 	for i := range 10 {
 		content := fmt.Sprint("x", i, " y\n")
@@ -91,13 +91,12 @@ func wide(t testing.TB, version string, changed int) *checkpoint.Output {
 			files[fmt.Sprintf(pattern, i)] = content
 		}
 	}
-	return output(t, "# "+version+"\nglobal\n", files)
+	return newOutput(t, "# "+version+"\nglobal\n", files)
 }
 
-// The server counts: k files created or claimed again cost at most k + 4 creates
-// and updates, a kind at most two lists, a file no read, and nothing is deleted
-// but what is collected.
-func TestCheckpointPublicationMakesTheFewestRequests(t *testing.T) {
+// Creating or claiming k files costs at most k + 4 creates and updates, and at most two lists per
+// kind. No file is read individually, and only garbage is deleted.
+func TestCheckpoint_StaysWithinRequestBudget(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
 	p := newPublisher(api, newLeaseFence(t, api))
@@ -105,24 +104,24 @@ func TestCheckpointPublicationMakesTheFewestRequests(t *testing.T) {
 	steps := []struct {
 		name   string
 		output *checkpoint.Output
-		// k files must be created or claimed again, lists are made of each kind.
+		// k is the number of files to create or claim. lists is the number of lists per kind.
 		k, lists, deletes int
 	}{
-		{name: "the first checkpoint", output: wide(t, "a", 3), k: all, lists: 2},
-		{name: "some files changed", output: wide(t, "b", 3), k: some, lists: 2},
-		{name: "the same output again", output: wide(t, "b", 3), lists: 1},
-		{name: "back to the predecessor", output: wide(t, "a", 3), lists: 1},
-		{name: "a third output, so that b goes", output: wide(t, "c", 3), k: some, lists: 2, deletes: some + 1},
-		{name: "b again", output: wide(t, "b", 3), k: some, lists: 2, deletes: some + 1},
+		{name: "the first checkpoint", output: outputWithManyFiles(t, "a", 3), k: all, lists: 2},
+		{name: "some files changed", output: outputWithManyFiles(t, "b", 3), k: some, lists: 2},
+		{name: "the same output again", output: outputWithManyFiles(t, "b", 3), lists: 1},
+		{name: "back to the predecessor", output: outputWithManyFiles(t, "a", 3), lists: 1},
+		{name: "third output evicts b", output: outputWithManyFiles(t, "c", 3), k: some, lists: 2, deletes: some + 1},
+		{name: "b again", output: outputWithManyFiles(t, "b", 3), k: some, lists: 2, deletes: some + 1},
 	}
 	for _, step := range steps {
 		must(t, p.outputNow(t, step.output))
-		api.took()
+		api.takeRequests()
 		collected := collectedBy(t, p)
 		must(t, p.checkpointNow(t, step.output))
-		requests := api.took()
-		wantConfirmed(t, step.name, requests)
-		counts, lists := tally(requests), map[string]int{}
+		requests := api.takeRequests()
+		wantLeaseChecks(t, step.name, requests)
+		counts, lists := countByVerb(requests), map[string]int{}
 		for _, r := range requests {
 			if r.Failed && r.writes() {
 				t.Errorf("%s: failed: %+v", step.name, r)
@@ -157,17 +156,17 @@ func collectedBy(t *testing.T, p *Publisher) float64 {
 	for _, kind := range []string{
 		v1alpha1.KindCfg, v1alpha1.KindMapFile, v1alpha1.KindGeneralFile, v1alpha1.KindCRTListFile, v1alpha1.KindSecret,
 	} {
-		sum += valueOf(t, p.metrics.Collected.WithLabelValues(kind))
+		sum += metricValue(t, p.metrics.Collected.WithLabelValues(kind))
 	}
 	return sum
 }
 
-func TestFilesAreWrittenSideBySideWithinABound(t *testing.T) {
+func TestWriteInBatches_LimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		api := newAPI(t)
-		p := newPublisher(api, &fence{})
-		o := wide(t, "a", 3)
+		p := newPublisher(api, &fakeFence{})
+		o := outputWithManyFiles(t, "a", 3)
 		must(t, p.outputNow(t, o))
 		var mu sync.Mutex
 		under, most := 0, 0
@@ -177,7 +176,7 @@ func TestFilesAreWrittenSideBySideWithinABound(t *testing.T) {
 			under += by
 			most = max(most, under)
 		}
-		api.hooks(func(r request) error {
+		api.setHooks(func(r request) error {
 			if r.writes() {
 				count(1)
 				time.Sleep(time.Second)
@@ -187,9 +186,10 @@ func TestFilesAreWrittenSideBySideWithinABound(t *testing.T) {
 		}, nil)
 		began := time.Now()
 		must(t, p.checkpointNow(t, o))
-		// The object, its 50 files by eights, its status, and the pointer.
+		// One write for the object, seven batches for its 50 files, and one write each for the
+		// status and the pointer.
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("publication took %s with writes of a second", took)
+			t.Errorf("publication took %s at one second per write, want at most 10s", took)
 		}
 		if most != maxParallelWrites {
 			t.Errorf("%d writes at once, want %d", most, maxParallelWrites)
@@ -197,12 +197,12 @@ func TestFilesAreWrittenSideBySideWithinABound(t *testing.T) {
 	})
 }
 
-func TestAfterAFailureNoOtherFileIsStarted(t *testing.T) {
+func TestWriteInBatches_StopsAfterFailure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var started []int
 		var mu sync.Mutex
-		err := newPublisher(newAPI(t), &fence{}).writeTogether(t.Context(), 100, func(i int) error {
+		err := newPublisher(newAPI(t), &fakeFence{}).writeInBatches(t.Context(), 100, func(i int) error {
 			mu.Lock()
 			started = append(started, i)
 			mu.Unlock()
@@ -216,7 +216,7 @@ func TestAfterAFailureNoOtherFileIsStarted(t *testing.T) {
 			t.Errorf("writeTogether() = %v", err)
 		}
 		if len(started) > maxParallelWrites {
-			t.Errorf("%d were started: %v", len(started), slices.Sorted(slices.Values(started)))
+			t.Errorf("%d writes started, want only the first batch: %v", len(started), slices.Sorted(slices.Values(started)))
 		}
 	})
 }

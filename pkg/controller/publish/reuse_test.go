@@ -13,33 +13,33 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
-	"github.com/holdfast-project/holdfast/test/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// election says which publisher's term it is. With an empty name every publisher
-// leads, and only claims and preconditions protect.
-type election struct {
+// fakeElection names the publisher that leads. If holder is empty, every publisher leads, and only
+// claims and preconditions protect the objects.
+type fakeElection struct {
 	mu     sync.Mutex
 	holder string
 }
 
-func (e *election) take(name string) {
+func (e *fakeElection) take(name string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.holder = name
 }
 
-func (e *election) term(name string) *termOf { return &termOf{election: e, name: name} }
+func (e *fakeElection) term(name string) *fakeTerm { return &fakeTerm{fakeElection: e, name: name} }
 
-type termOf struct {
-	*election
+type fakeTerm struct {
+	*fakeElection
 	name string
 }
 
-func (t *termOf) Check(context.Context) error {
+func (t *fakeTerm) Check(context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holder != "" && t.holder != t.name {
@@ -48,22 +48,24 @@ func (t *termOf) Check(context.Context) error {
 	return nil
 }
 
-func (t *termOf) Intent(ctx context.Context) (fencing.Intent, error) {
+func (t *fakeTerm) Intent(ctx context.Context) (fencing.Intent, error) {
 	return fencing.Intent{}, t.Check(ctx)
 }
 
-func publisherOf(api *server, e *election, name string) *Publisher {
-	return New(settingsOf(api.web), api.clients(name), e.term(name), &notes{}, NewMetrics(noRegistry{}))
+func publisherOf(api *testServer, e *fakeElection, name string) *Publisher {
+	return New(settingsOf(api.web), api.clients(name), e.term(name), &recordingSink{}, NewMetrics(noRegistry{}))
 }
 
-// publishNow stores both kinds, as a term does.
+// publishNow publishes the ordinary output and the checkpoint, as a term does.
 func (p *Publisher) publishNow(t testing.TB, o *checkpoint.Output) error {
 	return errors.Join(p.outputNow(t, o), p.checkpointNow(t, o))
 }
 
-// TestP16ReuseWinsAgainstACollectorThatStandsStill: A, B, C and then A again, while the collector that was about to
-// take A's objects stands still.
-func TestP16ReuseWinsAgainstACollectorThatStandsStill(t *testing.T) {
+// Outputs A, B and C are published. The garbage collector pauses while it is removing A's objects,
+// and another publisher publishes A again.
+//
+// Container registries have had the same race: distribution/distribution #462, quay/quay #6318.
+func TestGC_ReusedObjectsSurvivePausedCollector(t *testing.T) {
 	t.Parallel()
 	points := map[string]func(r request, done bool, seen func(verb, kind string) int) bool{
 		"after its list": func(r request, done bool, seen func(string, string) int) bool {
@@ -84,17 +86,17 @@ func TestP16ReuseWinsAgainstACollectorThatStandsStill(t *testing.T) {
 	}
 	for name, at := range points {
 		for _, fenced := range []bool{false, true} {
-			if thin && !fenced {
+			if raceEnabled && !fenced {
 				continue
 			}
-			whose := map[bool]string{false: ", both in their term", true: ", its term over"}[fenced]
+			whose := map[bool]string{false: ", both leading", true: ", collector fenced"}[fenced]
 			t.Run(name+whose, func(t *testing.T) {
-				api, e := newAPI(t), &election{}
+				api, e := newAPI(t), &fakeElection{}
 				collector := publisherOf(api, e, "collector")
 				for _, version := range []string{"a", "b"} {
-					must(t, collector.publishNow(t, site(t, version)))
+					must(t, collector.publishNow(t, sampleOutput(t, version)))
 				}
-				must(t, collector.outputNow(t, site(t, "c")))
+				must(t, collector.outputNow(t, sampleOutput(t, "c")))
 				if fenced {
 					e.take("collector")
 				}
@@ -118,18 +120,19 @@ func TestP16ReuseWinsAgainstACollectorThatStandsStill(t *testing.T) {
 						if fenced {
 							e.take("other")
 						}
-						if err := publisherOf(api, e, "other").publishNow(t, site(t, "a")); err != nil {
+						if err := publisherOf(api, e, "other").publishNow(t, sampleOutput(t, "a")); err != nil {
 							t.Errorf("publication of a: %v", err)
 						}
-						pointers(t, api)
+						verifiedPointers(t, api)
 					}
 					return nil
 				}
 				var touched atomic.Bool
-				api.hooks(func(r request) error {
+				api.setHooks(func(r request) error {
 					if r.Client == "collector" && r.Verb == "delete" && r.Name == mapOfA.name &&
 						name == "between its delete and the retry" && touched.CompareAndSwap(false, true) {
-						// A mere status write makes the first delete conflict.
+						// A status update makes the first delete conflict without changing the
+						// claim.
 						edit(api, mapOfA, func(o *v1alpha1.HAProxyMapFile) {
 							o.Status.DeployedToPods = []v1alpha1.PodDeploymentStatus{{PodName: "pod-1"}}
 						})
@@ -140,30 +143,31 @@ func TestP16ReuseWinsAgainstACollectorThatStandsStill(t *testing.T) {
 					return note(r, false)
 				}, func(r request) error {
 					if r.writes() {
-						pointers(t, api)
+						verifiedPointers(t, api)
 					}
 					return note(r, true)
 				})
-				if err := collector.checkpointNow(t, site(t, "c")); err != nil && !errors.Is(err, fencing.ErrFenced) && !apierrors.IsConflict(err) {
+				if err := collector.checkpointNow(t, sampleOutput(t, "c")); err != nil && !errors.Is(err, fencing.ErrFenced) && !apierrors.IsConflict(err) {
 					t.Errorf("the collector: %v", err)
 				}
-				api.hooks(nil, nil)
+				api.setHooks(nil, nil)
 				if !stopped {
-					t.Fatal("the collector never came to that point")
+					t.Fatal("the collector never reached the pause point")
 				}
-				// The pointers name a complete checkpoint in either order; a settles in the end.
-				pointers(t, api)
-				must(t, publisherOf(api, e, "other").publishNow(t, site(t, "a")))
-				if got := pointers(t, api); got[0] != site(t, "a").Checksum() {
-					t.Errorf("pointers %v, want a in front", got)
+				// In either order, every pointer names a complete checkpoint. Publishing output
+				// "a" again moves its pointer to the front.
+				verifiedPointers(t, api)
+				must(t, publisherOf(api, e, "other").publishNow(t, sampleOutput(t, "a")))
+				if got := verifiedPointers(t, api); got[0] != sampleOutput(t, "a").Checksum() {
+					t.Errorf("pointers %v, want output a first", got)
 				}
 			})
 		}
 	}
 }
 
-// sharedMapOf is the map that checkpoints of that version share.
-func sharedMapOf(api *server, version string) objectKey {
+// sharedMapOf returns the key of the shared map of the given version.
+func sharedMapOf(api *testServer, version string) objectKey {
 	for _, name := range api.names(v1alpha1.KindMapFile) {
 		o := read[v1alpha1.HAProxyMapFile](api, objectKey{v1alpha1.KindMapFile, name})
 		if o.Labels[v1alpha1.LabelRetainedFor] != "" && o.Spec.Entries == "host-"+version+" backend\n" {
@@ -174,18 +178,18 @@ func sharedMapOf(api *server, version string) objectKey {
 	return objectKey{}
 }
 
-// A schedule releases parked requests one by one, as its seed says.
-type schedule struct {
+// requestScheduler blocks requests and releases them one at a time, in a seeded random order.
+type requestScheduler struct {
 	t      *testing.T
-	api    *server
+	api    *testServer
 	random *rand.Rand
 	mu     sync.Mutex
 	parked []chan struct{}
-	// changed says that something was written since the reader looked.
+	// changed is true if an object was written since the pointers were last verified.
 	changed atomic.Bool
 }
 
-func (s *schedule) park(ctx context.Context, _ fakeapi.Call) error {
+func (s *requestScheduler) park(ctx context.Context, _ fakeapi.Call) error {
 	released := make(chan struct{})
 	s.mu.Lock()
 	s.parked = append(s.parked, released)
@@ -198,8 +202,8 @@ func (s *schedule) park(ctx context.Context, _ fakeapi.Call) error {
 	}
 }
 
-// next lets one request happen, and the reader look.
-func (s *schedule) next() (released bool) {
+// next releases one request, and verifies the pointers if anything changed.
+func (s *requestScheduler) next() (released bool) {
 	synctest.Wait()
 	s.mu.Lock()
 	if n := len(s.parked); n > 0 {
@@ -210,29 +214,29 @@ func (s *schedule) next() (released bool) {
 	}
 	s.mu.Unlock()
 	if !released {
-		time.Sleep(10 * time.Millisecond) // a publisher backs off
+		time.Sleep(10 * time.Millisecond) // A publisher is backing off.
 	}
 	synctest.Wait()
 	if s.changed.Swap(false) {
-		pointers(s.t, s.api)
+		verifiedPointers(s.t, s.api)
 	}
 	return released
 }
 
-func TestP16ARandomHistoryOfTwoTermsKeepsEveryPointerComplete(t *testing.T) {
+func TestGC_RandomInterleavingKeepsCheckpointsComplete(t *testing.T) {
 	t.Parallel()
 	steps := 2000
-	if thin {
+	if raceEnabled {
 		steps = 500
 	}
 	randomHistory(t, steps, 16)
 }
 
 func randomHistory(t *testing.T, steps int, seed uint64) {
-	versions := []*checkpoint.Output{site(t, "a"), site(t, "b"), site(t, "c")}
+	versions := []*checkpoint.Output{sampleOutput(t, "a"), sampleOutput(t, "b"), sampleOutput(t, "c")}
 	synctest.Test(t, func(t *testing.T) {
-		api, e := newAPI(t), &election{holder: "one"}
-		s := &schedule{t: t, api: api, random: rand.New(rand.NewPCG(seed, seed))}
+		api, e := newAPI(t), &fakeElection{holder: "one"}
+		s := &requestScheduler{t: t, api: api, random: rand.New(rand.NewPCG(seed, seed))}
 		api.Observe(func(fakeapi.Change) { s.changed.Store(true) })
 		lose := rand.New(rand.NewPCG(seed, 0))
 		var loseMu sync.Mutex
@@ -240,7 +244,7 @@ func randomHistory(t *testing.T, steps int, seed uint64) {
 			loseMu.Lock()
 			defer loseMu.Unlock()
 			if c.Writes() && lose.IntN(30) == 0 {
-				return errDown // the write happened, its reply is lost
+				return errDown // The write succeeded, but its response is lost.
 			}
 			return nil
 		}})
@@ -255,7 +259,7 @@ func randomHistory(t *testing.T, steps int, seed uint64) {
 						time.Sleep(time.Second)
 						continue
 					}
-					p := publisherOf(api, e, name) // a new term knows nothing
+					p := publisherOf(api, e, name) // A new term starts with no state.
 					for ctx.Err() == nil {
 						err := p.publishNow(t, versions[random.IntN(len(versions))])
 						if err == nil {
@@ -282,19 +286,19 @@ func randomHistory(t *testing.T, steps int, seed uint64) {
 			}
 		}
 		cancel()
-		api.hooks(nil, nil)
+		api.setHooks(nil, nil)
 		for s.next() {
 		}
 		running.Wait()
 		if published.Load() < int64(steps/200) || fenced.Load() < 1 {
-			t.Errorf("%d publications and %d fenced terms prove little", published.Load(), fenced.Load())
+			t.Errorf("only %d publications and %d fenced terms, too few for a meaningful test", published.Load(), fenced.Load())
 		}
 		t.Logf("%d publications, %d terms that were fenced", published.Load(), fenced.Load())
 		e.take("last")
 		last := publisherOf(api, e, "last")
 		must(t, last.publishNow(t, versions[0]))
-		if got := pointers(t, api); got[0] != versions[0].Checksum() {
-			t.Errorf("pointers %v, want a in front", got)
+		if got := verifiedPointers(t, api); got[0] != versions[0].Checksum() {
+			t.Errorf("pointers %v, want output a first", got)
 		}
 		if outputs, maps := len(api.names(v1alpha1.KindCfg)), len(api.names(v1alpha1.KindMapFile)); outputs != 3 || maps != 3 {
 			t.Errorf("%d outputs and %d maps are left, want 3 and 3", outputs, maps)

@@ -13,12 +13,13 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// TestP17abAnOutputIsStoredOrRefusedByItsSize: either stored and read back, or refused before
-// anything is applied, with an error that names the file.
-func TestP17abAnOutputIsStoredOrRefusedByItsSize(t *testing.T) {
+// An output is either stored and verified, or CheckSize rejects it with an error that names the
+// file. The public issues kubernetes/kubernetes #107233 and helm/helm #8281 describe objects that
+// outgrow etcd's limit.
+func TestCheckSize_AcceptsOnlyStorableOutputs(t *testing.T) {
 	t.Parallel()
 	const kB, MB = 1000, 1000 * 1000
-	// Long lines, since every line of a map becomes an entry of the plan.
+	// Use long lines, because every line of a map becomes an entry in the plan.
 	line := "host.example.org " + strings.Repeat("backend", 100) + "\n"
 	tests := []struct {
 		name    string
@@ -26,42 +27,42 @@ func TestP17abAnOutputIsStoredOrRefusedByItsSize(t *testing.T) {
 		content string
 		refused string
 	}{
-		{name: "a map of 100 kB", file: "maps/a.map", content: noise(100 * kB)},
-		{name: "a map of 700 kB", file: "maps/a.map", content: noise(700 * kB)},
+		{name: "a map of 100 kB", file: "maps/a.map", content: randomText(100 * kB)},
+		{name: "a map of 700 kB", file: "maps/a.map", content: randomText(700 * kB)},
 		{
 			name: "a map of 1.1 MB, whose entries the plan repeats", file: "maps/a.map",
-			content: noise(1100 * kB), refused: "checkpoint object",
+			content: randomText(1100 * kB), refused: "checkpoint object",
 		},
-		{name: "an error page of 1.1 MB", file: "files/a.http", content: noise(1100 * kB)},
-		{name: "a map of 1.6 MB", file: "maps/a.map", content: noise(1600 * kB), refused: "object"},
-		{name: "a map of 2 MB", file: "maps/a.map", content: noise(2 * MB), refused: "object"},
+		{name: "an error page of 1.1 MB", file: "files/a.http", content: randomText(1100 * kB)},
+		{name: "a map of 1.6 MB", file: "maps/a.map", content: randomText(1600 * kB), refused: "object"},
+		{name: "a map of 2 MB", file: "maps/a.map", content: randomText(2 * MB), refused: "object"},
 		{name: "a repetitive map of 3 MB", file: "maps/a.map", content: strings.Repeat(line, 3*MB/len(line))},
 		{
 			name: "an error page below the threshold that doubles when it is stored", file: "files/a.http",
 			content: strings.Repeat("\"\n", 500*kB),
 		},
-		{name: "a Secret of 900 kB", file: "ssl/a.pem", content: noise(900 * kB)},
-		{name: "a Secret over 1 MiB", file: "ssl/a.pem", content: noise(1<<20 + 1), refused: "secret data"},
+		{name: "a Secret of 900 kB", file: "ssl/a.pem", content: randomText(900 * kB)},
+		{name: "a Secret over 1 MiB", file: "ssl/a.pem", content: randomText(1<<20 + 1), refused: "secret data"},
 		{name: "a repetitive Secret over 1 MiB", file: "ssl/a.pem", content: strings.Repeat(line, 2<<20/len(line))},
 		{name: "a Secret that fits only when compressed", file: "ssl/a.pem", content: strings.Repeat(line, (1<<20-1)/len(line))},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if thin && len(tc.content) > 1<<20 && tc.refused == "" {
+			if raceEnabled && len(tc.content) > 1<<20 && tc.refused == "" {
 				return
 			}
-			o := output(t, "global\n", map[string]string{tc.file: tc.content})
+			o := newOutput(t, "global\n", map[string]string{tc.file: tc.content})
 			api := newAPI(t)
-			p := newPublisher(api, &fence{})
+			p := newPublisher(api, &fakeFence{})
 			err := p.CheckSize(o)
 			if tc.refused == "" {
 				must(t, err)
-				if thin && len(tc.content) > 500*kB && tc.content[0] != line[0] {
-					return // large objects take seconds
+				if raceEnabled && len(tc.content) > 500*kB && tc.content[0] != line[0] {
+					return // Large objects take seconds under the race detector.
 				}
 				must(t, p.outputNow(t, o))
 				must(t, p.checkpointNow(t, o))
-				if got := pointers(t, api); len(got) != 1 {
+				if got := verifiedPointers(t, api); len(got) != 1 {
 					t.Errorf("pointers %v, want one that verifies", got)
 				}
 				return
@@ -70,19 +71,19 @@ func TestP17abAnOutputIsStoredOrRefusedByItsSize(t *testing.T) {
 			if !errors.As(err, &size) {
 				t.Fatalf("CheckSize() = %v, want a SizeError", err)
 			}
-			if size.File != tc.file || size.What != tc.refused || size.Bytes <= size.Limit {
+			if size.File != tc.file || size.Subject != tc.refused || size.Bytes <= size.Limit {
 				t.Errorf("CheckSize() = %v", err)
 			}
 		})
 	}
 }
 
-func TestAnOutputIsMeasuredWhenItMayHaveOutgrownTheLast(t *testing.T) {
+func TestCheckSize_MeasuresWhenEstimateIsHigh(t *testing.T) {
 	t.Parallel()
 	rows := func(from, to int) string {
 		var b strings.Builder
 		for i := from; i < to; i++ {
-			fmt.Fprintf(&b, "h%d.example/%s b%d\n", i, noise(40 + i%7)[i%7:], i)
+			fmt.Fprintf(&b, "h%d.example/%s b%d\n", i, randomText(40 + i%7)[i%7:], i)
 		}
 		return b.String()
 	}
@@ -94,64 +95,64 @@ func TestAnOutputIsMeasuredWhenItMayHaveOutgrownTheLast(t *testing.T) {
 		measured bool
 		refused  bool
 	}{
-		{name: "the same", file: "maps/a.map", content: before},
-		{name: "another row", file: "maps/a.map", content: before + rows(5000, 5001)},
+		{name: "unchanged", file: "maps/a.map", content: before},
+		{name: "one row added", file: "maps/a.map", content: before + rows(5000, 5001)},
 		{name: "rows changed at both ends", file: "maps/a.map", content: "a b\n" + before[strings.Index(before, "\n")+1:] + "c d\n"},
-		{name: "the rows in another order", file: "maps/a.map", content: rows(2500, 5000) + rows(0, 2500)},
-		{name: "known rows again and again", file: "maps/a.map", content: strings.Repeat(before, 3), measured: true},
-		{name: "as long, but with nothing known", file: "maps/a.map", content: noise(len(before)), measured: true},
-		{name: "too much", file: "maps/a.map", content: noise(2 << 20), measured: true, refused: true},
-		{name: "another file", file: "maps/b.map", content: before, measured: true},
+		{name: "rows reordered", file: "maps/a.map", content: rows(2500, 5000) + rows(0, 2500)},
+		{name: "existing rows repeated", file: "maps/a.map", content: strings.Repeat(before, 3), measured: true},
+		{name: "same length with all new content", file: "maps/a.map", content: randomText(len(before)), measured: true},
+		{name: "too large", file: "maps/a.map", content: randomText(2 << 20), measured: true, refused: true},
+		{name: "different file", file: "maps/b.map", content: before, measured: true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			p := newPublisher(newAPI(t), &fence{})
-			must(t, p.CheckSize(output(t, "global\n", map[string]string{"maps/a.map": before})))
-			last := p.prepared.Load()
-			next := output(t, "global\n", map[string]string{tc.file: tc.content})
+			p := newPublisher(newAPI(t), &fakeFence{})
+			must(t, p.CheckSize(newOutput(t, "global\n", map[string]string{"maps/a.map": before})))
+			last := p.lastEncoded.Load()
+			next := newOutput(t, "global\n", map[string]string{tc.file: tc.content})
 			if err := p.CheckSize(next); (err != nil) != tc.refused {
 				t.Fatalf("CheckSize() = %v, want an error: %t", err, tc.refused)
 			}
-			if bound := last.bound(next); tc.measured != (bound > easySize) {
-				t.Errorf("at most %d bytes, measured above %d; want measured: %t", bound, easySize, tc.measured)
+			if bound := last.estimateMaxSize(next); tc.measured != (bound > safeObjectBytes) {
+				t.Errorf("estimate is %d bytes and the threshold for measuring is %d; want measured: %t", bound, safeObjectBytes, tc.measured)
 			}
-			if exact, err := encode(next, p.settings); err == nil && !tc.measured && exact.largest > easySize {
-				t.Errorf("%d bytes were let through without being measured", exact.largest)
+			if exact, err := encode(next, p.settings); err == nil && !tc.measured && exact.largestObjectBytes > safeObjectBytes {
+				t.Errorf("an object of %d bytes was accepted without being measured", exact.largestObjectBytes)
 			}
 		})
 	}
 }
 
-func TestAConfigurationIsMeasuredWithItsPayloadAndReferences(t *testing.T) {
+func TestEncode_RejectsOversizedConfiguration(t *testing.T) {
 	t.Parallel()
-	_, err := encode(output(t, noise(1500*1000), nil), testSettings())
+	_, err := encode(newOutput(t, randomText(1500*1000), nil), testSettings())
 	var size *SizeError
 	if !errors.As(err, &size) || size.File != "haproxy.cfg" {
 		t.Errorf("CheckSize() = %v, want a SizeError for haproxy.cfg", err)
 	}
 }
 
-func TestAThresholdOfZeroNeverCompresses(t *testing.T) {
+func TestEncode_ZeroThresholdDisablesCompression(t *testing.T) {
 	t.Parallel()
 	s := testSettings()
 	s.CompressionThreshold = 0
-	o := output(t, "global\n", map[string]string{"maps/a.map": strings.Repeat("a "+strings.Repeat("b", 1<<10)+"\n", 2<<10)})
+	o := newOutput(t, "global\n", map[string]string{"maps/a.map": strings.Repeat("a "+strings.Repeat("b", 1<<10)+"\n", 2<<10)})
 	if _, err := encode(o, s); err == nil {
-		t.Error("an object of 2 MiB was let through")
+		t.Error("an object of 2 MiB was accepted")
 	}
 }
 
-func TestAnOutputThatNoReaderCouldRestoreIsRefused(t *testing.T) {
+func TestCheckSize_RejectsUnrestorableOutput(t *testing.T) {
 	t.Parallel()
-	o := site(t, "a")
+	o := sampleOutput(t, "a")
 	o.Plan.ID = "0000000000000000"
 	if _, err := encode(o, testSettings()); err == nil {
-		t.Error("a plan under a wrong ID was let through")
+		t.Error("a plan under a wrong ID was accepted")
 	}
-	p := newPublisher(newAPI(t), &fence{})
-	must(t, p.CheckSize(site(t, "a")))
+	p := newPublisher(newAPI(t), &fakeFence{})
+	must(t, p.CheckSize(sampleOutput(t, "a")))
 	if err := p.CheckSize(o); err == nil {
-		t.Error("a plan under a wrong ID was let through after a sound one")
+		t.Error("a plan under a wrong ID was accepted after a valid one")
 	}
 }
 
@@ -159,7 +160,7 @@ func statusError(code int32, message string) error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: code, Message: message}}
 }
 
-func TestRefusedForGood(t *testing.T) {
+func TestWrapWriteError_MarksPermanentRejections(t *testing.T) {
 	t.Parallel()
 	status := statusError
 	tests := []struct {
@@ -167,23 +168,23 @@ func TestRefusedForGood(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{name: "etcd's own limit", err: status(http.StatusInternalServerError, "etcdserver: request is too large"), want: true},
+		{name: "etcd request limit", err: status(http.StatusInternalServerError, "etcdserver: request is too large"), want: true},
 		{
-			name: "the transport's limit to etcd", want: true,
+			name: "gRPC message limit", want: true,
 			err: status(http.StatusInternalServerError, "rpc error: code = ResourceExhausted desc = trying to send message larger than max"),
 		},
-		{name: "the request limit", err: status(http.StatusRequestEntityTooLarge, "limit is 3145728"), want: true},
-		{name: "an invalid object", err: apierrors.NewInvalid(schema.GroupKind{}, "x", nil), want: true},
-		{name: "a server that will recover", err: status(http.StatusInternalServerError, "leader changed")},
-		{name: "a conflict", err: apierrors.NewConflict(schema.GroupResource{}, "x", errDown)},
-		{name: "no right, which an operator can give", err: apierrors.NewForbidden(schema.GroupResource{}, "x", errDown)},
+		{name: "API server request limit", err: status(http.StatusRequestEntityTooLarge, "limit is 3145728"), want: true},
+		{name: "invalid object", err: apierrors.NewInvalid(schema.GroupKind{}, "x", nil), want: true},
+		{name: "transient server error", err: status(http.StatusInternalServerError, "leader changed")},
+		{name: "conflict", err: apierrors.NewConflict(schema.GroupResource{}, "x", errDown)},
+		{name: "missing RBAC permission", err: apierrors.NewForbidden(schema.GroupResource{}, "x", errDown)},
 		{name: "too many requests", err: apierrors.NewTooManyRequests("later", 1)},
-		{name: "no answer", err: errDown},
+		{name: "no response", err: errDown},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, errors.Is(explain(tc.err, "write x"), errRefused)); diff != "" {
-				t.Errorf("refused (-want +got):\n%s", diff)
+			if diff := cmp.Diff(tc.want, errors.Is(wrapWriteError(tc.err, "write x"), errRejected)); diff != "" {
+				t.Errorf("errors.Is(err, errRejected) (-want +got):\n%s", diff)
 			}
 		})
 	}

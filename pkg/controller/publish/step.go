@@ -11,41 +11,47 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/pkg/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/fencing"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+)
+
+var (
+	// retryBackoff is the delay after a failed attempt.
+	retryBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
+	// verifyBackoff replaces retryBackoff if a retry fails verification, for example
+	// because the CRD prunes a field. It is slower because each attempt writes the
+	// whole checkpoint again.
+	verifyBackoff = backoff.Exponential{Initial: time.Minute, Max: 10 * time.Minute}
 )
 
 const (
-	// firstRetry is the pause after a failure; it doubles up to maxRetry.
-	firstRetry = time.Second
-	maxRetry   = time.Minute
-	// futileRetry is the pause after a checkpoint was not stored as it was written a
-	// second time; it quadruples up to maxFutile. Each attempt writes all of it again.
-	futileRetry = time.Minute
-	maxFutile   = 10 * time.Minute
-	// retainGrace is for how long failures may pass by themselves.
-	retainGrace = time.Minute
-	// podsFirst is how long an output waits for its publication unless a pod runs it: until
-	// then the processor is needed to bring pods to it.
-	podsFirst = time.Second
-	// maxRaces is how often a publication is tried at once because of other writers.
-	maxRaces = 4
-	// flushRetry is the pause between attempts of a drain, which has seconds.
-	flushRetry = 500 * time.Millisecond
+	// failureGracePeriod is how long checkpoint publication may keep failing before the failure is
+	// reported to the Sink.
+	failureGracePeriod = time.Minute
+	// receiptWait is how long publication of an output waits for its first receipt. Until then,
+	// the CPU is better spent on deploying the output to pods.
+	receiptWait = time.Second
+	// maxConflictAttempts limits the immediate attempts of an operation that fails with a
+	// conflict.
+	maxConflictAttempts = 4
+	// flushRetryDelay is the delay between attempts of Flush. It is short because a drain has only
+	// seconds.
+	flushRetryDelay = 500 * time.Millisecond
 )
 
-// slot paces one kind of publication.
-type slot struct {
+// throttle schedules the attempts of one kind of publication.
+type throttle struct {
 	// next is the earliest time of the next attempt.
 	next     time.Time
 	failures int
-	// since is when the first of the failures was.
-	since time.Time
+	// failingSince is the time of the first of the consecutive failures.
+	failingSince time.Time
 }
 
-// settle takes how an attempt ended: interval paces successes, and failures
-// wait longer each time.
-func (s *slot) settle(now time.Time, err error, interval time.Duration) {
+// record schedules the next attempt: after interval if this attempt succeeded, and with
+// exponential backoff if it failed.
+func (s *throttle) record(now time.Time, err error, interval time.Duration) {
 	if errors.Is(err, errBlocked) {
 		return
 	}
@@ -54,137 +60,156 @@ func (s *slot) settle(now time.Time, err error, interval time.Duration) {
 		s.next = now.Add(interval)
 		return
 	}
-	pause := min(firstRetry<<min(s.failures, 10), maxRetry)
+	delay := retryBackoff.Delay(s.failures + 1)
 	switch {
 	case s.failures == 0:
-		s.since = now
+		s.failingSince = now
 	case errors.Is(err, errNotVerified):
-		pause = min(futileRetry<<min(2*(s.failures-1), 10), maxFutile)
+		// Take two doubling steps per failure, so that the delay quadruples.
+		delay = verifyBackoff.Delay(2*s.failures - 1)
 	}
 	s.failures++
-	s.next = now.Add(max(pause, interval))
+	s.next = now.Add(max(delay, interval))
 }
 
-// step does what is due and tells how long nothing will be.
+// step runs the publications that are due and returns the delay until the next step.
 func (p *Publisher) step(ctx context.Context) time.Duration {
 	now := time.Now()
 	p.mu.Lock()
 	accepted, blocked := p.accepted, p.blocked
-	receipts, fresh := p.receipts.last() != nil, p.receipts.fresh()
+	receipts, fresh := p.receipts.latest() != nil, p.receipts.hasUnstored()
 	wait := time.Duration(0)
 	if accepted != nil && p.receipts.index(accepted.key) < 0 {
-		wait = accepted.since.Add(podsFirst).Sub(now)
+		wait = accepted.since.Add(receiptWait).Sub(now)
+	}
+	deferred := time.Duration(0)
+	if receipts && fresh && p.receipts.latest().sequence <= p.bases.deferredSequence && p.checkpointThrottle.failures == 0 && p.baseThrottle.failures == 0 {
+		deferred = p.bases.deferredUntil.Sub(now)
 	}
 	p.mu.Unlock()
-	pause := verifyInterval
+	delay := verifyInterval
 	if !blocked {
 		if wait > 0 {
-			pause = wait
-		} else if accepted != nil && accepted.key != p.outputRefused {
-			pause = min(pause, p.pace(now, &p.output, accepted != p.outputDone, func() error {
-				return p.runOutput(ctx, accepted)
+			delay = wait
+		} else if accepted != nil && accepted.key != p.rejectedOutput {
+			delay = min(delay, p.runIfDue(now, &p.outputThrottle, accepted != p.publishedOutput, p.settings.refreshInterval(), func() error {
+				return p.syncOutput(ctx, accepted)
 			}))
 		}
-		if receipts {
-			pause = min(pause, p.pace(now, &p.checkpoint, fresh, func() error {
-				err := p.runCheckpoints(ctx)
-				p.reportRetained(ctx, now, err)
+		if deferred > 0 {
+			delay = min(delay, deferred, p.runIfDue(now, &p.baseThrottle, false, verifyInterval, func() error { return p.verifyBase(ctx) }))
+			if p.baseThrottle.failures > 0 {
+				delay = 0 // The base may be unusable, so the newest receipt needs its own checkpoint.
+			}
+		} else if receipts {
+			delay = min(delay, p.runIfDue(now, &p.checkpointThrottle, fresh, verifyInterval, func() error {
+				err := p.syncCheckpoints(ctx)
+				if err == nil {
+					p.baseThrottle.record(time.Now(), nil, p.settings.Interval)
+				}
+				p.reportCheckpointResult(ctx, now, err)
 				return err
 			}))
 		}
 	}
-	return min(pause, p.runStatuses(ctx))
+	return min(delay, p.syncPodStatuses(ctx))
 }
 
-// pace runs do when it is due: something new after its throttle, something old
-// after verifyInterval. It gives the time until it is due again.
-func (p *Publisher) pace(now time.Time, s *slot, fresh bool, do func() error) time.Duration {
+// runIfDue calls the function do if it is due, and returns the delay until the next call. New work
+// is due when the throttle allows it. Without new work, the function only verifies the stored
+// objects, which is due after verifyAfter.
+func (p *Publisher) runIfDue(now time.Time, s *throttle, fresh bool, verifyAfter time.Duration, do func() error) time.Duration {
 	due := s.next
 	if !fresh {
-		due = due.Add(verifyInterval - min(p.settings.Interval, verifyInterval))
+		due = due.Add(verifyAfter - min(p.settings.Interval, verifyAfter))
 	}
 	if now.Before(due) {
 		return due.Sub(now)
 	}
 	err := do()
-	if errors.Is(err, errRefused) {
-		err = nil // it is not tried again, so there is nothing to wait for
+	if errors.Is(err, errRejected) {
+		err = nil // It will not be retried, so no backoff is needed.
 	}
-	s.settle(time.Now(), err, p.settings.Interval)
+	s.record(time.Now(), err, p.settings.Interval)
 	if err == nil {
-		return verifyInterval
+		return verifyAfter
 	}
 	return time.Until(s.next)
 }
 
-// reportRetained reports how an attempt to retain what pods acknowledged ended. What the
-// API server refused stays unretained until there is another output.
-func (p *Publisher) reportRetained(ctx context.Context, now time.Time, err error) {
+// reportCheckpointResult passes the result of syncCheckpoints to the Sink. A transient error is
+// reported only after failureGracePeriod. A permanent rejection is reported immediately, and is
+// not cleared until a newer output is stored.
+func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, err error) {
 	p.mu.Lock()
-	lost := p.receipts.lost()
+	newestRejected := p.receipts.newestRejected()
 	p.mu.Unlock()
 	switch {
-	case ctx.Err() != nil, errors.Is(err, errBlocked), errors.Is(err, fencing.ErrFenced), err == nil && lost:
-	case err == nil, errors.Is(err, errRefused), p.checkpoint.failures > 0 && now.Sub(p.checkpoint.since) >= retainGrace:
-		p.sink.Retained(err)
+	case ctx.Err() != nil, errors.Is(err, errBlocked), errors.Is(err, fencing.ErrFenced), err == nil && newestRejected:
+	case err == nil, errors.Is(err, errRejected), p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod:
+		p.sink.OnCheckpointResult(err)
 	}
 }
 
-func (p *Publisher) runOutput(ctx context.Context, accepted *acceptedOutput) error {
+func (p *Publisher) syncOutput(ctx context.Context, accepted *acceptedOutput) error {
 	err := p.attempt(ctx, whatOutput, accepted.output, p.publishOrdinary)
-	p.outputDone = nil
+	p.publishedOutput = nil
 	switch {
 	case err == nil:
-		p.outputDone = accepted
-	case errors.Is(err, errRefused):
-		p.outputRefused = accepted.key
+		p.publishedOutput = accepted
+	case errors.Is(err, errRejected):
+		p.rejectedOutput = accepted.key
 	}
 	return err
 }
 
-// CheckSize refuses an output that could not be stored, before it becomes the
-// fleet's intent. The error is a SizeError, or says why no reader could restore
-// the output. One that cannot be much larger than the last is not measured for it.
+// CheckSize returns an error if the output cannot be stored. Call it before the output becomes the
+// intent. The error is a *SizeError, or explains why the output could not be restored from its
+// stored form.
+//
+// To save CPU time, the exact size is not measured if an estimate based on the last encoded output
+// is well below the limit.
 func (p *Publisher) CheckSize(o *checkpoint.Output) error {
-	if last := p.prepared.Load(); last != nil && last.bound(o) <= easySize {
+	if last := p.lastEncoded.Load(); last != nil && last.estimateMaxSize(o) <= safeObjectBytes {
 		return checkpoint.CheckPublishable(o)
 	}
-	_, err := p.prepare(o)
+	_, err := p.encodeCached(o)
 	return err
 }
 
-// prepare encodes an output once for its check and both kinds of publication.
-func (p *Publisher) prepare(o *checkpoint.Output) (*encoded, error) {
-	if e := p.prepared.Load(); e != nil && e.output == o {
+// encodeCached encodes an output and caches the result, so that CheckSize, the ordinary output and
+// the checkpoint share one encoding.
+func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {
+	if e := p.lastEncoded.Load(); e != nil && e.output == o {
 		return e, nil
 	}
 	e, err := encode(o, p.settings)
 	if err != nil {
 		return nil, err
 	}
-	p.metrics.LargestObject.Set(float64(e.largest))
-	p.prepared.Store(e)
+	p.metrics.LargestObject.Set(float64(e.largestObjectBytes))
+	p.lastEncoded.Store(e)
 	return e, nil
 }
 
-// attempt runs one publication so that Block can cancel it, and reports how it
-// ended. When another writer comes in between it starts over.
-func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Output, do func(context.Context, *encoded) (changed bool, err error)) error {
+// attempt runs one publication and records its result in logs and metrics. Block can cancel it.
+// After a conflict it restarts, for up to maxConflictAttempts attempts.
+func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Output, do func(context.Context, *encodedOutput) (changed bool, err error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	p.mu.Lock()
 	blocked := p.blocked
-	p.interrupt = cancel
+	p.cancelPublication = cancel
 	p.mu.Unlock()
 	if blocked {
 		return errBlocked
 	}
 	changed := false
-	e, err := p.prepare(o)
+	e, err := p.encodeCached(o)
 	if err != nil {
-		err = errors.Join(errRefused, err)
+		err = errors.Join(errRejected, err)
 	} else {
-		for range maxRaces {
+		for range maxConflictAttempts {
 			var wrote bool
 			wrote, err = do(ctx, e)
 			if changed = changed || wrote; !apierrors.IsConflict(err) {
@@ -195,25 +220,25 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 	if err != nil && errors.Is(context.Cause(ctx), errBlocked) {
 		err = errBlocked
 	}
-	p.report(ctx, what, changed, err)
+	p.recordResult(ctx, what, changed, err)
 	return err
 }
 
-func (p *Publisher) report(ctx context.Context, what string, changed bool, err error) {
+func (p *Publisher) recordResult(ctx context.Context, what string, changed bool, err error) {
 	logger, outcome := klog.FromContext(ctx), "unchanged"
 	switch {
 	case err == nil && changed:
 		outcome = "stored"
-		logger.V(2).Info("Published", "what", what)
+		logger.V(2).Info("Publication succeeded", "what", what)
 	case err == nil:
 	case errors.Is(err, errBlocked):
 		outcome = "blocked"
 	case errors.Is(err, fencing.ErrFenced):
 		outcome = "fenced"
-		logger.Info("Stopped publishing: leadership lost", "what", what, "cause", err)
-	case errors.Is(err, errRefused):
+		logger.Info("Stopped publishing because leadership was lost", "what", what, "cause", err)
+	case errors.Is(err, errRejected):
 		outcome = "refused"
-		logger.Error(err, "The API server refused a publication, will not retry", "what", what)
+		logger.Error(err, "API server rejected a publication, will not retry", "what", what)
 	case ctx.Err() != nil:
 		return
 	default:
@@ -223,49 +248,49 @@ func (p *Publisher) report(ctx context.Context, what string, changed bool, err e
 	p.metrics.Publishes.WithLabelValues(what, outcome).Inc()
 }
 
-// flushOnce publishes receipts for a drain. The ordinary output follows: recovery does
-// not need it.
+// flushOnce makes one attempt of Flush. It publishes the checkpoints first, because recovery does
+// not need the content of the ordinary output.
 func (p *Publisher) flushOnce(ctx context.Context) error {
 	p.mu.Lock()
 	accepted := p.accepted
-	due := p.receipts.fresh()
-	lost := p.receipts.lost()
+	due := p.receipts.hasUnstored()
+	newestRejected := p.receipts.newestRejected()
 	p.mu.Unlock()
 	if due {
-		if err := p.runCheckpoints(ctx); err != nil {
+		if err := p.syncCheckpoints(ctx); err != nil {
 			return err
 		}
 	}
-	if accepted != nil && accepted != p.outputDone && accepted.key != p.outputRefused {
-		if err := p.runOutput(ctx, accepted); err != nil {
+	if accepted != nil && accepted != p.publishedOutput && accepted.key != p.rejectedOutput {
+		if err := p.syncOutput(ctx, accepted); err != nil {
 			return err
 		}
 	}
-	if lost {
-		return fmt.Errorf("the newest receipt's checkpoint: %w", errRefused)
+	if newestRejected {
+		return fmt.Errorf("store the checkpoint of the newest receipt: %w", errRejected)
 	}
 	return nil
 }
 
 var (
-	// errBlocked says that rendering is blocked, so that nothing may be published.
+	// errBlocked means that nothing may be published because rendering is blocked.
 	errBlocked = errors.New("publication is blocked while rendering fails")
-	// errRefused says that the API server will never take an object as it is.
-	errRefused = errors.New("refused for good by the API server")
-	// errForeign says that an object of ours has another owner.
-	errForeign = errors.New("object belongs to another owner")
-	// errTerminating says that an object is being deleted and cannot be used.
+	// errRejected means that the API server will never accept the object as it is.
+	errRejected = errors.New("permanently rejected by the API server")
+	// errForeignOwner means that an object with the required name has a different controller.
+	errForeignOwner = errors.New("object belongs to another owner")
+	// errTerminating means that an object cannot be used because it is being deleted.
 	errTerminating = errors.New("object is being deleted")
-	// errNotVerified says that a checkpoint did not verify when it was read back.
-	errNotVerified = errors.New("checkpoint did not verify when read back")
+	// errNotVerified means that a checkpoint failed verification when it was read back.
+	errNotVerified = errors.New("checkpoint failed verification when read back")
 
-	errNoOrdinary = errors.New("there is no ordinary output yet")
+	errNoOrdinary = errors.New("the ordinary output does not exist yet")
 )
 
-// refusedForGood tells answers that no repetition changes. etcd's refusals
-// reach clients as 500 without a reason of their own, so that only their text
-// tells them from a server that will recover.
-func refusedForGood(err error) bool {
+// isPermanentRejection reports whether retrying the request cannot succeed. etcd's size errors
+// reach clients as status 500 without a reason code, so only the message distinguishes them from
+// transient errors.
+func isPermanentRejection(err error) bool {
 	var status apierrors.APIStatus
 	if !errors.As(err, &status) {
 		return false
@@ -280,12 +305,12 @@ func refusedForGood(err error) bool {
 	return false
 }
 
-// explain wraps an error of a write with what was being written, and marks
-// those that must not be tried again.
-func explain(err error, format string, args ...any) error {
+// wrapWriteError adds the formatted description of a write to its error. It also wraps errRejected
+// if the write must not be retried.
+func wrapWriteError(err error, format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
-	if refusedForGood(err) {
-		return fmt.Errorf("%s: %w: %w", what, errRefused, err)
+	if isPermanentRejection(err) {
+		return fmt.Errorf("%s: %w: %w", what, errRejected, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

@@ -1,15 +1,19 @@
-# Each alert fires on its cause, stays silent without it, and over series that
-# are not there. Times are minutes of the series.
+# Rule tests for promtool. Each alert must fire on its cause, and stay silent both without the
+# cause and when its series do not exist. Samples are one minute apart.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-- name: a recovery that goes on
+- name: a recovery stays active
   interval: 1m
   input_series:
   - series: haptic_retained_config_active{namespace="edge",pod="c-0"}
     values: 0 0 1x9
   - series: holdfast_controller_render_blocked{namespace="edge",pod="c-0"}
-    values: 0 0 1x9
+    values: 0x20
+  - series: haptic_retained_config_active{namespace="brief",pod="c-0"}
+    values: 0 0 1 1 0x16
+  - series: holdfast_controller_leading{namespace="brief",pod="c-0"}
+    values: 1x20
   - series: haptic_retained_config_active{namespace="quiet",pod="c-0"}
     values: 0x20
   - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
@@ -18,18 +22,18 @@ tests:
     values: 1x20
   alert_rule_test:
   - {eval_time: 3m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
-  - eval_time: 5m
+  - eval_time: 4m
     alertname: HAProxyRetainedConfigurationActive
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: Replacement proxies in edge start from a retained checkpoint
-        description: Nothing can be rendered. Look at the conditions of the HAProxyTemplateConfig and repair its inputs; the fleet does not follow changes meanwhile.
+        description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
   - {eval_time: 20m, alertname: HAProxyControllerWithoutLeader, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyControllerGone, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyRetainedViewNotReady, exp_alerts: []}
-- name: what HAPTIC's own alerts tell of HAPTIC
+- name: HAPTIC's own alert suppresses ours
   interval: 1m
   input_series:
   - series: haptic_retained_config_active{namespace="haptic",pod="h-0"}
@@ -44,7 +48,7 @@ tests:
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
-- name: a HAPTIC whose alert names no namespace
+- name: HAPTIC's alert has no namespace label
   interval: 1m
   input_series:
   - series: ALERTS{alertname="HAProxyControllerNoLeader",alertstate="firing",severity="critical"}
@@ -53,7 +57,7 @@ tests:
     values: 1x60
   alert_rule_test:
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
-- name: nothing renders, under any leader, and a failure that passes
+- name: rendering is blocked across a leader change, or only briefly
   interval: 1m
   input_series:
   - series: holdfast_controller_render_blocked{namespace="edge",pod="c-0"}
@@ -69,10 +73,50 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: Nothing can be rendered for the proxies of edge
-        description: They keep what they have, and follow no change of routes or endpoints. kubectl retained status -n edge says why.
+        summary: No configuration can be rendered for the proxies in edge
+        description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
-- name: pods that refuse every output, also under the next leader
+- name: stale endpoints are served across a leader change, only briefly, or not at all
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_stale_endpoints{namespace="edge",pod="c-0"}
+    values: 0 4 4 stale
+  - series: holdfast_controller_stale_endpoints{namespace="edge",pod="c-1"}
+    values: _x4 4x10
+  - series: holdfast_controller_stale_endpoints{namespace="passing",pod="c-0"}
+    values: 0 0 2 stale
+  - series: holdfast_controller_stale_endpoints{namespace="unchanged",pod="c-0"}
+    values: 0x15
+  alert_rule_test:
+  - {eval_time: 3m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
+  - eval_time: 5m
+    alertname: HAProxyServingStaleEndpoints
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: edge}
+      exp_annotations:
+        summary: The proxies in edge serve 4 addresses that are no longer endpoints
+        description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-proxies-serve-stale-endpoints
+- name: the last known good template is used across a leader change
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-0",input="template"}
+    values: 0 1x5 stale
+  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-1",input="template"}
+    values: 0x8 1x20
+  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-1",input="object"}
+    values: 1x30
+  alert_rule_test:
+  - {eval_time: 10m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
+  - eval_time: 12m
+    alertname: HAProxyUsingLastKnownGood
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, input: template}
+      exp_annotations:
+        summary: The proxies in edge use the last known good template
+        description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-last-known-good-inputs-are-in-use
+- name: pods reject every output across a leader change
   interval: 1m
   input_series:
   - series: holdfast_controller_failing_pods{namespace="edge",pod="c-0"}
@@ -88,8 +132,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: 2 proxies in edge do not run what they were given
-        description: They refuse it or cannot be brought to it, and serve what they had. An event DeploymentFailed on the template has the words of each.
+        summary: '2 proxies in edge cannot apply the current configuration'
+        description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#proxies-that-do-not-take-an-output
 - name: tampering that is repaired before any view shows it
   interval: 1m
@@ -106,10 +150,10 @@ tests:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: Another client changed a retained checkpoint in edge within the last hour
-        description: The leader repairs it. An event CheckpointDamaged on the template says what was changed and which client wrote it last.
+        description: The leader repairs the checkpoint. A CheckpointDamaged event on the template names the modified object and the client that last wrote it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
   - {eval_time: 80m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
-- name: a recovery that would not work, also under the next leader
+- name: the recovery rehearsal fails across a leader change
   interval: 1m
   input_series:
   - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
@@ -133,13 +177,13 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: Replacement proxies in edge would not start if rendering failed now, or that is not known
-        description: The leading controller rehearses it. kubectl retained status -n edge says why and what to do.
+        summary: Replacement proxies in edge might not start if rendering failed now
+        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
     - exp_labels: {severity: critical, namespace: unknown}
       exp_annotations:
-        summary: Replacement proxies in unknown would not start if rendering failed now, or that is not known
-        description: The leading controller rehearses it. kubectl retained status -n unknown says why and what to do.
+        summary: Replacement proxies in unknown might not start if rendering failed now
+        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n unknown'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
 - name: an intent without a usable checkpoint
   interval: 1m
@@ -164,7 +208,7 @@ tests:
     - exp_labels: {severity: critical, template_namespace: edge, template: web}
       exp_annotations:
         summary: Replacement proxies of edge/web would not start if rendering failed now
-        description: kubectl retained status -n edge says why and what to do.
+        description: 'For the cause and the fix, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
   - {eval_time: 9m, alertname: HAProxyRetainedCheckpointsNotLoadable, exp_alerts: []}
   - eval_time: 11m
@@ -172,8 +216,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, template_namespace: edge, template: web}
       exp_annotations:
-        summary: The HAPTIC that runs refuses the checkpoints of edge/web
-        description: Its recovery is off, mostly after an upgrade, until every pointer was written by the running release. Have it deploy two different outputs.
+        summary: The running HAPTIC release cannot load the checkpoints of edge/web
+        description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#retainedcheckpoint
   - {eval_time: 29m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
   - eval_time: 31m
@@ -182,7 +226,7 @@ tests:
     - exp_labels: {severity: warning, template_namespace: edge, template: web}
       exp_annotations:
         summary: The intent of edge/web has no checkpoint
-        description: No pod acknowledged it, or it cannot be stored. The condition Retained of the template and its events say which.
+        description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
 - name: stored objects that were changed
   interval: 1m
@@ -198,10 +242,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, state: Damaged}
       exp_annotations:
-        summary: 2 retained checkpoints are not what was stored
-        description: 'Stored objects were changed or deleted: kubectl retained verify -A names each. A leader that can render repairs the current one.'
+        summary: '2 retained checkpoints fail verification'
+        description: 'Stored objects were modified or deleted. A leader that can render repairs the current checkpoint. To list the objects, run: kubectl retained verify -A'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
-- name: none leads, and a view that is not ready
+- name: no controller is the leader, and the API server is not ready
   interval: 1m
   input_series:
   - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
@@ -217,18 +261,18 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: No controller leads in edge
-        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if there is none; else see its events and the controllers' logs.
+        summary: No controller is the leader in edge
+        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
   - eval_time: 7m
     alertname: HAProxyRetainedViewNotReady
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations: &view
-        summary: The aggregated API does not show what is retained
-        description: The aggregated API has not verified anything yet, does not run, or has no active replica. Recovery does not depend on it; kubectl retained status works meanwhile.
+        summary: The Holdfast API server is not serving
+        description: The API server is not running, has no active replica, or has not finished its initial verification. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
-- name: controllers that are gone, beside others
+- name: one namespace has no controllers while another does
   interval: 1m
   input_series:
   - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
@@ -247,14 +291,14 @@ tests:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
         summary: No controller of edge is scraped
-        description: &gone Either none runs or monitoring does not reach them.
+        description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
     - exp_labels: {severity: critical, namespace: never}
       exp_annotations:
         summary: No controller of never is scraped
-        description: *gone
+        description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
-- name: a stream that fails, and one that failed for a moment
+- name: a watch fails persistently, or only briefly
   interval: 1m
   input_series:
   - series: holdfast_apiserver_stream_failing_since_timestamp_seconds{kind="HAProxyCfg",stream_namespace="edge",pod="a"}
@@ -270,10 +314,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, kind: HAProxyCfg, stream_namespace: edge}
       exp_annotations:
-        summary: The aggregated API has not followed stored objects of kind HAProxyCfg for minutes
-        description: It answers 503 rather than what may be old. Its log says why, mostly a right that was taken away. Recovery does not depend on it; kubectl retained status works meanwhile.
+        summary: The Holdfast API server cannot watch HAProxyCfg objects
+        description: The API server returns 503 instead of stale data. Its log shows the cause, usually a missing RBAC permission. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
-- name: a watched resource that is not listed any more
+- name: a watched resource can no longer be listed
   interval: 1m
   input_series:
   - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
@@ -294,9 +338,9 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
         summary: Changes of ingresses do not reach the proxies of edge
-        description: The API server has not listed this watched resource for minutes, so what was read last is served. The controller's log has its words.
+        description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
-- name: refused inputs that last, and one that is corrected soon
+- name: inputs are rejected persistently, or only briefly
   interval: 1m
   input_series:
   - series: holdfast_controller_rejected_inputs{namespace="edge",pod="c-0",resource="ingresses"}
@@ -310,14 +354,16 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
-        summary: 2 ingresses are held back from the proxies of edge
-        description: A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputRejected on each one has the cause.
+        summary: '2 ingresses are held back from the proxies of edge'
+        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputRejected on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
-- name: nothing is there at all
+- name: no series exist
   interval: 1m
   input_series: []
   alert_rule_test:
   - {eval_time: 60m, alertname: HAProxyNothingRendered, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyInputsRejected, exp_alerts: []}
@@ -339,7 +385,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations: *view
-- name: two API servers of which none is active
+- name: neither of two API servers is active
   interval: 1m
   input_series:
   - series: holdfast_apiserver_ready{pod="a"}
@@ -371,10 +417,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: The serving certificate of the aggregated API is good for 6.5 more days
-        description: It is overdue. Once it has expired, what is retained cannot be seen, and namespaces are not deleted. Recovery does not depend on it.
+        summary: The serving certificate of the aggregated API expires in 6.5 days
+        description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
-- name: identities of the fleet that was not renewed
+- name: an agent's certificate was not renewed
   interval: 1m
   input_series:
   - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="a"}
@@ -390,10 +436,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge, pod: b}
       exp_annotations:
-        summary: The certificate of b in edge is good for 6.5 more days
-        description: It is overdue. Once it has expired, controllers and agents refuse each other, no proxy is brought anything, and new proxies stay empty.
+        summary: The certificate of b in edge expires in 6.5 days
+        description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
-- name: the identity of a controller alone that was not renewed
+- name: only a controller's certificate was not renewed
   interval: 1m
   input_series:
   - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="a"}
@@ -407,10 +453,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge, pod: c}
       exp_annotations:
-        summary: The certificate of c in edge is good for 6.5 more days
-        description: It is overdue. Once it has expired, controllers and agents refuse each other, no proxy is brought anything, and new proxies stay empty.
+        summary: The certificate of c in edge expires in 6.5 days
+        description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
-- name: an issuer that fails, and one that never succeeded, and one that does
+- name: a failing issuer, one that never succeeded, and a healthy one
   interval: 1m
   input_series:
   - series: holdfast_issuer_last_success_timestamp_seconds{namespace="edge"}
@@ -426,8 +472,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations: &issuer
-        summary: An issuer has not kept its certificates for an hour
-        description: Its readiness and its log name what stands in the way. On a new installation nothing starts without them; else they are renewed a month before they end, and nothing is broken yet.
+        summary: A certificate issuer has been failing for an hour
+        description: The readiness endpoint and the log of the issuer show the cause. A new installation cannot start without certificates. An existing one keeps working, because certificates are renewed a month before they expire.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
     - exp_labels: {severity: warning, namespace: new}
       exp_annotations: *issuer

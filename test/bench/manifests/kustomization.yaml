@@ -1,14 +1,14 @@
-# What the benchmarks measure: the API server alone, over stored objects. There is
-# no controller and no fleet, so that nothing else changes them.
+# The benchmarks run only the API server. There is no controller or fleet, so nothing else
+# modifies the stored objects.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../../manifests/base/apiserver
 - namespaces.yaml
-- rights.yaml
+- rbac.yaml
 patches:
-# The benchmarks replace the namespace, one after another. Profiles tell where
-# memory is, and make the garbage collector run before it is counted.
+# The benchmarks rewrite --namespaces as they go. They use --profiling to collect heap profiles
+# and to force garbage collection before measuring memory.
 - target:
     kind: Deployment
     name: holdfast-apiserver

@@ -1,22 +1,22 @@
-# Stays empty: what the API server costs without checkpoints.
+# Stays empty, to measure the API server's baseline memory usage.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: bench-idle
 ---
-# Checkpoints of the size that the targets name.
+# Holds checkpoints of the size that the targets assume.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: bench-large
 ---
-# As many, but smaller ones.
+# Holds the same number of smaller checkpoints.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: bench-small
 ---
-# Leases of the election.
+# Holds the Leases and objects of the intent and publication benchmarks.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -19,8 +19,8 @@ spec:
   privateKey:
     algorithm: ECDSA
     size: 256
-    # A renewed authority keeps its key, so that what it issued before and after
-    # is trusted wherever either of its certificates is.
+    # The CA keeps its key on renewal, so the old and the new CA certificate both verify every
+    # certificate that it issued.
     rotationPolicy: Never
   issuerRef:
     name: holdfast-selfsigned

@@ -1,6 +1,5 @@
-# cert-manager issues the serving certificate and renews it long before it ends. The
-# certificate is re-read from its mounted Secret without a restart. A Job creates the
-# APIService, whose caBundle cert-manager keeps.
+# Uses cert-manager for the API server's serving certificate, which the server reloads without a
+# restart. A Job creates the APIService, and cert-manager keeps its caBundle up to date.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -4,10 +4,10 @@ metadata:
   name: holdfast-registration
   namespace: holdfast-system
   annotations:
-    # Else Argo CD misses it once it is gone, and runs it again and again.
+    # Without this, Argo CD recreates the Job every time its TTL deletes it.
     argocd.argoproj.io/hook: Sync
 spec:
-  # Applying the manifests again, with another image too, needs it to be gone.
+  # A Job is immutable, so it must be gone before the manifests are applied with a new image.
   ttlSecondsAfterFinished: 30
   template:
     spec:
@@ -16,7 +16,6 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -50,6 +49,6 @@ spec:
       - name: bundle
         secret:
           secretName: holdfast-apiserver-serving
-          # Not the key. Where the bundle is missing the pod waits for it.
+          # Mount the CA certificate only. The pod waits until it exists.
           items:
           - {key: ca.crt, path: ca.crt}

@@ -5,8 +5,8 @@ metadata:
 spec:
   selfSigned: {}
 ---
-# An authority of the fleet's own: a client with its certificate and the name of a
-# controller may load any configuration.
+# Each fleet has its own CA, because any client with a controller certificate from this CA can
+# load any configuration into the proxies.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -19,8 +19,8 @@ spec:
   privateKey:
     algorithm: ECDSA
     size: 256
-    # A renewed authority keeps its key, so that what it issued before and after
-    # is trusted wherever either of its certificates is.
+    # The CA keeps its key on renewal, so the old and the new CA certificate both verify every
+    # certificate that it issued.
     rotationPolicy: Never
   issuerRef:
     name: holdfast-fleet-selfsigned

@@ -1,6 +1,5 @@
-# cert-manager issues the identities by which controller and agents know each
-# other. They are re-read from their mounted Secrets without a restart. The
-# namespace is that of the fleet.
+# Uses cert-manager for the mutual TLS certificates of controllers and agents, which reload them
+# without a restart. Apply it in the fleet's namespace.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

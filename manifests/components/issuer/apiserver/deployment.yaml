@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: holdfast-issuer
 spec:
   replicas: 1
-  # Two would do no harm, and no good either.
+  # A second replica would be safe but is not needed.
   strategy:
     type: Recreate
   selector:
@@ -68,7 +68,7 @@ spec:
           capabilities:
             drop: [ALL]
 ---
-# Only the node and the cluster's monitoring connect to an issuer.
+# Allows kubelet probes and Prometheus scrapes only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

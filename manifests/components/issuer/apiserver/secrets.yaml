@@ -1,5 +1,5 @@
-# Filled by the issuer, which may create none. Without a type, so that Secrets of
-# cert-manager can be taken over.
+# The issuer fills these Secrets and has no permission to create others. They have no type, so
+# that Secrets created by cert-manager can be taken over.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,5 +1,5 @@
-# Our own issuer keeps the identities by which controller and agents know each other.
-# Never beside cert-manager. The namespace is that of the fleet.
+# Uses holdfast-issuer for the mutual TLS certificates of controllers and agents. Apply it in the
+# fleet's namespace. Do not combine it with the cert-manager component.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

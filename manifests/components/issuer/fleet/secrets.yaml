@@ -1,6 +1,8 @@
-# Filled by the issuer, which may create none. Without a type, so that Secrets of
-# cert-manager can be taken over. The authority is the fleet's own: a client with
-# its certificate and the name of a controller may load any configuration.
+# The issuer fills these Secrets and has no permission to create others. They have no type, so
+# that Secrets created by cert-manager can be taken over.
+#
+# Each fleet has its own CA, because any client with a controller certificate from this CA can
+# load any configuration into the proxies.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,5 +1,5 @@
-# The aggregator may come from any address: its own is that of a control plane
-# node, which a policy cannot name. It is known by its certificate.
+# Ingress is open to all addresses, because a NetworkPolicy cannot select control plane nodes. The
+# aggregator authenticates with its client certificate.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -12,10 +12,9 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
   - ports:
-    - port: 6443
+    - port: https
   egress:
-  # kube-apiserver, by its Service or by the port that distributions give it, and the
-  # cluster's names.
+  # kube-apiserver, on the ports that common distributions use, and DNS.
   - ports:
     - port: 443
     - port: 6443

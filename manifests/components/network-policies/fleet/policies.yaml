@@ -1,4 +1,4 @@
-# Only controllers reach agents. HAProxy's ports are open to all
+# Only controllers can reach the agents. HAProxy's traffic and health ports are open to all
 # clients.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -21,7 +21,8 @@ spec:
     - port: 8443
     - port: 8404
     - port: 9445
-  # HAProxy's metrics name all backends. The label is that of the Prometheus operator.
+  # HAProxy's metrics list every backend, so only Prometheus can read them. The Prometheus
+  # operator sets this label.
   - from:
     - namespaceSelector: {}
       podSelector:
@@ -30,7 +31,7 @@ spec:
     ports:
     - port: 8405
 ---
-# Only the node and the cluster's monitoring connect to a controller.
+# Allows kubelet probes and Prometheus scrapes only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

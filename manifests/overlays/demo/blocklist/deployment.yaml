@@ -1,12 +1,12 @@
-# The critical document of the template. Nothing can be rendered by a controller
-# that never fetched it, which is what make demo-outage brings about.
+# Serves the template's critical HTTP resource. make demo-outage stops this server to block
+# rendering.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: blocklist
 spec:
   replicas: 1
-  # Two cannot have the one address.
+  # Only one pod can bind the Service's address.
   strategy:
     type: Recreate
   selector:
@@ -39,8 +39,7 @@ spec:
         configMap:
           name: blocklist
 ---
-# Its address is fixed, because the template's URL names it: there is no name
-# server in the development cluster.
+# The address is fixed because the template's URL uses it. The development cluster has no DNS.
 apiVersion: v1
 kind: Service
 metadata:

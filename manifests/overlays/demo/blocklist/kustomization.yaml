@@ -1,4 +1,4 @@
-# A document that the template fetches, at an address of the development cluster.
+# The HTTP resource that the demo's template fetches.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: web

@@ -1,4 +1,4 @@
-# The fleet: controller, proxies, and the template they are fed from.
+# The demo's fleet: controllers, proxies and their template.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: edge
@@ -12,7 +12,7 @@ components:
 - ../../../components/issuer/fleet
 patches:
 - path: library.yaml
-# No load balancer is there to notice late.
+# The demo has no external load balancer to wait for, so shorten the preStop sleep.
 - target:
     kind: Deployment
     name: proxy

@@ -1,24 +1,25 @@
-# What the demo adds to the Ingress library: a list of addresses that are denied, the
-# addresses of its cluster, and times short enough to watch.
+# The demo's additions to the Ingress library: an IP block list, listen addresses for the
+# development cluster, and shorter intervals.
 apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig
 metadata:
   name: edge
   namespace: edge
 spec:
-  # Addresses that are denied, one a line. Rather no new configuration than one
-  # without them.
+  # The block list has one address per line. It is critical: no configuration is rendered without
+  # it. It is not retained, so that make demo-outage can show a recovery from the checkpoint.
   httpResources:
     blocklist:
       url: http://10.96.0.80/denied.txt
       interval: 5s
       timeout: 2s
       critical: true
+      retain: false
       maxBytes: 65536
   templatingSettings:
     extraContext:
-      # All pods of the development cluster share one network namespace, in which each
-      # has an address of its own.
+      # All pods in the development cluster share one network namespace, so each must bind its own
+      # address.
       listenAddresses: ["${POD_IP}"]
   # A map is replaced without a reload.
   maps:
@@ -40,5 +41,5 @@ spec:
       retryPeriod: 2s
   dataplane:
     minDeploymentInterval: 1s
-    driftPreventionInterval: 30s
+    driftPreventionInterval: 20s
     configPublishInterval: 2s

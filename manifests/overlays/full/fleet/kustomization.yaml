@@ -8,6 +8,6 @@ resources:
 - ../../../base/served
 components:
 - ../../../components/issuer/fleet
-# Where cert-manager is to issue certificates, this one in its place:
+# To use cert-manager, replace the component above with:
 # - ../../../components/cert-manager/fleet
 - ../../../components/network-policies/fleet

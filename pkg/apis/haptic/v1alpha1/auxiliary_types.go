@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// HAProxyMapFile is one stored map.
+// HAProxyMapFile stores a rendered HAProxy map file. It is written by the controller.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -20,41 +20,42 @@ type HAProxyMapFile struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is the map as it belongs on disk.
+	// spec holds the path and content of the map file.
 	Spec HAProxyMapFileSpec `json:"spec"`
-	// status has one entry per pod that holds the file.
+	// status lists the pods that have the file.
 	// +optional
 	Status AuxiliaryFileStatus `json:"status,omitempty"`
 }
 
-// HAProxyMapFileSpec is the content of a map.
+// HAProxyMapFileSpec holds the path and content of a map file.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 // +kubebuilder:validation:XValidation:rule="(has(self.entries) && size(self.entries) > 0) != (has(self.empty) && self.empty)",message="set either entries or empty: true"
 // +kubebuilder:validation:XValidation:rule="!(has(self.empty) && self.empty) || (!(has(self.compressed) && self.compressed) && self.checksum == 'sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855')",message="an empty file is uncompressed and has the checksum of zero bytes"
 type HAProxyMapFileSpec struct {
-	// mapName is the base name of the path.
+	// mapName is the base name of path.
 	// +kubebuilder:validation:MinLength=1
 	MapName string `json:"mapName"`
-	// path is the full path as rendered.
+	// path is the path of the file, as the rendered configuration references it.
 	// +kubebuilder:validation:MinLength=1
 	Path string `json:"path"`
-	// entries is the file content, or its zstd and base64 form if compressed is true.
+	// entries is the content of the file. If compressed is true, it is zstd-compressed and
+	// base64-encoded.
 	// +kubebuilder:validation:MinLength=1
 	// +optional
 	Entries string `json:"entries,omitempty"`
-	// empty marks a file of zero bytes.
+	// empty is true if the file has zero bytes. In that case entries is omitted.
 	// +optional
 	Empty bool `json:"empty,omitempty"`
-	// checksum is the file checksum of the original bytes: sha256: and 64 hex digits.
+	// checksum is the SHA-256 of the uncompressed content, as "sha256:" followed by 64 hex digits.
 	// +kubebuilder:validation:MinLength=1
 	Checksum string `json:"checksum"`
-	// compressed says that entries is zstd and base64.
+	// compressed is true if entries is zstd-compressed and base64-encoded.
 	// +optional
 	Compressed bool `json:"compressed,omitempty"`
 }
 
-// HAProxyMapFileList is a list of maps.
+// HAProxyMapFileList is a list of HAProxyMapFile objects.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
@@ -64,7 +65,8 @@ type HAProxyMapFileList struct {
 	Items           []HAProxyMapFile `json:"items"`
 }
 
-// HAProxyGeneralFile is one stored file of any other kind, such as an error page.
+// HAProxyGeneralFile stores a rendered auxiliary file that is not a map, crt-list or certificate,
+// such as an error page. It is written by the controller.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -80,44 +82,46 @@ type HAProxyGeneralFile struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is the file as it belongs on disk.
+	// spec holds the path and content of the file.
 	Spec HAProxyGeneralFileSpec `json:"spec"`
-	// status has one entry per pod that holds the file.
+	// status lists the pods that have the file.
 	// +optional
 	Status AuxiliaryFileStatus `json:"status,omitempty"`
 }
 
-// HAProxyGeneralFileSpec is the content of a general file.
+// HAProxyGeneralFileSpec holds the path and content of a general file.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 // +kubebuilder:validation:XValidation:rule="(has(self.content) && size(self.content) > 0) != (has(self.empty) && self.empty)",message="set either content or empty: true"
 // +kubebuilder:validation:XValidation:rule="!(has(self.empty) && self.empty) || (!(has(self.compressed) && self.compressed) && self.checksum == 'sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855')",message="an empty file is uncompressed and has the checksum of zero bytes"
 type HAProxyGeneralFileSpec struct {
-	// fileName is the logical name, the file's identity in the content checksum.
+	// fileName is the logical name of the file. It identifies the file in the content checksum of
+	// the HAProxyCfg.
 	// +kubebuilder:validation:MinLength=1
 	FileName string `json:"fileName"`
-	// path is the full path, the file's identity in its object's name.
+	// path is the full path of the file. The name of this object is derived from it.
 	// +kubebuilder:validation:MinLength=1
 	Path string `json:"path"`
-	// content is the file content, or its zstd and base64 form if compressed is true.
+	// content is the content of the file. If compressed is true, it is zstd-compressed and
+	// base64-encoded.
 	// +kubebuilder:validation:MinLength=1
 	// +optional
 	Content string `json:"content,omitempty"`
-	// empty marks a file of zero bytes.
+	// empty is true if the file has zero bytes. In that case content is omitted.
 	// +optional
 	Empty bool `json:"empty,omitempty"`
-	// checksum is the file checksum of the original bytes: sha256: and 64 hex digits.
+	// checksum is the SHA-256 of the uncompressed content, as "sha256:" followed by 64 hex digits.
 	// +kubebuilder:validation:MinLength=1
 	Checksum string `json:"checksum"`
-	// compressed says that content is zstd and base64.
+	// compressed is true if content is zstd-compressed and base64-encoded.
 	// +optional
 	Compressed bool `json:"compressed,omitempty"`
-	// caFile marks a CA bundle kept as a general file.
+	// caFile is true if the file is a CA bundle.
 	// +optional
 	CAFile bool `json:"caFile,omitempty"`
 }
 
-// HAProxyGeneralFileList is a list of general files.
+// HAProxyGeneralFileList is a list of HAProxyGeneralFile objects.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
@@ -127,7 +131,7 @@ type HAProxyGeneralFileList struct {
 	Items           []HAProxyGeneralFile `json:"items"`
 }
 
-// HAProxyCRTListFile is one stored crt-list.
+// HAProxyCRTListFile stores a rendered HAProxy crt-list file. It is written by the controller.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -143,41 +147,42 @@ type HAProxyCRTListFile struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is the crt-list as it belongs on disk.
+	// spec holds the path and content of the crt-list.
 	Spec HAProxyCRTListFileSpec `json:"spec"`
-	// status has one entry per pod that holds the file.
+	// status lists the pods that have the file.
 	// +optional
 	Status AuxiliaryFileStatus `json:"status,omitempty"`
 }
 
-// HAProxyCRTListFileSpec is the content of a crt-list.
+// HAProxyCRTListFileSpec holds the path and content of a crt-list.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 // +kubebuilder:validation:XValidation:rule="(has(self.entries) && size(self.entries) > 0) != (has(self.empty) && self.empty)",message="set either entries or empty: true"
 // +kubebuilder:validation:XValidation:rule="!(has(self.empty) && self.empty) || (!(has(self.compressed) && self.compressed) && self.checksum == 'sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855')",message="an empty file is uncompressed and has the checksum of zero bytes"
 type HAProxyCRTListFileSpec struct {
-	// listName is the base name of the path.
+	// listName is the base name of path.
 	// +kubebuilder:validation:MinLength=1
 	ListName string `json:"listName"`
-	// path is the full path as rendered.
+	// path is the path of the file, as the rendered configuration references it.
 	// +kubebuilder:validation:MinLength=1
 	Path string `json:"path"`
-	// entries is the file content, or its zstd and base64 form if compressed is true.
+	// entries is the content of the file. If compressed is true, it is zstd-compressed and
+	// base64-encoded.
 	// +kubebuilder:validation:MinLength=1
 	// +optional
 	Entries string `json:"entries,omitempty"`
-	// empty marks a file of zero bytes.
+	// empty is true if the file has zero bytes. In that case entries is omitted.
 	// +optional
 	Empty bool `json:"empty,omitempty"`
-	// checksum is the file checksum of the original bytes: sha256: and 64 hex digits.
+	// checksum is the SHA-256 of the uncompressed content, as "sha256:" followed by 64 hex digits.
 	// +kubebuilder:validation:MinLength=1
 	Checksum string `json:"checksum"`
-	// compressed says that entries is zstd and base64.
+	// compressed is true if entries is zstd-compressed and base64-encoded.
 	// +optional
 	Compressed bool `json:"compressed,omitempty"`
 }
 
-// HAProxyCRTListFileList is a list of crt-lists.
+// HAProxyCRTListFileList is a list of HAProxyCRTListFile objects.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
@@ -187,19 +192,19 @@ type HAProxyCRTListFileList struct {
 	Items           []HAProxyCRTListFile `json:"items"`
 }
 
-// AuxiliaryFileStatus is what is known of a stored file.
+// AuxiliaryFileStatus is the observed state of a map, general or crt-list file.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type AuxiliaryFileStatus struct {
-	// deployedToPods has one entry per pod that holds the file.
+	// deployedToPods has one entry for each pod that has the file.
 	// +optional
 	// +listType=map
 	// +listMapKey=podName
 	DeployedToPods []PodDeploymentStatus `json:"deployedToPods,omitempty"`
-	// observedGeneration is the generation last processed.
+	// observedGeneration is the metadata.generation that the controller last processed.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// conditions are standard conditions.
+	// conditions are the latest observations of the object's state.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

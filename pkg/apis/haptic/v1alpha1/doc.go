@@ -1,9 +1,8 @@
-// Package v1alpha1 holds the stored kinds of group haproxy-haptic.org: the
-// template, the outputs published from it, and their auxiliary files.
+// Package v1alpha1 contains the custom resources of the haproxy-haptic.org API group: the
+// template, the outputs rendered from it, and their auxiliary files.
 //
-// The JSON shape is shared with HAPTIC from 0.5 on, so a member is renamed or
-// retyped only if their objects stay readable. Unknown members are kept by the
-// custom resource definitions and ignored here.
+// The JSON schema is shared with HAPTIC 0.5 and later. Rename a field or change its type only if
+// HAPTIC's objects remain readable. The CRDs preserve unknown fields, and these types ignore them.
 //
 // +k8s:deepcopy-gen=package
 // +k8s:openapi-gen=true

@@ -5,8 +5,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// HAProxyCfg is one output: the ordinary one of a template, a refused render,
-// or a checkpoint (which has spec.retainedPlan and a label).
+// HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one
+// of three roles: the current output of a template, a render that HAProxy rejected, or a
+// checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be
+// started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -20,126 +22,132 @@ type HAProxyCfg struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is the output as it belongs on disk.
+	// spec holds the path and content of the configuration file.
 	Spec HAProxyCfgSpec `json:"spec"`
-	// status holds the references to its files, the pods that run it and, on the
-	// ordinary output, the checkpoint pointers.
+	// status references the auxiliary files and lists the pods that run the configuration. On a
+	// template's current output, it also references the checkpoints.
 	// +optional
 	Status HAProxyCfgStatus `json:"status,omitempty"`
 }
 
-// HAProxyCfgSpec is one rendered configuration.
+// HAProxyCfgSpec holds a rendered configuration file.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyCfgSpec struct {
-	// path is where the configuration belongs on disk.
+	// path is the path of the configuration file.
 	// +kubebuilder:validation:MinLength=1
 	Path string `json:"path"`
-	// content is the configuration text, or its zstd and base64 form if compressed is true.
+	// content is the text of the configuration. If compressed is true, it is zstd-compressed and
+	// base64-encoded.
 	// +kubebuilder:validation:MinLength=1
 	Content string `json:"content"`
-	// checksum is the content checksum over configuration and files: 16 lower-case hex digits.
+	// checksum is the content checksum, which covers the configuration and its auxiliary files. It
+	// has 16 lower-case hex digits.
 	// +kubebuilder:validation:MinLength=1
 	Checksum string `json:"checksum"`
-	// compressed says that content is zstd and base64.
+	// compressed is true if content is zstd-compressed and base64-encoded.
 	// +optional
 	Compressed bool `json:"compressed,omitempty"`
-	// retainedPlan is present on checkpoints only: the encoded plan and artifact descriptors.
+	// retainedPlan is the encoded plan of the configuration, with the descriptors of its auxiliary
+	// files. It is set only on checkpoints.
 	// +optional
 	RetainedPlan string `json:"retainedPlan,omitempty"`
 }
 
-// HAProxyCfgStatus is what is known of an output.
+// HAProxyCfgStatus is the observed state of an HAProxyCfg.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyCfgStatus struct {
-	// retainedConfigs are the committed checkpoint pointers, newest first. Only
-	// meaningful on the ordinary output.
+	// retainedConfigs references the committed checkpoints, newest first. It is used only on a
+	// template's current output.
 	// +optional
 	// +listType=atomic
 	RetainedConfigs []RetainedConfigReference `json:"retainedConfigs,omitempty"`
-	// deployedToPods has one entry per pod that runs the output; on a checkpoint
-	// exactly one, the receipt.
+	// deployedToPods has one entry for each pod that runs the configuration. A checkpoint has
+	// exactly one entry: the receipt of the pod that acknowledged it.
 	// +optional
 	// +listType=map
 	// +listMapKey=podName
 	DeployedToPods []PodDeploymentStatus `json:"deployedToPods,omitempty"`
-	// auxiliaryFiles are the references of the committed set.
+	// auxiliaryFiles references the objects that store the configuration's auxiliary files.
 	// +optional
 	AuxiliaryFiles *AuxiliaryFileReferences `json:"auxiliaryFiles,omitempty"`
-	// validationError is HAProxy's message, on refused renders only.
+	// validationError is HAProxy's error message. It is set only on rejected renders.
 	// +optional
 	ValidationError string `json:"validationError,omitempty"`
-	// observedGeneration is the generation last processed.
+	// observedGeneration is the metadata.generation that the controller last processed.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// conditions are standard conditions.
+	// conditions are the latest observations of the object's state.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// RetainedConfigReference points at one checkpoint.
+// RetainedConfigReference references a checkpoint.
 type RetainedConfigReference struct {
-	// name of the checkpoint's HAProxyCfg.
+	// name is the name of the checkpoint's HAProxyCfg.
 	Name string `json:"name"`
-	// uid of the checkpoint's HAProxyCfg.
+	// uid is the UID of the checkpoint's HAProxyCfg.
 	UID types.UID `json:"uid"`
-	// checksum is the content checksum the checkpoint must have.
+	// checksum is the expected spec.checksum of the checkpoint.
 	Checksum string `json:"checksum"`
 }
 
-// AuxiliaryFileReferences are the files of one committed set, in publication order.
+// AuxiliaryFileReferences references the committed set of auxiliary files of an HAProxyCfg. Each
+// list is in publication order.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type AuxiliaryFileReferences struct {
-	// setID identifies the set; equal to the annotation on the output.
+	// setID identifies this set of files. It equals the HAProxyCfg's
+	// haproxy-haptic.org/auxiliary-set-id annotation.
 	// +optional
 	SetID string `json:"setID,omitempty"`
-	// mapFiles are HAProxyMapFile objects.
+	// mapFiles references HAProxyMapFile objects.
 	// +optional
 	// +listType=atomic
 	MapFiles []FileReference `json:"mapFiles,omitempty"`
-	// sslCertificates are Secrets that hold a certificate with its key.
+	// sslCertificates references Secrets that each hold a certificate and its private key.
 	// +optional
 	// +listType=atomic
 	SSLCertificates []FileReference `json:"sslCertificates,omitempty"`
-	// sslCaFiles are Secrets that hold a CA bundle.
+	// sslCaFiles references Secrets that each hold a CA bundle.
 	// +optional
 	// +listType=atomic
 	SSLCaFiles []FileReference `json:"sslCaFiles,omitempty"`
-	// generalFiles are HAProxyGeneralFile objects.
+	// generalFiles references HAProxyGeneralFile objects.
 	// +optional
 	// +listType=atomic
 	GeneralFiles []FileReference `json:"generalFiles,omitempty"`
-	// crtListFiles are HAProxyCRTListFile objects.
+	// crtListFiles references HAProxyCRTListFile objects.
 	// +optional
 	// +listType=atomic
 	CRTListFiles []FileReference `json:"crtListFiles,omitempty"`
-	// secretFiles are Secrets that hold a file which is stored nowhere else.
+	// secretFiles references Secrets that each hold a file whose content is stored only in that
+	// Secret.
 	// +optional
 	// +listType=atomic
 	SecretFiles []FileReference `json:"secretFiles,omitempty"`
 
-	// Unsupported are the names of non-empty lists of a later release, sorted.
-	// They are noticed when reading and never written.
+	// Unsupported holds the sorted names of unknown, non-empty list fields, which a newer release
+	// wrote. UnmarshalJSON sets it. It is never serialized.
 	// +listType=atomic
 	Unsupported []string `json:"-"`
 }
 
-// FileReference names one stored file.
+// FileReference references the object that stores an auxiliary file.
 type FileReference struct {
-	// kind of the object that stores the file.
+	// kind is the kind of the object.
 	Kind string `json:"kind"`
-	// name of that object.
+	// name is the name of the object.
 	Name string `json:"name"`
-	// namespace of that object; equal to the output's own.
+	// namespace is the namespace of the object. It must equal that of the HAProxyCfg.
 	// +optional
 	Namespace string `json:"namespace,omitempty"`
 }
 
-// Modes a pod applied an output by.
+// Values of PodDeploymentStatus.Mode.
 const (
 	ModeReload    = "reload"
 	ModeRuntime   = "runtime"
@@ -149,48 +157,51 @@ const (
 	ModeRejected  = "rejected"
 )
 
-// PodDeploymentStatus is one pod's account of an output. On a checkpoint it is
-// the receipt (ADR-0033): history, not membership.
+// PodDeploymentStatus describes the deployment of a configuration or file to one pod. On a
+// checkpoint it is the receipt (ADR-0033): a historical record, which does not imply that the pod
+// still exists or still runs the configuration.
 type PodDeploymentStatus struct {
-	// podName is the pod's name and the key of the list.
+	// podName is the name of the pod. It is the key of the list.
 	PodName string `json:"podName"`
-	// podUID tells incarnations of one pod name apart.
+	// podUID is the UID of the pod. It distinguishes pods that had the same name.
 	// +optional
 	PodUID string `json:"podUID,omitempty"`
-	// podRuntimeID tells runs of the proxy container apart.
+	// podRuntimeID identifies one run of the proxy container. It changes when the container
+	// restarts.
 	// +optional
 	PodRuntimeID string `json:"podRuntimeID,omitempty"`
-	// checksum of what the pod was given: the content checksum on an output, the file checksum on a file.
+	// checksum is the spec.checksum of the configuration or file that was sent to the pod.
 	// +optional
 	Checksum string `json:"checksum,omitempty"`
-	// appliedPlanID is the last plan the pod accepted.
+	// appliedPlanID is the ID of the last plan that the pod accepted.
 	// +optional
 	AppliedPlanID string `json:"appliedPlanID,omitempty"`
-	// runningPlanID is the plan the worker was loaded with.
+	// runningPlanID is the ID of the plan that the HAProxy worker loaded when it started.
 	// +optional
 	RunningPlanID string `json:"runningPlanID,omitempty"`
-	// workerOpsPlanID is the plan the worker reached by runtime operations.
+	// workerOpsPlanID is the ID of the plan that the HAProxy worker reached through runtime API
+	// operations.
 	// +optional
 	WorkerOpsPlanID string `json:"workerOpsPlanID,omitempty"`
-	// mode is how the output was applied.
+	// mode is how the pod applied the configuration.
 	// +kubebuilder:validation:Enum=runtime;file_only;reload;scheduled;noop;rejected
 	// +optional
 	Mode string `json:"mode,omitempty"`
-	// reasons say why that mode was chosen.
+	// reasons explains why that mode was chosen.
 	// +kubebuilder:validation:MaxItems=8
 	// +optional
 	// +listType=atomic
 	Reasons []string `json:"reasons,omitempty"`
-	// lastError is the last failed attempt.
+	// lastError is the error message of the last failed deployment.
 	// +optional
 	LastError string `json:"lastError,omitempty"`
-	// consecutiveErrors counts failed attempts since the last success.
+	// consecutiveErrors is the number of failed deployments since the last successful one.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	ConsecutiveErrors int `json:"consecutiveErrors,omitempty"`
 }
 
-// HAProxyCfgList is a list of outputs.
+// HAProxyCfgList is a list of HAProxyCfg objects.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true

@@ -1,7 +1,12 @@
 package v1alpha1
 
-// Kinds of the stored objects, as they appear in owner references and in the
-// reference lists of an output.
+import (
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Kind names, as used in owner references and in FileReference.
 const (
 	KindTemplateConfig = "HAProxyTemplateConfig"
 	KindCfg            = "HAProxyCfg"
@@ -12,48 +17,67 @@ const (
 	KindSecret = "Secret"
 )
 
-// Labels on stored objects. Their values are part of the wire format.
+// Labels on stored objects. They are part of the storage format; see docs/wire-format.md.
 const (
-	// LabelTemplateConfig names the template on every HAProxyCfg, verbatim.
+	// LabelTemplateConfig is set on every HAProxyCfg. Its value is the unmodified name of the
+	// template.
 	LabelTemplateConfig = "haproxy-haptic.org/template-config"
-	// LabelRetainedFor holds the template UID, on checkpoints and the files they share.
+	// LabelRetainedFor is set on checkpoints and their shared files. Its value is the UID of the
+	// template.
 	LabelRetainedFor = "haproxy-haptic.org/retained-for"
-	// LabelRuntimeConfig holds the label value of the owning HAProxyCfg's name,
-	// on children that a HAProxyCfg owns.
+	// LabelRuntimeConfig is set on the file objects that an HAProxyCfg owns. Its value is the
+	// owner's name, converted to a valid label value.
 	LabelRuntimeConfig = "haproxy-haptic.org/runtime-config"
-	// LabelType tells the role of a Secret: one of the SecretType values.
+	// LabelType is set on Secrets. Its value is one of the SecretType constants.
 	LabelType = "haproxy-haptic.org/type"
+	// LabelInputsFor is set on the Secrets that store a template's last known good inputs. Its
+	// value is the UID of the template.
+	LabelInputsFor = "haproxy-haptic.org/inputs-for"
 )
 
 // Values of LabelType.
 const (
 	SecretTypeCertificate = "ssl-certificate"
 	SecretTypeCA          = "ssl-ca"
-	// SecretTypeFile is a secret file, SecretTypeSensitiveFile one that HAProxy itself
-	// reads, SecretTypeSensitiveMap a map.
+	// These three types mark a file that is stored only in a Secret. SecretTypeFile is a secret
+	// file, SecretTypeSensitiveFile is a file that HAProxy itself reads, and
+	// SecretTypeSensitiveMap is a map.
 	SecretTypeFile          = "secret-file"
 	SecretTypeSensitiveFile = "sensitive-file"
 	SecretTypeSensitiveMap  = "sensitive-map"
 )
 
+// AnnotationForceGeneration is the operator's override on a template. While its value is the
+// template's metadata.generation, the controller deploys that generation without a canary, and
+// even if it has to quarantine objects that are being served.
+const AnnotationForceGeneration = "haproxy-haptic.org/force-generation"
+
+// ForceGenerationCommand returns the kubectl command that sets AnnotationForceGeneration for the
+// current generation of a template.
+func ForceGenerationCommand(template metav1.Object) string {
+	return fmt.Sprintf("kubectl -n %s annotate --overwrite haproxytemplateconfig %s %s=%d",
+		template.GetNamespace(), template.GetName(), AnnotationForceGeneration, template.GetGeneration())
+}
+
 // Annotations on stored objects and Leases.
 const (
-	// AnnotationAuxiliarySetID carries the set ID on every HAProxyCfg.
+	// AnnotationAuxiliarySetID is set on every HAProxyCfg. It identifies the set of auxiliary
+	// files.
 	AnnotationAuxiliarySetID = "haproxy-haptic.org/auxiliary-set-id"
-	// AnnotationAuxiliaryClaim carries the claim of the publication that
-	// introduced a child (ADR-0031). It is opaque to readers.
+	// AnnotationAuxiliaryClaim is set on file objects. It holds the claim of the publication that
+	// introduced the object (ADR-0031), and is opaque to readers.
 	AnnotationAuxiliaryClaim = "haproxy-haptic.org/auxiliary-claim"
-	// AnnotationAuxiliaryPath carries the full file path, on Secrets.
+	// AnnotationAuxiliaryPath is set on Secrets. It holds the full path of the file.
 	AnnotationAuxiliaryPath = "haproxy-haptic.org/auxiliary-path"
-	// AnnotationChecksum carries the identity checksum, on Secrets: the file checksum
-	// of the uncompressed bytes, or a keyed one.
+	// AnnotationChecksum is set on Secrets. It holds the checksum that identifies the content:
+	// either the SHA-256 of the uncompressed bytes or a keyed checksum.
 	AnnotationChecksum = "haproxy-haptic.org/checksum"
-	// AnnotationCompressed is exactly "true" or "false", on Secrets.
+	// AnnotationCompressed is set on Secrets. Its value is exactly "true" or "false".
 	AnnotationCompressed = "haproxy-haptic.org/compressed"
-	// AnnotationDeploymentIntent carries the intent record as JSON, on Leases.
+	// AnnotationDeploymentIntent is set on Leases. It holds the intent record as JSON.
 	AnnotationDeploymentIntent = "haproxy-haptic.org/deployment-intent"
-	// AnnotationLeaderEpoch carries the epoch, a decimal uint64, on the
-	// leader-election Lease. Its prefix differs from the others' by history.
+	// AnnotationLeaderEpoch is set on the leader-election Lease. It holds the epoch as a decimal
+	// uint64. Its prefix differs from the others for historical reasons.
 	AnnotationLeaderEpoch = "haptic.io/leader-epoch"
 )
 
@@ -62,8 +86,8 @@ const (
 	SecretKeyCertificate = "certificate"
 	SecretKeyCA          = "ca"
 	SecretKeyPath        = "path"
-	// SecretKeyFile and SecretKeyChecksum are the content and the file checksum of a
-	// file that is stored nowhere else.
+	// SecretKeyFile and SecretKeyChecksum hold the content and the SHA-256 of a file that is
+	// stored only in the Secret.
 	SecretKeyFile     = "file"
 	SecretKeyChecksum = "checksum"
 )

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// maxUnsupportedLists bounds how many unknown lists are remembered; one is
-	// enough for a reader to know that it cannot judge the whole.
+	// maxUnsupportedLists limits the length of Unsupported. One entry is enough to tell a reader
+	// that it cannot verify all files.
 	maxUnsupportedLists = 16
-	// maxListName bounds the remembered start of an unknown list's name.
+	// maxListName is the length in bytes to which names in Unsupported are truncated.
 	maxListName = 64
 )
 
-// UnmarshalJSON reads the lists and notes non-empty lists of a later release. A
-// decoder would drop those, and the files they name would look lost rather than
-// unsupported. A member that occurs twice is refused, since nothing outside can
-// look for it any more.
+// UnmarshalJSON decodes the references and records unknown, non-empty lists in Unsupported. The
+// default decoder would drop them, so files from a newer release would appear to be missing rather
+// than unsupported. Duplicate fields are rejected here, because a strict outer decoder cannot see
+// inside a custom unmarshaler.
 func (r *AuxiliaryFileReferences) UnmarshalJSON(raw []byte) error {
-	// The plain type has the same members and no method, which ends the recursion.
+	// plain has the same fields but no UnmarshalJSON method, which avoids infinite recursion.
 	type plain AuxiliaryFileReferences
 	var read plain
 	repeated, err := kjson.UnmarshalStrict(raw, &read, kjson.DisallowDuplicateFields)
@@ -34,15 +34,15 @@ func (r *AuxiliaryFileReferences) UnmarshalJSON(raw []byte) error {
 	if len(repeated) > 0 {
 		return fmt.Errorf("reading file references: %w", errors.Join(repeated...))
 	}
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(raw, &members); err != nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(raw, &fields); err != nil {
 		return err
 	}
 	for _, known := range []string{"setID", "mapFiles", "sslCertificates", "sslCaFiles", "generalFiles", "crtListFiles", "secretFiles"} {
-		delete(members, known)
+		delete(fields, known)
 	}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if len(read.Unsupported) < maxUnsupportedLists && isFilledList(members[name]) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if len(read.Unsupported) < maxUnsupportedLists && isNonEmptyList(fields[name]) {
 			read.Unsupported = append(read.Unsupported, name[:min(len(name), maxListName)])
 		}
 	}
@@ -50,9 +50,9 @@ func (r *AuxiliaryFileReferences) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// isFilledList tells lists with an item from members that are no reference
-// lists, which a reader may ignore.
-func isFilledList(member json.RawMessage) bool {
-	inside, isList := bytes.CutPrefix(member, []byte("["))
+// isNonEmptyList reports whether a JSON value is an array with at least one element. Other unknown
+// fields reference no files and can be ignored.
+func isNonEmptyList(value json.RawMessage) bool {
+	inside, isList := bytes.CutPrefix(value, []byte("["))
 	return isList && !bytes.HasPrefix(bytes.TrimLeft(inside, " \t\r\n"), []byte("]"))
 }

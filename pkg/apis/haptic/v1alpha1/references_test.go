@@ -10,7 +10,7 @@ import (
 	kjson "sigs.k8s.io/json"
 )
 
-func TestReferencesNoteListsOfALaterRelease(t *testing.T) {
+func TestAuxiliaryFileReferences_RecordsUnknownLists(t *testing.T) {
 	ref := []FileReference{{Kind: "HAProxyMapFile", Name: "m", Namespace: "ns"}}
 	many, names := "{", []string{}
 	for i := 10; i < 40; i++ {
@@ -24,26 +24,26 @@ func TestReferencesNoteListsOfALaterRelease(t *testing.T) {
 		want       AuxiliaryFileReferences
 	}{
 		{
-			name: "only known members", json: `{"setID":"s","mapFiles":[{"kind":"HAProxyMapFile","name":"m","namespace":"ns"}],"crtListFiles":null}`,
+			name: "only known fields", json: `{"setID":"s","mapFiles":[{"kind":"HAProxyMapFile","name":"m","namespace":"ns"}],"crtListFiles":null}`,
 			want: AuxiliaryFileReferences{SetID: "s", MapFiles: ref},
 		},
 		{
-			name: "filled lists of a later release are sorted", json: `{"zetaFiles":[{"name":"x"}],"setID":"s","alphaFiles":[ 1 ]}`,
+			name: "unknown non-empty lists are recorded in sorted order", json: `{"zetaFiles":[{"name":"x"}],"setID":"s","alphaFiles":[ 1 ]}`,
 			want: AuxiliaryFileReferences{SetID: "s", Unsupported: []string{"alphaFiles", "zetaFiles"}},
 		},
 		{
-			name: "empty lists and members that are no lists are ignored", json: `{"a":[],"b":[ ],"c":null,"d":{"x":[1]},"e":"[1]","f":7}`,
+			name: "unknown empty lists and other types are ignored", json: `{"a":[],"b":[ ],"c":null,"d":{"x":[1]},"e":"[1]","f":7}`,
 		},
 		{
-			name: "names of another case are other members", json: `{"MapFiles":[{"kind":"K","name":"n"}]}`,
+			name: "field names are case-sensitive", json: `{"MapFiles":[{"kind":"K","name":"n"}]}`,
 			want: AuxiliaryFileReferences{Unsupported: []string{"MapFiles"}},
 		},
 		{
-			name: "the number of remembered lists is bounded", json: strings.TrimSuffix(many, ",") + "}",
+			name: "the number of recorded lists is limited", json: strings.TrimSuffix(many, ",") + "}",
 			want: AuxiliaryFileReferences{Unsupported: names},
 		},
 		{
-			name: "a long name is cut", json: `{"` + strings.Repeat("n", 300) + `":[1]}`,
+			name: "a long name is truncated", json: `{"` + strings.Repeat("n", 300) + `":[1]}`,
 			want: AuxiliaryFileReferences{Unsupported: []string{strings.Repeat("n", maxListName)}},
 		},
 	}
@@ -61,8 +61,8 @@ func TestReferencesNoteListsOfALaterRelease(t *testing.T) {
 	}
 }
 
-// FuzzReferences reads any JSON as references: what is read survives being
-// written and read again, but for what is unsupported.
+// FuzzReferences checks that decoded references, except for Unsupported, survive a JSON round
+// trip.
 func FuzzReferences(f *testing.F) {
 	f.Add([]byte(`{"setID":"s","mapFiles":[{"kind":"HAProxyMapFile","name":"m","namespace":"ns"}],"crtListFiles":null}`))
 	f.Add([]byte(`{"laterFiles":[{"name":"x"}],"d":{"x":[1]},"e":[ ]}`))
@@ -73,14 +73,14 @@ func FuzzReferences(f *testing.F) {
 			return
 		}
 		if len(read.Unsupported) > maxUnsupportedLists {
-			t.Fatalf("%d unsupported lists are remembered", len(read.Unsupported))
+			t.Fatalf("len(Unsupported) = %d, which exceeds the limit", len(read.Unsupported))
 		}
 		written, err := json.Marshal(&read)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := json.Unmarshal(written, &again); err != nil {
-			t.Fatalf("own encoding does not parse: %v", err)
+			t.Fatalf("decoding the re-encoded references: %v", err)
 		}
 		if rewritten, err := json.Marshal(&again); err != nil || string(rewritten) != string(written) {
 			t.Fatalf("encoding is not stable: %s then %s, %v", written, rewritten, err)
@@ -88,15 +88,15 @@ func FuzzReferences(f *testing.F) {
 	})
 }
 
-func TestReferencesRefuseWhatTheyCannotRead(t *testing.T) {
+func TestAuxiliaryFileReferences_RejectsMalformedJSON(t *testing.T) {
 	for _, raw := range []string{`[]`, `"x"`, `{"setID":1}`, `{"mapFiles":{}}`, `{"setID":"a","setID":"b"}`, `{"mapFiles":[{"name":"a","name":"b"}]}`} {
 		if err := json.Unmarshal([]byte(raw), new(AuxiliaryFileReferences)); err == nil {
-			t.Errorf("%s was read", raw)
+			t.Errorf("Unmarshal(%s) succeeded, want an error", raw)
 		}
 	}
 }
 
-func TestReferencesAreWrittenWithoutWhatIsUnsupported(t *testing.T) {
+func TestAuxiliaryFileReferences_DoesNotMarshalUnsupported(t *testing.T) {
 	refs := AuxiliaryFileReferences{
 		SetID: "s", MapFiles: []FileReference{{Kind: "HAProxyMapFile", Name: "m", Namespace: "ns"}}, Unsupported: []string{"later"},
 	}
@@ -111,6 +111,6 @@ func TestReferencesAreWrittenWithoutWhatIsUnsupported(t *testing.T) {
 	copied := refs.DeepCopy()
 	copied.Unsupported[0] = "changed"
 	if refs.Unsupported[0] != "later" {
-		t.Error("a deep copy shares its list of what is unsupported")
+		t.Error("DeepCopy() shares the Unsupported slice with the original")
 	}
 }

@@ -6,18 +6,18 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// GroupName is the API group of everything that is stored.
+// GroupName is the API group of the custom resources.
 const GroupName = "haproxy-haptic.org"
 
-// SchemeGroupVersion is the one version the stored kinds have.
+// SchemeGroupVersion is the group and the only version of the custom resources.
 var SchemeGroupVersion = schema.GroupVersion{Group: GroupName, Version: "v1alpha1"}
 
-// Kind qualifies a kind with the group.
+// Kind returns the group-qualified GroupKind for a kind.
 func Kind(kind string) schema.GroupKind {
 	return SchemeGroupVersion.WithKind(kind).GroupKind()
 }
 
-// Resource qualifies a resource name with the group.
+// Resource returns the group-qualified GroupResource for a resource.
 func Resource(resource string) schema.GroupResource {
 	return SchemeGroupVersion.WithResource(resource).GroupResource()
 }

@@ -5,34 +5,53 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// ConditionValidated is the condition of a template that tells whether its last
-// render passed the templates and HAProxy's own check.
+// ConditionValidated indicates whether the last render succeeded and passed HAProxy's
+// configuration check.
 const ConditionValidated = "Validated"
 
-// ConditionHTTPResources is the condition of a template with httpResources that
-// tells whether all of them are fetched and in use as they are now.
+// ConditionHTTPResources indicates whether the latest content of all httpResources has been
+// fetched and is in use. It is set only on templates that have httpResources.
 const ConditionHTTPResources = "HTTPResourcesCurrent"
 
-// ConditionInputsAccepted is the condition of a template that tells whether every
-// watched object and document is used as it is now. Its message names those that
-// are held back because a template or HAProxy refuses them.
+// ConditionInputsAccepted indicates whether the latest revision of every watched object and
+// document is in use. Its message lists the inputs that are held back because rendering or HAProxy
+// rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
-// ConditionWatchesCurrent is the condition of a template that tells whether all its
-// watched resources can be read. Those that cannot are used as they were last seen.
+// ConditionWatchesCurrent indicates whether all watched resources can be listed and watched. A
+// resource that cannot is rendered from its cached objects.
 const ConditionWatchesCurrent = "WatchesCurrent"
 
-// ConditionRetained is the condition of a template that tells whether what its pods
-// acknowledged last is stored, so that others could be started from it.
+// ConditionRetained indicates whether the output that the pods last acknowledged is stored as a
+// checkpoint, from which new pods can be started. While the leader publishes nothing, it describes
+// the output that the intent names.
 const ConditionRetained = "Retained"
 
-// ConditionLeaderElected is the condition of a template that is False while no
-// controller can begin to lead it, and absent otherwise.
+// ConditionLeaderElected is False while no controller can become the template's leader. Otherwise
+// it is absent.
 const ConditionLeaderElected = "LeaderElected"
 
-// HAProxyTemplateConfig says which resources are watched, which pods are fed,
-// and how the output is rendered. Its UID is the root of trust for everything
-// that is stored for it.
+// ConditionConflictFree is False while HAPTIC's CRDs are installed or a HAPTIC controller runs in
+// the template's namespace. Otherwise it is absent.
+const ConditionConflictFree = "ConflictFree"
+
+// ConditionUsingLastKnownGood is True while the deployed output is rendered from an earlier
+// revision of the template, of an HTTP resource or of an object. Its message names each such
+// input.
+const ConditionUsingLastKnownGood = "UsingLastKnownGood"
+
+// ConditionCanaryPassed is Unknown while the newest revision of the template waits for its canary
+// or is being tested, and False if the canary has rejected it. It is removed when the revision is
+// accepted.
+const ConditionCanaryPassed = "CanaryPassed"
+
+// ConditionLastKnownGoodStored is False if part of the last known good inputs could not be
+// stored, or could not be restored by a new leader.
+const ConditionLastKnownGoodStored = "LastKnownGoodStored"
+
+// HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration
+// from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if
+// they belong to this object's UID.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -47,219 +66,322 @@ type HAProxyTemplateConfig struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is what the controller renders and where it goes.
+	// spec defines the templates, their inputs and the target pods.
 	Spec HAProxyTemplateConfigSpec `json:"spec"`
-	// status tells how the last render went.
+	// status reports the result of the last render.
 	// +optional
 	Status HAProxyTemplateConfigStatus `json:"status,omitempty"`
 }
 
-// HAProxyTemplateConfigSpec is the input of a template.
+// HAProxyTemplateConfigSpec defines the templates, their inputs and the target pods.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfigSpec struct {
-	// podSelector selects the proxy pods, in the template's namespace.
+	// podSelector selects the HAProxy pods that receive the configuration. They must be in the
+	// same namespace as this object.
 	PodSelector PodSelector `json:"podSelector"`
-	// watchedResources are the inputs of the templates, by the name templates use.
+	// watchedResources are the Kubernetes resources that templates can read, keyed by the name
+	// that templates use for them.
 	// +optional
 	WatchedResources map[string]WatchedResource `json:"watchedResources,omitempty"`
-	// httpResources are documents fetched over HTTP, by the name templates use.
+	// httpResources are documents that the controller fetches over HTTP, keyed by the name that
+	// templates use for them.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=32
 	HTTPResources map[string]HTTPResource `json:"httpResources,omitempty"`
-	// templateSnippets are named templates that the others include.
+	// templateSnippets are reusable templates that other templates can include by name.
 	// +optional
 	TemplateSnippets map[string]Template `json:"templateSnippets,omitempty"`
-	// maps are HAProxy map files, by file name.
+	// maps are the templates of HAProxy map files, keyed by file name.
 	// +optional
 	Maps map[string]Template `json:"maps,omitempty"`
-	// files are general files such as error pages, by file name.
+	// files are the templates of general files such as error pages, keyed by file name.
 	// +optional
 	Files map[string]Template `json:"files,omitempty"`
-	// sslCertificates are PEM bundles of certificate and key, by file name.
+	// sslCertificates are the templates of PEM files that contain a certificate and its private
+	// key, keyed by file name.
 	// +optional
 	SSLCertificates map[string]Template `json:"sslCertificates,omitempty"`
-	// haproxyConfig is the main configuration.
+	// haproxyConfig is the template of the main HAProxy configuration file.
 	HAProxyConfig Template `json:"haproxyConfig"`
-	// templatingSettings are values the templates can read.
+	// templatingSettings provides additional values to the templates.
 	// +optional
 	TemplatingSettings TemplatingSettings `json:"templatingSettings,omitempty"`
-	// controller tunes leader election and publication.
+	// controller configures leader election and how outputs are stored.
 	// +optional
 	Controller ControllerSettings `json:"controller,omitempty"`
-	// dataplane tunes deployment to the proxy pods.
+	// dataplane configures how outputs are deployed to the HAProxy pods.
 	// +optional
 	Dataplane DataplaneSettings `json:"dataplane,omitempty"`
+	// recovery configures what the controller does when the newest inputs are invalid.
+	// +optional
+	Recovery RecoverySettings `json:"recovery,omitzero"`
+	// rollout configures how a change to this template is tested on one pod, the canary, before
+	// the other pods receive it.
+	// +optional
+	Rollout Rollout `json:"rollout,omitzero"`
+}
+
+// Rollout configures how a template change is tested on the canary pod.
+type Rollout struct {
+	// probes are requests that the canary pod sends to itself just before and just after it loads
+	// the output of a changed template. If a probe passes before and fails afterwards, the pod
+	// restores its previous configuration and the change is rejected. A probe that already failed
+	// before the change is ignored.
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=16
+	Probes []RolloutProbe `json:"probes,omitempty"`
+}
+
+// ProbeProtocol is the kind of request that a probe sends.
+//
+// +kubebuilder:validation:Enum=TCP;HTTP;HTTPS
+type ProbeProtocol string
+
+// The protocols of a probe.
+const (
+	ProbeProtocolTCP   ProbeProtocol = "TCP"
+	ProbeProtocolHTTP  ProbeProtocol = "HTTP"
+	ProbeProtocolHTTPS ProbeProtocol = "HTTPS"
+)
+
+// RolloutProbe is a request to a port of the canary pod. It cannot be sent to any other address.
+//
+// +kubebuilder:validation:XValidation:rule="self.protocol != 'TCP' || !(has(self.host) || has(self.path) || has(self.expectedStatus))",message="host, path and expectedStatus must not be set for a TCP probe"
+type RolloutProbe struct {
+	// name identifies the probe in conditions, events and logs. It must be a DNS label.
+	// +kubebuilder:validation:MaxLength=63
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
+	Name string `json:"name"`
+	// protocol is the kind of request. A TCP probe passes if the port accepts a connection. HTTP
+	// and HTTPS probes send a GET request and check the status code. They do not follow redirects,
+	// and HTTPS probes do not verify the certificate.
+	Protocol ProbeProtocol `json:"protocol"`
+	// port is the port on which HAProxy listens in the pod, not the port of a Service.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=65535
+	Port int32 `json:"port"`
+	// host is sent as the Host header and as the TLS server name (SNI). It must be a lower-case
+	// DNS name without a port, and it is never resolved. By default, the Host header is the pod's
+	// address and no server name is sent.
+	// +optional
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
+	Host string `json:"host,omitempty"`
+	// path is the URL-encoded path of the request, optionally followed by a query. It must start
+	// with a slash. Defaults to "/".
+	// +optional
+	// +kubebuilder:validation:MaxLength=256
+	// +kubebuilder:validation:Pattern=`^/([-A-Za-z0-9._~!$&()*+,;=:@/?]|%[0-9A-Fa-f][0-9A-Fa-f])*$`
+	Path string `json:"path,omitempty"`
+	// expectedStatus is the status code that the response must have. By default, any code from
+	// 200 to 399 passes.
+	// +optional
+	// +kubebuilder:validation:Minimum=200
+	// +kubebuilder:validation:Maximum=599
+	ExpectedStatus int32 `json:"expectedStatus,omitempty"`
+}
+
+// RecoverySettings configures what the controller does when the newest inputs are invalid.
+type RecoverySettings struct {
+	// strict disables the fallback to the last known good template and to stored HTTP content.
+	// While the newest inputs cannot be rendered, the proxies then receive no changes, not even
+	// endpoint changes, and new proxies start from the checkpoint. Invalid objects are
+	// quarantined in both modes. Defaults to false.
+	// +optional
+	Strict bool `json:"strict,omitempty"`
 }
 
 // PodSelector selects pods by their labels.
 type PodSelector struct {
-	// matchLabels must all be present on a proxy pod.
+	// matchLabels are the labels that a pod must have to be selected. All of them must match.
 	// +kubebuilder:validation:MinProperties=1
 	MatchLabels map[string]string `json:"matchLabels"`
 }
 
-// WatchedResource is one kind of input.
+// WatchedResource selects Kubernetes objects that templates can read. The controller needs RBAC
+// permission to list and watch them.
 type WatchedResource struct {
-	// apiVersion is the group and version, such as networking.k8s.io/v1.
+	// apiVersion is the API group and version of the resource, such as networking.k8s.io/v1.
 	// +kubebuilder:validation:MinLength=1
 	APIVersion string `json:"apiVersion"`
 	// resources is the plural resource name, such as ingresses.
 	// +kubebuilder:validation:MinLength=1
 	Resources string `json:"resources"`
-	// namespaces limits the watch; empty means the template's own namespace, "*" all of them.
+	// namespaces are the namespaces to watch. Defaults to the namespace of the
+	// HAProxyTemplateConfig. Use ["*"] to watch all namespaces.
 	// +optional
 	// +listType=atomic
 	Namespaces []string `json:"namespaces,omitempty"`
-	// labelSelector limits the watch to objects with matching labels.
+	// labelSelector restricts the watch to objects with matching labels, such as expose=yes.
 	// +optional
 	LabelSelector string `json:"labelSelector,omitempty"`
-	// fieldSelector limits the watch by fields the resource supports.
+	// fieldSelector restricts the watch to objects with matching fields, such as
+	// type=kubernetes.io/tls. The resource must support the fields.
 	// +optional
 	FieldSelector string `json:"fieldSelector,omitempty"`
-	// indexBy are the JSONPath expressions by whose values templates look objects up.
+	// indexBy is a list of JSONPath expressions. The lookup template function finds objects by the
+	// values of these expressions, in this order.
 	// +optional
 	// +listType=atomic
 	IndexBy []string `json:"indexBy,omitempty"`
 }
 
-// HTTPResource is a document that is fetched again and again. New content is
-// used once a complete output with it has passed HAProxy's check; until then,
-// and while the document cannot be fetched, the last content that did stays.
+// HTTPResource is a document that the controller fetches periodically. New content takes effect
+// once an output rendered from it has passed HAProxy's configuration check. Until then, and while
+// the document cannot be fetched, the last accepted content stays in use.
 type HTTPResource struct {
-	// url is where the document is, over http or https. Its user information and
-	// query never appear in messages.
+	// url is the http or https URL of the document. Its user information and query are never shown
+	// in logs, events or conditions.
 	// +kubebuilder:validation:Pattern=`^https?://`
 	// +kubebuilder:validation:MaxLength=2048
 	URL string `json:"url"`
-	// interval is the time between two fetches. Default 60s, at least 1s.
+	// interval is the time between fetches. It must be at least 1s. Defaults to 60s.
 	// +optional
 	Interval *metav1.Duration `json:"interval,omitempty"`
-	// critical makes it a render failure that the document was never fetched.
-	// Otherwise its content is empty until it was.
+	// critical makes rendering fail until the document has been fetched once. If false, the
+	// document is treated as empty until then.
 	// +optional
 	Critical bool `json:"critical,omitempty"`
-	// timeout bounds one fetch, redirects included. Default 5s, at most 1m.
+	// retain stores the last accepted content in a Secret, so that a new leader can render while
+	// the URL is unreachable. Set it to false if outdated content is worse than no new
+	// configuration. Defaults to true.
+	// +optional
+	Retain *bool `json:"retain,omitempty"`
+	// timeout is the time limit for one fetch, including redirects. It must be at most 1m.
+	// Defaults to 5s.
 	// +optional
 	Timeout *metav1.Duration `json:"timeout,omitempty"`
-	// maxBytes bounds the document; a larger one is refused. Default 1048576.
+	// maxBytes is the maximum size of the document. A larger response is rejected. Defaults to
+	// 1048576 (1 MiB).
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=8388608
 	// +optional
 	MaxBytes *int64 `json:"maxBytes,omitempty"`
-	// minBytes is the least size of the document; a smaller one is refused.
+	// minBytes is the minimum size of the document. A smaller response is rejected.
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=8388608
 	// +optional
 	MinBytes *int64 `json:"minBytes,omitempty"`
-	// allowEmpty takes an empty document for one that says nothing. Otherwise it is
-	// refused as no document.
+	// allowEmpty accepts a response that is empty or contains only whitespace. By default such a
+	// response is rejected.
 	// +optional
 	AllowEmpty bool `json:"allowEmpty,omitempty"`
-	// maxLossPercent is by how much the document may be smaller than the one that
-	// was accepted last. Without it, by any amount.
+	// maxLossPercent rejects a response that is more than this percentage smaller than the last
+	// accepted content. If unset, the document may shrink by any amount.
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=99
 	// +optional
 	MaxLossPercent *int32 `json:"maxLossPercent,omitempty"`
-	// acceptAfter is how long a document must stay the same, but for comments, to be used
-	// although it lost more than maxLossPercent. Default 1h.
+	// acceptAfter is how long a response that violates maxLossPercent must stay unchanged,
+	// ignoring comment lines, before it is accepted anyway. Defaults to 1h.
 	// +optional
 	AcceptAfter *metav1.Duration `json:"acceptAfter,omitempty"`
-	// allowRedirectsTo names other hosts that the document's server may redirect to.
-	// Loopback and link-local addresses are never followed to.
+	// allowRedirectsTo lists the hosts, other than the host of url, to which the server may
+	// redirect. Redirects to loopback and link-local addresses are never followed.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=16
 	AllowRedirectsTo []string `json:"allowRedirectsTo,omitempty"`
 }
 
-// Template is the text of one Go template.
+// Template holds a Go template.
 type Template struct {
-	// template is the text.
+	// template is the template text, in Go text/template syntax.
 	// +kubebuilder:validation:MinLength=1
 	Template string `json:"template"`
 }
 
-// TemplatingSettings are values for templates.
+// TemplatingSettings provides additional values to the templates.
 type TemplatingSettings struct {
-	// extraContext is merged into the templates' top-level values.
+	// extraContext is an arbitrary object whose fields become top-level template values. For
+	// example, a field maxConnections is available as .maxConnections. The name "template" is
+	// reserved.
 	// +optional
 	// +kubebuilder:pruning:PreserveUnknownFields
 	// +kubebuilder:validation:Type=object
 	ExtraContext *runtime.RawExtension `json:"extraContext,omitempty"`
 }
 
-// ControllerSettings tune the controller.
+// ControllerSettings configures the controller.
 type ControllerSettings struct {
-	// leaderElection tunes the leader-election Lease.
+	// leaderElection configures leader election among the controller replicas.
 	// +optional
 	LeaderElection LeaderElectionSettings `json:"leaderElection,omitempty"`
-	// configPublishing tunes what is stored.
+	// configPublishing configures how outputs are stored in the cluster.
 	// +optional
 	ConfigPublishing ConfigPublishingSettings `json:"configPublishing,omitempty"`
 }
 
-// LeaderElectionSettings tune leader election.
+// LeaderElectionSettings configures leader election.
 type LeaderElectionSettings struct {
-	// enabled is true unless a single controller runs alone.
+	// enabled turns leader election on. Set it to false only if a single controller replica runs.
 	// +kubebuilder:default=true
 	// +optional
 	Enabled *bool `json:"enabled,omitempty"`
-	// leaseName defaults to the template's name followed by -leader.
+	// leaseName is the name of the leader-election Lease. Defaults to the name of the
+	// HAProxyTemplateConfig with the suffix "-leader".
 	// +optional
 	LeaseName string `json:"leaseName,omitempty"`
-	// leaseDuration is how long a silent leader keeps the Lease. Default 15s.
+	// leaseDuration is how long other replicas wait after the last renewal before they take over
+	// the Lease. Defaults to 15s.
 	// +optional
 	LeaseDuration *metav1.Duration `json:"leaseDuration,omitempty"`
-	// renewDeadline is how long a leader tries to renew before it gives up. Default 10s.
+	// renewDeadline is how long the leader keeps trying to renew the Lease before it stops
+	// leading. Defaults to 10s.
 	// +optional
 	RenewDeadline *metav1.Duration `json:"renewDeadline,omitempty"`
-	// retryPeriod is the time between attempts. Default 2s.
+	// retryPeriod is the time between attempts to acquire or renew the Lease. Defaults to 2s.
 	// +optional
 	RetryPeriod *metav1.Duration `json:"retryPeriod,omitempty"`
 }
 
-// ConfigPublishingSettings tune stored outputs.
+// ConfigPublishingSettings configures how outputs are stored in the cluster.
 type ConfigPublishingSettings struct {
-	// compressionThreshold is the size in bytes above which content is stored
-	// compressed; 0 never compresses. Default 1048576.
+	// compressionThreshold is the size in bytes above which content is stored compressed. 0
+	// disables compression. Defaults to 1048576 (1 MiB).
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	CompressionThreshold *int64 `json:"compressionThreshold,omitempty"`
 }
 
-// DataplaneSettings tune deployment.
+// DataplaneSettings configures how outputs are deployed to the HAProxy pods.
 type DataplaneSettings struct {
-	// minDeploymentInterval is the shortest time between two deployments. Default 2s.
+	// minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
+	// that need no reload are not delayed. Defaults to 2s.
 	// +optional
 	MinDeploymentInterval *metav1.Duration `json:"minDeploymentInterval,omitempty"`
-	// driftPreventionInterval is how often pods are read and re-verified. Default 60s.
+	// driftPreventionInterval is how often the controller verifies that each pod still runs the
+	// desired configuration. Defaults to 60s.
 	// +optional
 	DriftPreventionInterval *metav1.Duration `json:"driftPreventionInterval,omitempty"`
-	// deploymentTimeout bounds one deployment to one pod. Default 30s.
+	// deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.
 	// +optional
 	DeploymentTimeout *metav1.Duration `json:"deploymentTimeout,omitempty"`
-	// configPublishInterval throttles publication. Default 10s.
+	// configPublishInterval is the minimum time between two writes of the output to its
+	// HAProxyCfg. Defaults to 10s.
 	// +optional
 	ConfigPublishInterval *metav1.Duration `json:"configPublishInterval,omitempty"`
 }
 
-// HAProxyTemplateConfigStatus tells how the last render went.
+// HAProxyTemplateConfigStatus reports the result of the last render.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfigStatus struct {
-	// observedGeneration is the generation last rendered.
+	// observedGeneration is the metadata.generation that was last rendered.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// conditions are standard conditions; Validated tells whether the last render passed.
+	// conditions are the latest observations of the template's state. The Validated condition
+	// indicates whether the last render succeeded and passed HAProxy's configuration check.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// HAProxyTemplateConfigList is a list of templates.
+// HAProxyTemplateConfigList is a list of HAProxyTemplateConfig objects.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true

@@ -143,8 +143,23 @@ func (in PodSelector) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RecoverySettings) OpenAPIModelName() string {
+	return "org.haproxy-haptic.v1alpha1.RecoverySettings"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RetainedConfigReference) OpenAPIModelName() string {
 	return "org.haproxy-haptic.v1alpha1.RetainedConfigReference"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Rollout) OpenAPIModelName() string {
+	return "org.haproxy-haptic.v1alpha1.Rollout"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RolloutProbe) OpenAPIModelName() string {
+	return "org.haproxy-haptic.v1alpha1.RolloutProbe"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -4,8 +4,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// DeploymentIntent is the view of the output that a template's fleet is to
-// run, and of the checkpoint that would restore it.
+// DeploymentIntent shows which output (a rendered configuration with its files) a template's
+// HAProxy fleet should run, and whether that output can be recovered from a checkpoint. It is
+// read-only. There is one for each HAProxyTemplateConfig.
 //
 // +genclient
 // +genclient:onlyVerbs=get,list,watch
@@ -13,132 +14,257 @@ import (
 // +kubebuilder:object:root=true
 type DeploymentIntent struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata has the template's name and creation time, and a UID of its own.
+	// metadata has the name, labels and creation time of the template. The UID differs from the
+	// template's.
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	// status is computed from the template, its Leases and its checkpoints.
 	Status DeploymentIntentStatus `json:"status,omitempty"`
 }
 
-// Condition types of a DeploymentIntent. Recoverable is shared with
-// RetainedCheckpoint.
+// Condition types of a DeploymentIntent. It also uses ConditionLoadable and ConditionRecoverable.
 const (
-	// ConditionReadable: the intent record parses and belongs to the template.
+	// ConditionReadable is True if the stored intent record is valid and belongs to the template.
 	ConditionReadable = "Readable"
-	// ConditionFenced: the record was written by the term that holds the leader-election Lease.
+	// ConditionFenced is True if the intent was recorded in the term of the current leader.
 	ConditionFenced = "Fenced"
-	// ConditionCheckpointed: a stored checkpoint holds the intended output.
+	// ConditionCheckpointed is True if a stored checkpoint holds the intended output.
 	ConditionCheckpointed = "Checkpointed"
-	// ConditionRehearsed: the leader found that it would start a replacement pod now, if
-	// nothing could be rendered.
+	// ConditionRehearsed is True if the leader's dry run showed that it could start a replacement
+	// pod from a checkpoint if rendering failed. It is Unknown without a leader, and until a
+	// successful dry run has been repeated for a new output or term.
 	ConditionRehearsed = "Rehearsed"
-	// ConditionActive: replacement pods are being served from a checkpoint.
+	// ConditionActive is True while replacement pods are started from a checkpoint. It is Unknown
+	// without a leader.
 	ConditionActive = "Active"
+	// ConditionUsingLastKnownGood is True if the intended output uses an earlier revision of the
+	// template, of an HTTP resource or of an object. It is absent if the controller does not record
+	// its inputs, as with HAPTIC.
+	ConditionUsingLastKnownGood = "UsingLastKnownGood"
+	// ConditionCanaryPassed is Unknown while a new template revision is tested on one pod, and False
+	// while that revision is rejected. Otherwise it is absent. It does not affect
+	// ConditionRecoverable.
+	ConditionCanaryPassed = "CanaryPassed"
+	// ConditionPublished is True if all files that the template's ordinary HAProxyCfg references
+	// exist and pass the checks of ADR-0031. It does not affect ConditionRecoverable.
+	ConditionPublished = "Published"
 )
 
-// DeploymentIntentStatus is everything known of an intent.
+// IntentState summarizes the conditions of a DeploymentIntent.
+// +enum
+type IntentState string
+
+const (
+	// IntentRecoverable means that replacement pods would start if rendering failed now.
+	IntentRecoverable IntentState = "Recoverable"
+	// IntentRecovering means that rendering fails and replacement pods are started from the
+	// checkpoint.
+	IntentRecovering IntentState = "Recovering"
+	// IntentUnrecoverable means that replacement pods would not start if rendering failed now.
+	IntentUnrecoverable IntentState = "Unrecoverable"
+	// IntentUnknown means that data needed for a verdict could not be read.
+	IntentUnknown IntentState = "Unknown"
+)
+
+// DeploymentIntentStatus describes the intent and whether it can be recovered.
 type DeploymentIntentStatus struct {
+	// state summarizes the conditions: Recoverable, Recovering, Unrecoverable or Unknown.
+	State IntentState `json:"state"`
+	// reason is a machine-readable code that explains the state. It is empty if the state is
+	// Recoverable or Recovering. The Recoverable condition has the details.
+	// +optional
+	Reason string `json:"reason,omitempty"`
 	// template is the HAProxyTemplateConfig the intent belongs to.
 	Template TemplateReference `json:"template"`
-	// intent is the effective intent; absent if nothing was ever deployed or nothing can be read.
+	// intent is the output that the fleet should run. It is absent if nothing has been deployed
+	// yet or the intent record cannot be read.
 	// +optional
 	Intent *Intent `json:"intent,omitempty"`
-	// source is the Lease the effective intent was read from.
+	// source is the Lease from which the intent was read.
 	// +optional
 	Source *LeaseReference `json:"source,omitempty"`
-	// checkpoint is the stored checkpoint the intent names, if there is one.
+	// checkpoint is the name of the RetainedCheckpoint that matches the intent. It is empty if
+	// there is none.
 	// +optional
 	Checkpoint string `json:"checkpoint,omitempty"`
-	// active describes recovery in force; absent when none is, or when nothing records it.
+	// active describes the recovery in progress. It is absent if there is none, or if the
+	// controller does not record recoveries.
 	// +optional
 	Active *ActiveRecovery `json:"active,omitempty"`
-	// history lists earlier intents, newest first; at most 50 entries, fewer if
-	// they are long. Empty beside HAPTIC, which keeps none.
+	// canary is the running or rejected canary of the newest template revision. Its output is not
+	// the intent.
+	// +optional
+	Canary *Canary `json:"canary,omitempty"`
+	// rejectedCanaries lists the last five canaries that failed, newest first. They remain after
+	// the template has been corrected.
+	// +optional
+	// +listType=atomic
+	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
+	// published is the last complete set of files of the template's ordinary HAProxyCfg, the one
+	// that is not a checkpoint. While the Published condition is not True, it describes an earlier
+	// state. It is absent if the server has not seen a complete set since it started.
+	// +optional
+	Published *PublishedSet `json:"published,omitempty"`
+	// ignoredPods lists the pods that the leader's last rehearsal ignored, each with the reason.
+	// They do not block a recovery, although they are not known to run the intended output. After
+	// ten pods, a last entry counts the rest.
+	// +optional
+	// +listType=atomic
+	IgnoredPods []string `json:"ignoredPods,omitempty"`
+	// history lists recent intents and recoveries, newest first. It has at most 50 entries, and
+	// fewer if they are large. It is empty if HAPTIC manages the fleet, because HAPTIC keeps no
+	// history.
 	// +optional
 	// +listType=atomic
 	History []HistoryEntry `json:"history,omitempty"`
-	// conditions are Readable, Fenced, Checkpointed, Loadable, Rehearsed, Recoverable and Active.
+	// conditions are Recoverable, Readable, Fenced, Checkpointed, Loadable, Rehearsed, Active,
+	// UsingLastKnownGood, CanaryPassed and Published.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// Intent is the output that the fleet is to run.
+// Intent identifies the output that the fleet should run.
 type Intent struct {
-	// planID of the output.
+	// planID identifies the output's plan, which describes the structure of the configuration.
 	PlanID string `json:"planID"`
 	// checksum is the content checksum of the output.
 	Checksum string `json:"checksum"`
-	// holder is the controller that recorded it; empty for records of HAPTIC 0.5 and 0.6.
+	// holder is the identity of the controller that recorded the intent. It is empty for intents
+	// recorded by HAPTIC 0.5 and 0.6.
 	// +optional
 	Holder string `json:"holder,omitempty"`
-	// epoch is the term that recorded it.
+	// epoch is the number of the leader term that recorded the intent.
 	Epoch uint64 `json:"epoch"`
-	// claimFingerprint tells claims apart without revealing the writer's token: 12 hex digits of its SHA-256.
+	// claimFingerprint is the first 12 hex digits of the SHA-256 digest of the claim, the leader's
+	// random writer token. It distinguishes claims without revealing the token.
 	// +optional
 	ClaimFingerprint string `json:"claimFingerprint,omitempty"`
+	// serverDelta is set if the output has no checkpoint of its own, but differs from an earlier
+	// checkpoint only in servers. Recovery then rebuilds the output from that checkpoint.
+	// +optional
+	ServerDelta *ServerDelta `json:"serverDelta,omitempty"`
 }
 
-// LeaseReference names a Lease of the same namespace.
+// ServerDelta summarizes how the intended output differs from a checkpoint, its base. It does not
+// show the addresses of servers.
+type ServerDelta struct {
+	// basePlanID is the plan ID of the base.
+	BasePlanID string `json:"basePlanID"`
+	// baseChecksum is the content checksum of the base.
+	BaseChecksum string `json:"baseChecksum"`
+	// changedServers is the number of servers that were added, modified or removed since the base.
+	ChangedServers int32 `json:"changedServers"`
+}
+
+// LeaseReference identifies a Lease in the same namespace.
 type LeaseReference struct {
-	// name of the Lease.
+	// name is the name of the Lease.
 	Name string `json:"name"`
 	// role is LeaderElection or RetainedState.
 	Role string `json:"role"`
 }
 
-// ActiveRecovery says which checkpoint serves replacement pods.
+// ActiveRecovery describes a recovery in progress.
 type ActiveRecovery struct {
-	// checksum of that checkpoint.
+	// checksum is the content checksum of the checkpoint from which replacement pods are started.
 	Checksum string `json:"checksum"`
-	// since when.
+	// since is when the recovery started.
 	Since metav1.Time `json:"since"`
 }
 
-// HistoryEntry is an output that was the intent, or a recovery from the checkpoint of one.
-// Outputs that differ only in what needs no check by HAProxy, and have as many routes and
-// backends, share one entry, which names the last of them.
+// Canary describes the test of a new template revision on one pod.
+type Canary struct {
+	// state is Running or Rejected.
+	State CanaryState `json:"state"`
+	// generation is the template's metadata.generation when the canary started.
+	Generation int64 `json:"generation"`
+	// pod is the name of the pod that received the revision.
+	// +optional
+	Pod string `json:"pod,omitempty"`
+	// since is when the canary started.
+	Since metav1.Time `json:"since"`
+	// reason says why the revision was rejected: ProbeFailed, LoadFailed or NoResult.
+	// +optional
+	Reason string `json:"reason,omitempty"`
+	// probe is the name of the probe that failed, if the reason is ProbeFailed.
+	// +optional
+	Probe string `json:"probe,omitempty"`
+	// message describes the canary in one sentence.
+	Message string `json:"message"`
+}
+
+// CanaryState is the state of a canary.
+type CanaryState string
+
+// Values of CanaryState. A canary that has passed is not recorded, because its output is the intent.
+const (
+	// CanaryRunning means that the result is not known yet.
+	CanaryRunning CanaryState = "Running"
+	// CanaryRejected means that the canary failed, so no other pod receives the revision.
+	CanaryRejected CanaryState = "Rejected"
+)
+
+// PublishedSet describes a verified set of auxiliary files, such as maps and certificates.
+type PublishedSet struct {
+	// name is the name of the HAProxyCfg that references the files.
+	Name string `json:"name"`
+	// setID identifies the set. It is empty in the Legacy format.
+	// +optional
+	SetID string `json:"setID,omitempty"`
+	// format tells how the files are bound to the set: ContentAddressed, or the older SetID or
+	// Legacy.
+	Format string `json:"format"`
+	// files is the number of files in the set.
+	Files int32 `json:"files"`
+}
+
+// HistoryEntry describes a current or past intent, or a recovery from a checkpoint. Consecutive
+// outputs share one entry if they have the same number of routes and backends and their
+// differences need no validation by HAProxy. The entry then identifies the last of these outputs.
 type HistoryEntry struct {
-	// planID of the output.
+	// planID identifies the output's plan.
 	PlanID string `json:"planID"`
 	// checksum is the content checksum of the output.
 	Checksum string `json:"checksum"`
 	// firstTime is when the first output of the entry was recorded.
 	FirstTime metav1.Time `json:"firstTime"`
-	// lastTime is when the last output of the entry was recorded, or when a recovery
-	// ended; firstTime if that is not known.
+	// lastTime is when the last output of the entry was recorded, or when the recovery ended. It
+	// equals firstTime if that time is unknown.
 	LastTime metav1.Time `json:"lastTime"`
-	// epoch is the term that recorded the last one.
+	// epoch is the number of the leader term that recorded the last output of the entry.
 	Epoch uint64 `json:"epoch"`
-	// routes is how many rows of its maps name one of its backends.
+	// routes is the number of map entries in the output that refer to one of its backends.
 	Routes int32 `json:"routes"`
-	// backends is how many backends it has.
+	// backends is the number of backends in the output.
 	Backends int32 `json:"backends"`
-	// outcome is what became of it, or of the best that share the entry: Retained, Acknowledged, Refused, Replaced or Pending. Recovery if the entry is one.
+	// outcome is Retained, Acknowledged, Refused, Replaced or Pending for an output, and Recovery
+	// for a recovery. If several outputs share the entry, it is their best outcome.
 	Outcome HistoryOutcome `json:"outcome"`
-	// message is why a recovery was needed.
+	// message explains why a recovery was needed.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// HistoryOutcome says what became of an output.
+// HistoryOutcome is the result of deploying an output.
 type HistoryOutcome string
 
-// Outcomes of an output.
+// Values of HistoryOutcome.
 const (
-	// OutcomeRetained: a pod acknowledged it, and a checkpoint of it was promoted.
+	// OutcomeRetained means that a pod acknowledged the output and its checkpoint was promoted.
 	OutcomeRetained HistoryOutcome = "Retained"
-	// OutcomeAcknowledged: a pod acknowledged it; no checkpoint of it was promoted.
+	// OutcomeAcknowledged means that a pod acknowledged the output, but no checkpoint was
+	// promoted.
 	OutcomeAcknowledged HistoryOutcome = "Acknowledged"
-	// OutcomeRefused: pods refused it, and none acknowledged it.
+	// OutcomeRefused means that pods rejected the output and none acknowledged it.
 	OutcomeRefused HistoryOutcome = "Refused"
-	// OutcomeReplaced: the next output came before its leader saw any pod answer.
+	// OutcomeReplaced means that a newer output replaced this one before any pod responded.
 	OutcomeReplaced HistoryOutcome = "Replaced"
-	// OutcomePending: it is the newest, and no pod has acknowledged it yet.
+	// OutcomePending means that this is the newest output and no pod has acknowledged it yet.
 	OutcomePending HistoryOutcome = "Pending"
-	// OutcomeRecovery: nothing could be rendered, and pods were started from the
-	// checkpoint of this output.
+	// OutcomeRecovery means that no configuration could be rendered, and pods were started from
+	// this output's checkpoint.
 	OutcomeRecovery HistoryOutcome = "Recovery"
 )
 
@@ -147,8 +273,8 @@ const (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type DeploymentIntentList struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata carries the version of the list.
+	// metadata is the standard list metadata.
 	metav1.ListMeta `json:"metadata,omitempty"`
-	// items are sorted by namespace and name.
+	// items are the DeploymentIntents, sorted by namespace and name.
 	Items []DeploymentIntent `json:"items"`
 }

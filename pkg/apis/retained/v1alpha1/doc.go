@@ -1,6 +1,6 @@
-// Package v1alpha1 holds the views RetainedCheckpoint and DeploymentIntent.
-// They are computed from stored objects and Leases, never stored, and carry
-// neither file contents nor key bytes.
+// Package v1alpha1 defines the read-only kinds RetainedCheckpoint and DeploymentIntent. These
+// views are computed from stored objects and Leases and are never stored themselves. They contain
+// no file content or private keys.
 //
 // +k8s:deepcopy-gen=package
 // +k8s:openapi-gen=true

@@ -1,9 +1,7 @@
 package v1alpha1
 
 import (
-	"fmt"
 	"net/url"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/conversion"
@@ -11,20 +9,19 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// GroupName is the API group of the views. It differs from the stored group
-// because an APIService claims a whole group and version and would hide custom
-// resources of the same one.
+// GroupName is the API group of the views. It differs from the group of the CRDs, because an
+// APIService takes over a whole group version and would hide CRDs in it.
 const GroupName = "retained.haproxy-haptic.org"
 
-// SchemeGroupVersion is the version of this package's kinds.
+// SchemeGroupVersion is the group and version of the kinds in this package.
 var SchemeGroupVersion = schema.GroupVersion{Group: GroupName, Version: "v1alpha1"}
 
-// Resource qualifies a resource name with the group.
+// Resource returns the group-qualified name of a resource.
 func Resource(resource string) schema.GroupResource {
 	return SchemeGroupVersion.WithResource(resource).GroupResource()
 }
 
-// AddToScheme registers the kinds of this version.
+// AddToScheme registers the kinds and their conversions with a scheme.
 func AddToScheme(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&RetainedCheckpoint{}, &RetainedCheckpointList{},
@@ -35,33 +32,9 @@ func AddToScheme(scheme *runtime.Scheme) error {
 	return addConversions(scheme)
 }
 
-// Field labels that views can be selected by, beside metadata.name and
-// metadata.namespace.
-const (
-	FieldTemplateName = "status.template.name"
-	FieldChecksum     = "status.checksum"
-	FieldVerified     = "status.verified"
-	FieldRecoverable  = "status.recoverable"
-)
-
-// fieldLabels are the selectable fields of each kind. A label that is not
-// listed is answered with 400.
-var fieldLabels = map[string][]string{
-	"RetainedCheckpoint": {FieldTemplateName, FieldChecksum, FieldVerified, FieldRecoverable},
-	"DeploymentIntent":   {FieldTemplateName, FieldChecksum, FieldRecoverable},
-}
-
 func addConversions(scheme *runtime.Scheme) error {
-	for kind, labels := range fieldLabels {
-		known := append([]string{"metadata.name", "metadata.namespace"}, labels...)
-		err := scheme.AddFieldLabelConversionFunc(SchemeGroupVersion.WithKind(kind),
-			func(label, value string) (string, string, error) {
-				if !slices.Contains(known, label) {
-					return "", "", fmt.Errorf("field label not supported: %s", label)
-				}
-				return label, value, nil
-			})
-		if err != nil {
+	for kind, fields := range selectableFields {
+		if err := scheme.AddFieldLabelConversionFunc(SchemeGroupVersion.WithKind(kind), fields.validate); err != nil {
 			return err
 		}
 	}

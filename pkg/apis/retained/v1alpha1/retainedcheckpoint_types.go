@@ -5,10 +5,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// RetainedCheckpoint is the view of one stored, acknowledged output: what it
-// consists of, whether it verifies, and whether recovery would use it. Its
-// subresource config is the configuration's text, or with ?path= that of another
-// file which is no certificate.
+// RetainedCheckpoint is a read-only view of a checkpoint: a stored HAProxy configuration, with its
+// files, that a pod has run. It shows the checkpoint's files, whether they pass verification, and
+// whether recovery would use the checkpoint. The config subresource returns the text of the
+// configuration or, with ?path=, of an auxiliary file other than a certificate or CA bundle.
 //
 // +genclient
 // +genclient:onlyVerbs=get,list,watch
@@ -16,7 +16,8 @@ import (
 // +kubebuilder:object:root=true
 type RetainedCheckpoint struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata is taken from the stored checkpoint, with a UID of its own.
+	// metadata has the labels and creation time of the HAProxyCfg that stores the checkpoint. The
+	// name is derived from that object's name, which is in status.storedName. The UID differs too.
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	// status is computed from the stored objects.
@@ -25,69 +26,110 @@ type RetainedCheckpoint struct {
 
 // Condition types of a RetainedCheckpoint.
 const (
-	// ConditionVerified: every stored byte is what its names and checksums say.
+	// ConditionVerified is True if all stored data matches its names and checksums.
 	ConditionVerified = "Verified"
-	// ConditionPromoted: the template's ordinary output points at the checkpoint.
+	// ConditionPromoted is True if status.retainedConfigs of the template's ordinary HAProxyCfg
+	// has a pointer to the checkpoint.
 	ConditionPromoted = "Promoted"
-	// ConditionAcknowledged: a receipt proves that a worker ran the output (ADR-0033).
+	// ConditionAcknowledged is True if a receipt proves that an HAProxy worker ran the output
+	// (ADR-0033).
 	ConditionAcknowledged = "Acknowledged"
-	// ConditionIntended: the effective intent names the checkpoint.
+	// ConditionIntended is True if the checkpoint holds the output that the fleet should run.
 	ConditionIntended = "Intended"
-	// ConditionLoadable: the HAPTIC that runs beside a checkpoint of its own would load it.
+	// ConditionLoadable is True if the running controller would load the checkpoint. It can be
+	// False for HAPTIC, whose releases only load checkpoints in their own format.
 	ConditionLoadable = "Loadable"
-	// ConditionRecoverable: recovery would select the checkpoint.
+	// ConditionRecoverable is True if recovery would select the checkpoint.
 	ConditionRecoverable = "Recoverable"
 )
 
-// Position tells where a checkpoint stands in its template's pointer list.
+// CheckpointState summarizes the conditions of a RetainedCheckpoint.
+// +enum
+type CheckpointState string
+
+const (
+	// CheckpointRecoverable means that recovery would start replacement pods from the checkpoint.
+	CheckpointRecoverable CheckpointState = "Recoverable"
+	// CheckpointSuperseded means that the checkpoint is intact, but the fleet should run another
+	// output.
+	CheckpointSuperseded CheckpointState = "Superseded"
+	// CheckpointUnrecoverable means that no damage was found, but recovery could not use the
+	// checkpoint.
+	CheckpointUnrecoverable CheckpointState = "Unrecoverable"
+	// CheckpointDamaged means that stored data was modified or is missing.
+	CheckpointDamaged CheckpointState = "Damaged"
+	// CheckpointUnknown means that data needed for a verdict could not be read.
+	CheckpointUnknown CheckpointState = "Unknown"
+)
+
+// Position is the place of a checkpoint in its template's list of checkpoint pointers.
 // +enum
 type Position string
 
 const (
-	// PositionNewest is the first pointer.
+	// PositionNewest means that the first pointer references the checkpoint.
 	PositionNewest Position = "Newest"
-	// PositionPredecessor is the second pointer.
+	// PositionPredecessor means that the second pointer references the checkpoint.
 	PositionPredecessor Position = "Predecessor"
-	// PositionRetained is any later pointer.
+	// PositionRetained means that the third or a later pointer references the checkpoint.
 	PositionRetained Position = "Retained"
-	// PositionUnpromoted has no pointer.
+	// PositionUnpromoted means that no pointer references the checkpoint.
 	PositionUnpromoted Position = "Unpromoted"
 )
 
-// RetainedCheckpointStatus is everything known of a checkpoint.
+// RetainedCheckpointStatus describes the content and the verification result of a checkpoint.
 type RetainedCheckpointStatus struct {
+	// state summarizes the conditions: Recoverable, Superseded, Unrecoverable, Damaged or Unknown.
+	State CheckpointState `json:"state"`
+	// reason is a machine-readable code that explains the state. It is empty if the state is
+	// Recoverable or Superseded. The condition with the same reason has the details.
+	// +optional
+	Reason string `json:"reason,omitempty"`
+	// storedName is the name of the HAProxyCfg that stores the checkpoint.
+	StoredName string `json:"storedName"`
 	// template is the HAProxyTemplateConfig the checkpoint belongs to.
 	Template TemplateReference `json:"template"`
-	// checksum is the content checksum over configuration and files: 16 hex digits.
+	// checksum is the content checksum of the configuration and files, as 16 hex digits.
 	Checksum string `json:"checksum"`
-	// planID identifies the plan the output declares. Empty if the payload cannot be read.
+	// planID identifies the output's plan, which describes the structure of the configuration. It
+	// is empty if the stored plan cannot be read.
 	// +optional
 	PlanID string `json:"planID,omitempty"`
-	// evidence is a SHA-256 over a framed list of configuration, plan and files. It is computed by
-	// the server, and compared with the stored value where the checkpoint carries one.
+	// evidence is a SHA-256 digest of the configuration, plan and files. The server computes it
+	// and, if the checkpoint has a stored value, compares the two.
 	// +optional
 	Evidence string `json:"evidence,omitempty"`
-	// loadedBy names the releases of HAPTIC that write the stored set ID's form, and load no other.
+	// loadedBy lists the HAPTIC releases that can load the checkpoint. A release only loads
+	// checkpoints whose set ID (the digest of the auxiliary files) has that release's format.
 	// +optional
 	LoadedBy string `json:"loadedBy,omitempty"`
-	// blobs are SHA-256 digests of bytes that the output names and Kubernetes does not hold. A pod
-	// starts only while a living pod or their source has them.
+	// blobs are the SHA-256 digests of content that the output needs but that is not stored in
+	// Kubernetes. A replacement pod can start only while a running pod or the original source
+	// still has this content.
 	// +optional
 	// +listType=atomic
 	Blobs []string `json:"blobs,omitempty"`
-	// position in the template's pointer list: Newest, Predecessor, Retained or Unpromoted.
+	// position is the place of the checkpoint in the template's list of checkpoint pointers:
+	// Newest, Predecessor, Retained or Unpromoted.
 	Position Position `json:"position"`
 	// configuration describes the main configuration file.
 	// +optional
 	Configuration *ConfigurationSummary `json:"configuration,omitempty"`
-	// artifacts are the auxiliary files, in walk order.
+
+	// "kubectl describe" sorts fields by name, so the name of this long list must sort after
+	// "conditions" and "state".
+
+	// storedFiles are the auxiliary files, such as maps and certificates, in the order in which the
+	// checkpoint lists them.
 	// +optional
 	// +listType=atomic
-	Artifacts []ArtifactStatus `json:"artifacts,omitempty"`
-	// receipt is the stored proof that a pod's worker ran the output. It is history: its pod may be gone.
+	StoredFiles []ArtifactStatus `json:"storedFiles,omitempty"`
+	// receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no
+	// longer exist.
 	// +optional
 	Receipt *Receipt `json:"receipt,omitempty"`
-	// pods are the pods that report this checksum on the ordinary output.
+	// pods are the pods that report this checksum in the status of the template's ordinary
+	// (non-checkpoint) HAProxyCfg.
 	// +optional
 	// +listType=atomic
 	Pods []PodReport `json:"pods,omitempty"`
@@ -98,85 +140,85 @@ type RetainedCheckpointStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// TemplateReference names a HAProxyTemplateConfig of the same namespace.
+// TemplateReference identifies a HAProxyTemplateConfig in the same namespace.
 type TemplateReference struct {
-	// name of the template.
+	// name is the name of the template.
 	Name string `json:"name"`
-	// uid of the template.
+	// uid is the UID of the template.
 	UID types.UID `json:"uid"`
 }
 
 // ConfigurationSummary describes a configuration without its text.
 type ConfigurationSummary struct {
-	// path of the file.
+	// path is the path of the configuration file.
 	Path string `json:"path"`
-	// size of the text in bytes.
+	// size is the size of the configuration in bytes.
 	Size int64 `json:"size"`
-	// sha256 of the text: sha256: and 64 hex digits.
+	// sha256 is the digest of the configuration: "sha256:" followed by 64 hex digits.
 	SHA256 string `json:"sha256"`
 }
 
 // ArtifactStatus describes one auxiliary file without its content.
 type ArtifactStatus struct {
-	// family is Map, General, Certificate, CA, CRTList or GeneralCA.
+	// family is the type of the file: Map, General, Certificate, CA, CRTList or GeneralCA.
 	Family string `json:"family"`
 	// name is the file's logical name.
 	Name string `json:"name"`
-	// path of the file.
+	// path is the path of the file.
 	Path string `json:"path"`
-	// size of the content in bytes; absent if it could not be read.
+	// size is the size of the content in bytes. It is absent if the content could not be read.
 	// +optional
 	Size *int64 `json:"size,omitempty"`
-	// checksum is the SHA-256 of the content as stored now.
+	// checksum is the SHA-256 digest of the currently stored content.
 	// +optional
 	Checksum string `json:"checksum,omitempty"`
-	// object stores the file.
+	// object is the Kubernetes object that stores the file.
 	// +optional
 	Object *ObjectReference `json:"object,omitempty"`
-	// shared says that the template owns the object, so that other checkpoints may reference it too.
+	// shared is true if the template owns the object, so other checkpoints may also reference it.
 	// +optional
 	Shared bool `json:"shared,omitempty"`
-	// verdict is Verified, Damaged or Unknown.
+	// verdict is the result of verifying the file: Verified, Damaged or Unknown.
 	Verdict string `json:"verdict"`
-	// reason says why, from the closed list of reasons.
+	// reason is a machine-readable code that explains the verdict.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// message names object, field, what was expected and what was found.
+	// message names the affected object and field, and the expected and actual values.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// ObjectReference names a stored object of the same namespace.
+// ObjectReference identifies a stored object in the same namespace.
 type ObjectReference struct {
-	// kind of the object.
+	// kind is the kind of the object.
 	Kind string `json:"kind"`
-	// name of the object.
+	// name is the name of the object.
 	Name string `json:"name"`
-	// uid of the object.
+	// uid is the UID of the object.
 	// +optional
 	UID types.UID `json:"uid,omitempty"`
 }
 
-// Receipt is the stored proof of a worker's uptake.
+// Receipt is the stored proof that a pod's HAProxy worker ran an output.
 type Receipt struct {
-	// pod that acknowledged.
+	// pod is the name of the pod that acknowledged the output.
 	Pod string `json:"pod"`
-	// podUID of that pod.
+	// podUID is the UID of the pod.
 	PodUID string `json:"podUID"`
-	// runtimeID of its proxy container.
+	// runtimeID identifies the instance of the pod's proxy container.
 	RuntimeID string `json:"runtimeID"`
-	// mode the output was applied by.
+	// mode is how the output was applied, for example by a reload.
 	Mode string `json:"mode"`
 }
 
-// PodReport is one pod's entry on the ordinary output.
+// PodReport is a pod's entry in the status of the template's ordinary (non-checkpoint) HAProxyCfg.
 type PodReport struct {
-	// name of the pod.
+	// name is the name of the pod.
 	Name string `json:"name"`
-	// uid of the pod.
+	// uid is the UID of the pod.
 	// +optional
 	UID string `json:"uid,omitempty"`
-	// runningPlanID is the plan its worker was loaded with.
+	// runningPlanID identifies the plan with which the pod's HAProxy worker was started.
 	// +optional
 	RunningPlanID string `json:"runningPlanID,omitempty"`
 }
@@ -186,27 +228,28 @@ type PodReport struct {
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type RetainedCheckpointList struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata carries the version of the list.
+	// metadata is the standard list metadata.
 	metav1.ListMeta `json:"metadata,omitempty"`
-	// items are sorted by namespace and name.
+	// items are the RetainedCheckpoints, sorted by namespace and name.
 	Items []RetainedCheckpoint `json:"items"`
 }
 
-// RetainedCheckpointConfigOptions are the query parameters of the subresource config.
+// RetainedCheckpointConfigOptions are the query parameters of the config subresource.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type RetainedCheckpointConfigOptions struct {
 	metav1.TypeMeta `json:",inline"`
 
-	// path of the auxiliary file to return instead of the configuration. Certificates and CA
-	// bundles are never returned.
+	// path of the file to return. It defaults to the configuration, haproxy.cfg. Certificates and
+	// CA bundles are never returned.
 	// +optional
 	Path string `json:"path,omitempty"`
 }
 
-// SwaggerDoc describes the query parameters, which the API server takes from here.
+// SwaggerDoc returns the descriptions of the query parameters. The API server library reads them
+// from this method, not from the generated OpenAPI definitions.
 func (RetainedCheckpointConfigOptions) SwaggerDoc() map[string]string {
 	return map[string]string{
-		"path": "path of the auxiliary file to return instead of the configuration. Certificates and CA bundles are never returned.",
+		"path": "path of the file to return. It defaults to the configuration, haproxy.cfg. Certificates and CA bundles are never returned.",
 	}
 }

@@ -18,6 +18,11 @@ func (in ArtifactStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Canary) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Canary"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ConfigurationSummary) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ConfigurationSummary"
 }
@@ -63,6 +68,11 @@ func (in PodReport) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in PublishedSet) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.PublishedSet"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Receipt) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.Receipt"
 }
@@ -85,6 +95,11 @@ func (in RetainedCheckpointList) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RetainedCheckpointStatus) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.RetainedCheckpointStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServerDelta) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServerDelta"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

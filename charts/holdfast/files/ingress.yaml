@@ -1,0 +1,282 @@
+# The Ingress library: a ready-to-use template that serves Ingresses. The "ingress" template
+# function computes the routes, and this template prints them. See docs/templating.md for the
+# routing rules, and ingress-rights.yaml for the required RBAC.
+apiVersion: haproxy-haptic.org/v1alpha1
+kind: HAProxyTemplateConfig
+metadata:
+  name: edge
+  namespace: edge
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast-proxy
+  watchedResources:
+    classes: {apiVersion: networking.k8s.io/v1, resources: ingressclasses}
+    ingresses: {apiVersion: networking.k8s.io/v1, resources: ingresses, namespaces: ["*"]}
+    services: {apiVersion: v1, resources: services, namespaces: ["*"]}
+    endpoints: {apiVersion: discovery.k8s.io/v1, resources: endpointslices, namespaces: ["*"]}
+    # A namespace that is being deleted releases its hosts, even if finalizers keep its Ingresses.
+    terminating: {apiVersion: v1, resources: namespaces, fieldSelector: status.phase=Terminating}
+    # Watch only TLS Secrets, because the controller caches every watched object in memory.
+    certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
+  # A change to this template is rejected if it breaks one of these probes on the first pod. If you
+  # move a port on purpose, change its probe in the same edit. See docs/canary.md.
+  rollout:
+    probes:
+    - {name: ready, protocol: HTTP, port: 8404, path: /ready, expectedStatus: 200}
+    - {name: live, protocol: HTTP, port: 8404, path: /healthz, expectedStatus: 200}
+    # The listeners get TCP probes, because their responses and certificates depend on the Ingresses.
+    - {name: http, protocol: TCP, port: 8080}
+    - {name: https, protocol: TCP, port: 8443}
+  templatingSettings:
+    extraContext:
+      ingress:
+        class: holdfast
+        # The namespace and name of the Secret to serve when a client's SNI matches no other
+        # certificate. Use {} for none, not null, which kubectl apply treats as an absent field.
+        defaultCertificate: {}
+        # The Service whose addresses are written to the status of all served Ingresses.
+        publishService: {namespace: edge, name: proxy}
+      # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
+      redirectToHTTPS: true
+      # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
+      listenAddresses: [0.0.0.0, "::"]
+      # IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed on. Source lists
+      # then apply to the client that X-Forwarded-For names.
+      trustedProxies: []
+      # Require a PROXY protocol header on the HTTP and HTTPS ports. Anyone who can connect to them
+      # can then claim any client address, so only the load balancer must be able to.
+      proxyProtocol: false
+      # Log every request to standard output.
+      accessLog: true
+      # The connection limit of each pod, and how much of it is reserved for health probes.
+      maxConnections: 5000
+      probeConnections: 200
+  templateSnippets:
+    # Put your own rules for the web frontend here. They run before routing.
+    requestRules:
+      template: |
+        {{- "" -}}
+  maps:
+    # Maps each host or wildcard to the backend for requests that match none of its paths.
+    hosts.map:
+      template: |
+        {{ (ingress).Hosts | join "\n" }}
+    # These two map host and path to a backend. Prefixes end with a slash.
+    exact.map:
+      template: |
+        {{ (ingress).Exact | join "\n" }}
+    prefix.map:
+      template: |
+        {{ (ingress).Prefixes | join "\n" }}
+    # Hosts that ask for TLS.
+    tls.map:
+      template: |
+        {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
+  files:
+    trusted-proxies.txt:
+      template: |
+        {{ .trustedProxies | join "\n" }}
+    # The crt-list: each certificate with its SNI filters.
+    certificates.txt:
+      template: |
+        {{ (ingress).Certificates | join "\n" }}
+  haproxyConfig:
+    template: |
+      global
+          default-path config
+          log stdout format raw local0
+          # Each connection needs two file descriptors, which must fit the pod's limit.
+          maxconn {{ .maxConnections }}
+          # After a reload, old workers finish their connections. The agent limits the number of
+          # old workers; this limits their lifetime.
+          hard-stop-after 24h
+          # The agent sets this variable before it reloads. See the backend current_worker.
+          set-var proc.replaced bool(false)
+          # Required by normalize-uri.
+          expose-experimental-directives
+          # Current browsers do not support older versions either.
+          ssl-default-bind-options ssl-min-ver TLSv1.2
+
+      # Settings for all frontends and backends.
+      defaults services
+          mode http
+          log global
+          option httplog
+          # Do not log load balancer health checks, which connect and send nothing.
+          option dontlognull
+          option forwardfor
+          balance roundrobin
+          # Within a cluster, a pod either accepts a connection quickly or is gone. With this
+          # timeout, skipping two dead pods takes less than a second.
+          timeout connect 450ms
+          # A failed node does not close its connections. TCP keepalives detect dead idle
+          # connections before a request is sent on one.
+          option srvtcpka
+          srvtcpka-idle 5s
+          srvtcpka-intvl 2s
+          srvtcpka-cnt 3
+          # During a rollout, several listed endpoints may already be gone.
+          retries 10
+          option redispatch 1
+          # A stopping worker serves one more request on each idle connection. Closing the
+          # connection right away could lose that request.
+          option idle-close-on-response
+          # A terminating pod may close a connection just as a request arrives.
+          retry-on conn-failure empty-response
+          # Maximum inactivity within a request or response.
+          timeout client 60s
+          timeout server 60s
+          # Limits how long a client that sends headers slowly can hold a connection.
+          timeout http-request 10s
+          # Must exceed the 60s idle timeout of load balancers, so that they close first.
+          timeout http-keep-alive 65s
+          # WebSockets may idle for an hour, but only briefly once the client has closed its side.
+          timeout tunnel 1h
+          timeout client-fin 10s
+
+      # Kubelet probes. Connections are closed quickly, so that other clients cannot block them.
+      frontend status
+          maxconn {{ .probeConnections }}
+          timeout http-request 1s
+          option httpclose
+          # HTTP/2 connections would stay open while idle.
+          option disable-h2-upgrade
+      {{- range .listenAddresses }}
+          bind "{{ . }}:8404" v6only
+      {{- end }}
+          option dontlog-normal
+          http-request return status 200 content-type text/plain string ok if { path /healthz }
+          http-request return status 200 content-type text/plain string ready if { path /ready }
+          http-request return status 404
+
+      # HAProxy's Prometheus metrics. A separate frontend keeps scrapers from blocking probes.
+      frontend metrics
+          maxconn 10
+          timeout http-request 1s
+          option httpclose
+          option disable-h2-upgrade
+      {{- range .listenAddresses }}
+          bind "{{ . }}:8405" v6only
+      {{- end }}
+          option dontlog-normal
+          http-request use-service prometheus-exporter if { path /metrics }
+          http-request return status 404
+
+      {{- $_ := certificates (ingress).Certificates }}
+
+      frontend web
+          {{- $clients := sub .maxConnections (add .probeConnections 10) }}
+          maxconn {{ $clients }}
+      {{- if not .accessLog }}
+          no log
+      {{- end }}
+      {{- range .listenAddresses }}
+          bind "{{ . }}:8080" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
+      {{- if (ingress).Certificates }}
+          bind "{{ . }}:8443" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
+      {{- end }}
+      {{- end }}
+          # Only processes in the pod's network namespace can connect to an abstract socket.
+          bind "abns@holdfast-${POD_UID}" accept-proxy{{ if .proxyProtocol }} name handover
+          # The header names the load balancer's port, but the rules below recognize HTTPS by ours.
+          tcp-request session set-dst-port int(8443) if { ssl_fc }
+          tcp-request session set-dst-port int(8080) unless { ssl_fc } || { so_name handover }
+      {{- end }}
+          # After a reload, an old worker skips all rules and passes its requests on.
+          http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
+          http-request allow if { var(txn.handover) -m found }
+          http-request del-header X-Holdfast-Handover
+          # Break loops. If an endpoint points back to this proxy, a single request could use up
+          # all connections.
+          http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
+          http-request add-header CDN-Loop holdfast
+          # Remove the forwarding headers that applications trust, so that clients cannot spoof
+          # them. Some applications treat _ as -.
+          http-request del-header '^(proxy|(x[-_])?forwarded([-_].*)?|x[-_]original([-_].*)?|x[-_]((url[-_])?scheme|host|rewrite[-_]url)|front[-_]end[-_]https|cf[-_]pseudo[-_]ipv4|x[-_]envoy[-_].*|(x[-_])?ssl[-_]client[-_].*|(.*[-_])?(client|real|remote|user|proxyuser|socket|connecting|originating)[-_]?(ip(v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
+          # Clients must not suppress these headers either. The next proxy drops the headers
+          # listed in Connection, and an h2c upgrade would bypass all proxy rules.
+          http-request del-header Upgrade if { req.hdr(Upgrade) -i -m sub h2c }
+          http-request del-header Connection unless { req.hdr(Upgrade) -m found }
+          http-request set-header Connection upgrade if { req.hdr(Upgrade) -m found }
+          # A request from an old worker is already decrypted, but keeps its destination port.
+          acl has_proto req.hdr(X-Forwarded-Proto) -m found
+          http-request set-header X-Forwarded-Proto https if !has_proto { ssl_fc } || !has_proto { dst_port 8443 }
+          http-request set-header X-Forwarded-Proto http unless has_proto
+          http-request set-header X-Forwarded-Host %[req.hdr(Host)] unless { req.hdr(X-Forwarded-Host) -m found }
+          # Retry only GET and HEAD, because other methods may have side effects.
+          http-request disable-l7-retry unless METH_GET
+          http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
+          # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
+          # The application still receives the original path.
+          http-request set-var(txn.pathq) pathq
+          http-request normalize-uri percent-decode-unreserved
+          http-request normalize-uri percent-to-uppercase
+          # Many applications treat %2F as / and ignore path parameters after a semicolon.
+          http-request set-path %[path,regsub(%2F,/,g)] if { path -m sub %2F }
+          http-request set-path %[path,regsub(;[^/]*,,g)] if { path -m sub ; }
+          http-request normalize-uri path-merge-slashes
+          http-request normalize-uri path-strip-dot
+          http-request normalize-uri path-strip-dotdot full
+          http-request set-var(txn.path) path
+          http-request set-pathq %[var(txn.pathq)] if { var(txn.pathq) -m found }
+      {{- include "requestRules" . }}
+          # Select the most specific host: the exact name, then its wildcard, then "*".
+          http-request set-var(txn.site) var(txn.host)
+          http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
+          http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
+          # Select the backend: an exact path, then the longest prefix, then the host's default.
+          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
+          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.backend) -m found }
+          http-request set-var(txn.backend) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.backend) -m found }
+      {{- if .redirectToHTTPS }}
+          # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
+          http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
+          http-request set-var(txn.secure) var(txn.site),map_str({{ mapPath "tls.map" }})
+          http-request set-var(txn.secure) var(txn.host),regsub(^[^.]*,*),map_str({{ mapPath "tls.map" }}) if { var(txn.site) -m str * }
+          # A host needs plain HTTP to obtain its first certificate. Exempt an ACME HTTP-01
+          # challenge if it is spelled exactly and has a route of its own.
+          acl acme_request pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$'
+          acl acme_route var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }}) -m found
+          acl acme_route var(txn.site),concat(,txn.path,/),map_str({{ mapPath "prefix.map" }}) -m found
+          acl acme_route var(txn.site),concat(/.well-known/acme-challenge/),map_str({{ mapPath "prefix.map" }}) -m found
+          http-request unset-var(txn.secure) if METH_GET acme_request acme_route
+          # The backends of Ingresses with ssl-redirect: "false" have this suffix.
+          http-request unset-var(txn.secure) if { var(txn.backend) -m end .plain }
+          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } { req.fhdr(X-Forwarded-Proto),field(1,\,) http }
+      {{- end }}
+          # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
+          # send many.
+          http-request track-sc1 str(all) table requests
+          http-request return status 503 hdr Connection close content-type text/plain string "too many requests\n" if { sc1_conn_cur(requests) gt {{ $clients }} }
+          # A hanging application must not use up all connections. Once 7/8 are in use, reject
+          # requests for a backend that already has half of them.
+          http-request track-sc0 var(txn.backend) table requests
+          http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          use_backend current_worker if { var(txn.handover) -m found }
+          use_backend %[var(txn.backend)]
+          # The Ingress conformance suite expects a Server header in every response.
+          http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
+          # Disable keep-alive when connections run short.
+          http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
+
+      {{ backend (ingress).Backends }}
+
+      # The servers and access rules of an old worker are never updated. It therefore passes the
+      # last request of each idle connection on to the current worker, which applies all rules.
+      backend current_worker
+          # The current worker adds X-Forwarded-For, so add a different header here.
+          option forwardfor header X-Holdfast-Handover
+          retry-on conn-failure
+          timeout server 24h
+          timeout tunnel 24h
+          http-reuse never
+          use-server http2 if { fc_http_major 2 }
+          server http1 "abns@holdfast-${POD_UID}" send-proxy-v2
+          server http2 "abns@holdfast-${POD_UID}" send-proxy-v2 proto h2 weight 0
+
+      backend requests
+          stick-table type string len 100 size 10k expire 1m store conn_cur
+
+      backend no_route
+          http-request return status 404 content-type text/plain string "no such host or path\n"

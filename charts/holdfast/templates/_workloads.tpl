@@ -1,0 +1,194 @@
+{{- /*
+The start of a Deployment, up to the pod's common fields. The caller continues the pod's spec.
+
+Arguments: root, values (of the workload), name, namespace, app (the name label), replicas (null if
+an autoscaler decides), and optionally strategy, initialReplicas and tolerations.
+
+An upgrade keeps the current number of replicas unless the configured number has changed, which an
+annotation records. It therefore does not conflict with "kubectl scale" or an autoscaler. A missing
+annotation counts as unchanged, except for the API server, whose arguments depend on the number.
+*/}}
+{{- define "holdfast.deployment" -}}
+{{- $selector := dict "app.kubernetes.io/name" .app }}
+{{- $annotations := deepCopy (.values.deploymentAnnotations | default dict) }}
+{{- $replicas := .replicas }}
+{{- if include "holdfast.connected" .root }}
+{{- $key := "haproxy-haptic.org/configured-replicas" }}
+{{- $autoscaled := kindIs "invalid" .replicas }}
+{{- $_ := set $annotations $key (toJson .replicas) }}
+{{- $current := lookup "apps/v1" "Deployment" .namespace .name }}
+{{- $assumed := ternary "" (toJson .replicas) (eq .app "holdfast-apiserver") }}
+{{- if and $current (or $autoscaled (eq (dig "metadata" "annotations" $key $assumed $current) (toJson .replicas))) }}
+{{- $replicas = $current.spec.replicas }}
+{{- else if $autoscaled }}
+{{- $replicas = .initialReplicas }}
+{{- end }}
+{{- end -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ .name }}
+  namespace: {{ .namespace | quote }}
+  labels: {{- merge dict $selector (.values.deploymentLabels | default dict) | toYaml | nindent 4 }}
+  {{- with $annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- if not (kindIs "invalid" $replicas) }}
+  replicas: {{ $replicas }}
+  {{- end }}
+  {{- with .strategy }}
+  strategy: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  template:
+    {{- include "holdfast.pod" (dict "root" .root "values" .values "selector" $selector "tolerations" .tolerations) | nindent 4 }}
+{{- end }}
+
+{{- /* A pod's metadata and common fields. Arguments: root, values, selector, tolerations. */}}
+{{- define "holdfast.pod" -}}
+{{- $v := .values }}
+{{- $metadata := dict }}
+{{- with merge dict .selector ($v.podLabels | default dict) }}{{ $_ := set $metadata "labels" . }}{{ end }}
+{{- with $v.podAnnotations }}{{ $_ := set $metadata "annotations" . }}{{ end }}
+{{- with $metadata -}}
+metadata: {{- toYaml . | nindent 2 }}
+{{ end -}}
+spec:
+  {{- with concat ((.root.Values.global | default dict).imagePullSecrets | default list) ($v.imagePullSecrets | default list) | uniq }}
+  imagePullSecrets: {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- with $v.podSecurityContext }}
+  securityContext: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with $v.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- with $v.nodeSelector }}
+  nodeSelector: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with concat (.tolerations | default list) ($v.tolerations | default list) }}
+  tolerations: {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- with $v.affinity }}
+  affinity: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- if and .selector $v.topologySpreadConstraints }}
+  topologySpreadConstraints:
+  {{- range $v.topologySpreadConstraints }}
+  {{- set (deepCopy .) "labelSelector" (.labelSelector | default (dict "matchLabels" $.selector)) | list | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /*
+A container's common fields. Arguments: root, values (of the container), and optionally args, env
+(a list) and fields (variables from the downward API, by name).
+*/}}
+{{- define "holdfast.container" -}}
+{{- $v := .values -}}
+image: {{ list (trimSuffix "/" (.root.Values.imageRegistry | default "")) $v.image.repository | compact | join "/" }}
+{{- with $v.image.tag }}:{{ . }}{{ end }}
+{{- with $v.image.digest }}@{{ . }}{{ end }}
+{{- with $v.image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+{{- with concat (.args | default list) ($v.extraArgs | default list) }}
+args: {{- toYaml . | nindent 0 }}
+{{- end }}
+{{- $env := .env | default list }}
+{{- $paths := dict "POD_NAME" "metadata.name" "POD_NAMESPACE" "metadata.namespace" "POD_UID" "metadata.uid" "POD_IP" "status.podIP" }}
+{{- range .fields }}
+{{- $env = append $env (dict "name" . "valueFrom" (dict "fieldRef" (dict "fieldPath" (get $paths .)))) }}
+{{- end }}
+{{- $replaced := list }}
+{{- range $v.extraEnv }}{{ $replaced = append $replaced .name }}{{ end }}
+env:
+{{- range $env }}
+{{- if not (has .name $replaced) }}{{ list . | toYaml | nindent 0 }}{{ end }}
+{{- end }}
+{{- with $v.extraEnv }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- with $v.resources }}
+resources: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $v.containerSecurityContext }}
+securityContext: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- /*
+A GOMEMLIMIT below the memory limit, so that Go collects garbage before the container is
+OOM-killed. Arguments: values, and perGiB, the MiB that Go may use of each GiB.
+*/}}
+{{- define "holdfast.goMemoryLimit" }}
+{{- with dig "limits" "memory" "" (.values.resources | default dict) }}
+{{- $unit := regexFind "[kKMGT]i?$" (toString .) }}
+{{- $bytes := get (dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776) $unit }}
+{{- divf (mulf (trimSuffix $unit (toString .)) $bytes $.perGiB) 1073741824 | int }}MiB
+{{- else }}off
+{{- end }}
+{{- end }}
+
+{{- /* The probes of the controller and the issuer. */}}
+{{- define "holdfast.healthProbes" -}}
+ports:
+- name: health
+  containerPort: 8081
+readinessProbe:
+  httpGet: {path: /readyz, port: health}
+  periodSeconds: 2
+livenessProbe:
+  httpGet: {path: /livez, port: health}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+{{- end }}
+
+{{- /* An issuer's Deployment and NetworkPolicy. Arguments: root, name, namespace, args. */}}
+{{- define "holdfast.issuer" -}}
+{{- $v := .root.Values.issuer -}}
+{{ include "holdfast.deployment" (dict "root" .root "values" $v "name" .name "app" .name "namespace" .namespace "replicas" 1 "strategy" (dict "type" "Recreate")) }}
+      serviceAccountName: {{ .name }}
+      containers:
+      - name: issuer
+        command: [holdfast-issuer]
+        {{- include "holdfast.container" (dict "root" .root "values" $v "args" .args "fields" (list "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
+        {{- include "holdfast.healthProbes" . | nindent 8 }}
+{{- if ne (toJson .root.Values.networkPolicy.enabled) "false" }}
+---
+{{ include "holdfast.healthOnlyPolicy" . }}
+{{- end }}
+{{- end }}
+
+{{- /*
+The pod of a Job that runs the issuer's subcommand "name". The issuer's extraArgs do not apply.
+Arguments: root, name, serviceAccount, restartPolicy, args. The caller can continue the container.
+*/}}
+{{- define "holdfast.issuerJobPod" -}}
+{{- $v := omit .root.Values.issuer "extraArgs" -}}
+{{ include "holdfast.pod" (dict "root" .root "values" $v "selector" dict) }}
+  serviceAccountName: {{ .serviceAccount }}
+  restartPolicy: {{ .restartPolicy }}
+  containers:
+  - name: {{ .name }}
+    command: [holdfast-issuer, {{ .name }}]
+    {{- include "holdfast.container" (dict "root" .root "values" $v "args" .args "fields" (list "POD_NAMESPACE")) | nindent 4 }}
+{{- end }}
+
+{{- /* A NetworkPolicy that allows only probes and scrapes. Arguments: name, namespace. */}}
+{{- define "holdfast.healthOnlyPolicy" -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .name }}
+  namespace: {{ .namespace | quote }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: {{ .name }}
+  policyTypes: [Ingress]
+  ingress:
+  - ports:
+    - port: 8081
+{{- end }}

@@ -1,0 +1,57 @@
+{{- range $namespace := include "holdfast.namespaces" . | fromJsonArray }}
+---
+# The API server reads these objects in a served namespace. It never writes there.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: holdfast-apiserver
+  namespace: {{ $namespace | quote }}
+rules:
+- apiGroups: [haproxy-haptic.org]
+  resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
+  verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: holdfast-apiserver
+  namespace: {{ $namespace | quote }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: holdfast-apiserver
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: {{ include "holdfast.apiserverNamespace" $ | quote }}
+{{- if $.Values.apiserver.secretAccess }}
+---
+# Checkpoints store certificates in Secrets. The API server hashes their content and discards it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: holdfast-apiserver-secrets
+  namespace: {{ $namespace | quote }}
+rules:
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: holdfast-apiserver-secrets
+  namespace: {{ $namespace | quote }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: holdfast-apiserver-secrets
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: {{ include "holdfast.apiserverNamespace" $ | quote }}
+{{- end }}
+{{- end }}

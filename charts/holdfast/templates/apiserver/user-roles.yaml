@@ -1,0 +1,51 @@
+{{- if .Values.apiserver.enabled }}
+# Shows what is retained and whether it verifies, but no content. Aggregated into the built-in
+# view role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-viewer
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints, deploymentintents]
+  verbs: [get, list, watch]
+---
+# Also allows reading the configuration text and auxiliary files that are not secret. It is not
+# aggregated into any built-in role, because a configuration can contain credentials.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-config-reader
+rules:
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints, deploymentintents]
+  verbs: [get, list, watch]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config]
+  verbs: [get]
+---
+# Also allows reading events, and the stored objects that "kubectl retained verify" checks. It
+# grants nothing on Secrets, which hold private keys, so verify reports certificates as Unknown.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-auditor
+rules:
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints, deploymentintents]
+  verbs: [get, list, watch]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config]
+  verbs: [get]
+- apiGroups: [haproxy-haptic.org]
+  resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
+  verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, list, watch]
+- apiGroups: ["", events.k8s.io]
+  resources: [events]
+  verbs: [get, list, watch]
+{{- end }}

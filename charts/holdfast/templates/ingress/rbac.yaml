@@ -1,0 +1,42 @@
+{{- if and (eq .Values.mode "full") .Values.ingress.enabled }}
+{{- $name := "holdfast-controller-ingress" }}
+{{- if not .Values.apiserver.enabled }}
+{{- $name = printf "%s-%s" $name .Values.ingress.className }}
+{{- end }}
+# Lets the controllers watch the template's inputs in all namespaces. This includes all Secrets.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+rules:
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list, watch]
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses/status]
+  verbs: [patch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [namespaces, services, secrets]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+{{- range include "holdfast.fleets" . | fromJsonArray }}
+- kind: ServiceAccount
+  name: holdfast-controller
+  namespace: {{ quote . }}
+{{- end }}
+{{- end }}

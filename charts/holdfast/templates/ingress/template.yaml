@@ -1,0 +1,13 @@
+{{- if .Values.ingress.enabled }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $template := $.Files.Get "files/ingress.yaml" | fromYaml }}
+{{- $_ := set $template.metadata "namespace" $namespace }}
+{{- $context := $template.spec.templatingSettings.extraContext }}
+{{- $_ := set $context.ingress "class" (include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace)) }}
+{{- $_ := set $context.ingress.publishService "namespace" $namespace }}
+{{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
+{{- $_ := mergeOverwrite $template.spec (deepCopy ($.Values.ingress.spec | default dict)) }}
+---
+{{ include "holdfast.kept" (dict "root" $ "object" $template "weight" 3) }}
+{{- end }}
+{{- end }}

@@ -1,8 +1,0 @@
-# Generated from manifests/ by make generate.
-{{- if not (eq $.Values.certificates "cert-manager") }}
-apiVersion: v1
-kind: Secret
-metadata:
-  name: holdfast-apiserver-serving
-  namespace: {{ $.Release.Namespace | quote }}
-{{- end }}

@@ -1,6 +1,0 @@
-# Generated from manifests/ by make generate.
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: holdfast-apiserver
-  namespace: {{ $.Release.Namespace | quote }}

@@ -1,0 +1,52 @@
+{{- $v := .Values.networkPolicy }}
+{{- if ternary (eq .Values.mode "full") $v.enabled (kindIs "invalid" $v.enabled) }}
+{{- if .Values.apiserver.enabled }}
+# Ingress is open to all addresses, because a NetworkPolicy cannot select control plane nodes.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast-apiserver
+  namespace: {{ .Release.Namespace | quote }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast-apiserver
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - ports:
+    - port: https
+  egress: {{- toYaml $v.apiserverEgress | nindent 4 }}
+{{- end }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+---
+{{ include "holdfast.healthOnlyPolicy" (dict "name" "holdfast-controller" "namespace" $namespace) }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast-proxy
+  namespace: {{ $namespace | quote }}
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast-proxy
+  policyTypes: [Ingress]
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: holdfast-controller
+    ports: [{port: 9444}]
+  {{- with $v.trafficFrom }}
+  - from: {{- toYaml . | nindent 4 }}
+    ports: [{port: 8080}, {port: 8443}]
+  - ports: [{port: 8404}, {port: 9445}]
+  {{- else }}
+  - ports: [{port: 8080}, {port: 8443}, {port: 8404}, {port: 9445}]
+  {{- end }}
+  {{- with $v.metricsFrom }}
+  - from: {{- toYaml . | nindent 4 }}
+    ports: [{port: 8405}]
+  {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,116 @@
+{{- /* manifests/base/proxy/deployment.yaml explains the probes and hooks. */}}
+{{- $v := .Values.proxy }}
+{{- $fields := list "POD_NAME" "POD_NAMESPACE" "POD_UID" "POD_IP" }}
+{{- $agentArgs := list "--dir=/var/lib/holdfast" "--tls-dir=/etc/holdfast/tls" "--max-old-workers=8" }}
+{{- $tolerations := list }}
+{{- if not (kindIs "invalid" $v.nodeFailureTolerationSeconds) }}
+{{- $tolerations = list (dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" $v.nodeFailureTolerationSeconds) }}
+{{- end }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $deployment := dict "root" $ "values" $v "name" "proxy" "app" "holdfast-proxy" "namespace" $namespace
+  "tolerations" $tolerations "strategy" (dict "rollingUpdate" (dict "maxUnavailable" 0)) }}
+{{- if $v.autoscaling.enabled }}
+{{- $_ := set $deployment "initialReplicas" $v.autoscaling.minReplicas }}
+{{- else }}
+{{- $_ := set $deployment "replicas" $v.replicaCount }}
+{{- end }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: holdfast-proxy
+  namespace: {{ $namespace | quote }}
+automountServiceAccountToken: false
+---
+{{ include "holdfast.deployment" $deployment }}
+      serviceAccountName: holdfast-proxy
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: {{ int $v.terminationGracePeriodSeconds }}
+      initContainers:
+      - name: init
+        command: [holdfast-agent, init]
+        {{- include "holdfast.container" (dict "root" $ "values" (omit $v.agent "extraArgs") "args" (list "--dir=/var/lib/holdfast") "fields" $fields) | nindent 8 }}
+        volumeMounts:
+        - {name: state, mountPath: /var/lib/holdfast}
+      containers:
+      - name: haproxy
+        command:
+        - haproxy
+        - -W
+        - -dr
+        - -S
+        - /var/lib/holdfast/run/master.sock,level,admin
+        - -f
+        - /var/lib/holdfast/current/haproxy.cfg
+        - -f
+        - /var/lib/holdfast/nonce.cfg
+        {{- include "holdfast.container" (dict "root" $ "values" $v "fields" $fields) | nindent 8 }}
+        ports:
+        - {name: http, containerPort: 8080}
+        - {name: https, containerPort: 8443}
+        - {name: status, containerPort: 8404}
+        - {name: metrics, containerPort: 8405}
+        readinessProbe:
+          httpGet: {path: /ready, port: status}
+          periodSeconds: 1
+          timeoutSeconds: 5
+          failureThreshold: 3
+        livenessProbe:
+          httpGet: {path: /healthz, port: status}
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 6
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: {{ int $v.preStopSleepSeconds }}
+        volumeMounts:
+        - {name: state, mountPath: /var/lib/holdfast}
+      - name: agent
+        command: [holdfast-agent, run]
+        {{- include "holdfast.container" (dict "root" $ "values" $v.agent "args" $agentArgs "fields" $fields) | nindent 8 }}
+        ports:
+        - {name: agent, containerPort: 9444}
+        - {name: health, containerPort: 9445}
+        startupProbe:
+          exec:
+            command: [holdfast-agent, alive]
+          periodSeconds: 1
+          timeoutSeconds: 5
+          failureThreshold: 60
+        livenessProbe:
+          exec:
+            command: [holdfast-agent, alive]
+          periodSeconds: 30
+          timeoutSeconds: 10
+          failureThreshold: 10
+        lifecycle:
+          preStop:
+            exec:
+              command: [holdfast-agent, drain, --bound=5m]
+        volumeMounts:
+        - {name: state, mountPath: /var/lib/holdfast}
+        - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
+      volumes:
+      - name: state
+        emptyDir: {}
+      - name: tls
+        secret:
+          secretName: holdfast-agent-identity
+          items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+          - {key: ca.crt, path: ca.crt}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: proxy
+  namespace: {{ $namespace | quote }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast-proxy
+{{- end }}

@@ -1,0 +1,37 @@
+{{- $v := .Values.proxy.service }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: proxy
+  namespace: {{ $namespace | quote }}
+  labels: {{- merge (dict "app.kubernetes.io/name" "holdfast-proxy") ($v.labels | default dict) | toYaml | nindent 4 }}
+  {{- with $v.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- if ne $v.type "ClusterIP" }}
+  type: {{ $v.type }}
+  {{- end }}
+  {{- with $v.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
+  {{- with $v.loadBalancerClass }}
+  loadBalancerClass: {{ quote . }}
+  {{- end }}
+  {{- with $v.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{- toYaml . | nindent 2 }}
+  {{- end }}
+  selector:
+    app.kubernetes.io/name: holdfast-proxy
+  ports:
+  {{- range $name, $port := dict "http" 80 "https" 443 }}
+  - name: {{ $name }}
+    port: {{ $port }}
+    targetPort: {{ $name }}
+    {{- with get ($v.nodePorts | default dict) $name }}
+    nodePort: {{ . }}
+    {{- end }}
+  {{- end }}
+{{- end }}

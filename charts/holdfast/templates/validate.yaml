@@ -1,0 +1,68 @@
+{{- /* Checks that the schema cannot express. This file renders nothing. */}}
+{{- $full := eq .Values.mode "full" }}
+{{- $apiserver := .Values.apiserver }}
+{{- $proxy := .Values.proxy }}
+
+{{- if and $apiserver.hostNetwork (eq (int $apiserver.containerPort) 10250) }}
+{{- fail "apiserver.hostNetwork needs another apiserver.containerPort, because the kubelet listens on 10250" }}
+{{- end }}
+{{- if not (or $full $apiserver.enabled) }}
+{{- fail "apiserver.enabled=false installs only a fleet, so it needs mode=full" }}
+{{- end }}
+{{- if and (eq $proxy.service.type "ClusterIP") (or $proxy.service.externalTrafficPolicy $proxy.service.nodePorts) }}
+{{- fail "proxy.service.externalTrafficPolicy and nodePorts need proxy.service.type LoadBalancer or NodePort" }}
+{{- end }}
+{{- if le (int $proxy.terminationGracePeriodSeconds) (int $proxy.preStopSleepSeconds) }}
+{{- fail "proxy.terminationGracePeriodSeconds must be greater than proxy.preStopSleepSeconds" }}
+{{- end }}
+{{- if and $proxy.autoscaling.enabled (gt (int $proxy.autoscaling.minReplicas) (int $proxy.autoscaling.maxReplicas)) }}
+{{- fail "proxy.autoscaling.minReplicas must not be greater than maxReplicas" }}
+{{- end }}
+
+{{- if include "holdfast.connected" . }}
+{{- $binding := lookup "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "" "holdfast-apiserver:auth-delegator" }}
+{{- $installedIn := "" }}
+{{- with $binding }}{{ $installedIn = (first .subjects).namespace }}{{ end }}
+{{- if $apiserver.enabled }}
+{{- /* An installation that was applied with kubectl has no owner, and can be adopted in place. */}}
+{{- $adoptable := has (include "holdfast.owner" $binding) (list "/" (printf "%s/%s" .Release.Namespace .Release.Name)) }}
+{{- if and $binding (or (ne $installedIn .Release.Namespace) (not $adoptable)) }}
+{{- fail (printf "Holdfast's API server is already installed in namespace %s, and a cluster can have only one; to add a fleet, set mode=full, apiserver.enabled=false, apiserver.existingNamespace=%s, and your own namespaces and ingress.className" $installedIn $installedIn) }}
+{{- end }}
+{{- else if ne $installedIn $apiserver.existingNamespace }}
+{{- fail (printf "apiserver.existingNamespace: Holdfast's API server is not installed in namespace %s" $apiserver.existingNamespace) }}
+{{- end }}
+
+{{- if $full }}
+{{- with lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "haproxycfgs.haproxy-haptic.org" }}
+{{- if not (index (first .spec.versions).schema.openAPIV3Schema "x-kubernetes-preserve-unknown-fields") }}
+{{- fail "mode: this cluster has HAPTIC's CRDs, which mode=full would replace; use mode=audit beside HAPTIC, or another cluster" }}
+{{- end }}
+{{- else }}
+{{- if not $apiserver.enabled }}
+{{- fail "apiserver.enabled=false needs the CRDs of an existing installation with mode=full" }}
+{{- end }}
+{{- end }}
+{{- /* Only the first fleet's IngressClass has no suffix. A fleet whose class changes loses its routes. */}}
+{{- if and .Values.ingress.enabled (not (include "holdfast.bootstrap" .)) (not (dig "ingress" "class" "" (.Values.ingress.extraContext | default dict))) }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $template := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" }}
+{{- $live := dig "spec" "templatingSettings" "extraContext" "ingress" "class" "" $template | toString }}
+{{- $class := include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace) }}
+{{- if and (ne $live $class) (has $live (list $.Values.ingress.className (printf "%s-%s" $.Values.ingress.className $namespace))) }}
+{{- fail (printf "namespaces: this order would change the IngressClass of the fleet in namespace %s from %s to %s, and drop its routes; keep the first namespace first, and add new ones at the end" $namespace $live $class) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- /* Helm 3 ignores the changes to a custom resource in the upgrade that adopts it. */}}
+{{- if and (include "holdfast.bootstrap" .) (hasPrefix "v3." .Capabilities.HelmVersion.Version) }}
+{{- fail "installing the CRDs and the template in one step needs Helm 4; with Helm 3, install with ingress.enabled=false and then upgrade with ingress.enabled=true" }}
+{{- end }}
+{{- else }}
+{{- range include "holdfast.namespaces" . | fromJsonArray }}
+{{- if not (lookup "v1" "Namespace" "" .) }}
+{{- fail (printf "namespaces: there is no namespace %s in this cluster; set the namespaces of HAPTIC's templates, or mode=full where there is no HAPTIC" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

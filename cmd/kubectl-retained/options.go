@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/client-go/rest"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/util/logflags"
+)
+
+// maxLogLevel is the highest log level at which client-go does not log response bodies, which can
+// contain private keys.
+const maxLogLevel = 7
+
+// options holds the input and output flags that all commands share.
+type options struct {
+	genericiooptions.IOStreams
+	// exitCode receives the exit code of a command that completes without an error.
+	exitCode      *int
+	config        *genericclioptions.ConfigFlags
+	files         []string
+	formats       []string
+	output        string
+	color         colorMode
+	allNamespaces bool
+}
+
+func newOptions(streams genericiooptions.IOStreams, code *int) *options {
+	o := &options{IOStreams: streams, exitCode: code, color: "auto", config: genericclioptions.NewConfigFlags(true)}
+	// Omit the --cache-dir flag. Only discovery uses the cache, and the plugin does no discovery.
+	o.config.CacheDir = nil
+	return o
+}
+
+// addFlags adds the standard kubectl flags and the shared plugin flags. verb starts the help text
+// of -A. The -o flag is only added if formats are given.
+func (o *options) addFlags(cmd *cobra.Command, verb string, formats ...string) {
+	flags := cmd.Flags()
+	flags.StringSliceVarP(&o.files, "filename", "f", nil, "Read from a file, a directory (searched recursively for .yaml, .yml and .json), or - for standard input. Can be repeated.")
+	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, verb+" all namespaces. With -f, this is the default unless -n is set.")
+	o.config.AddFlags(flags)
+	logflags.Add(flags, "v")
+	registerCompletion(cmd, "namespace", o.completeNamespaces)
+	if o.formats = formats; len(formats) > 0 {
+		flags.StringVarP(&o.output, "output", "o", "table", "Output format: "+strings.Join(formats, ", ")+".")
+		registerCompletion(cmd, "output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+	}
+}
+
+// registerCompletion sets the shell completion function of a flag.
+func registerCompletion(cmd *cobra.Command, flag string, with cobra.CompletionFunc) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, with); err != nil {
+		panic(fmt.Sprintf("registering flag completion: %v", err))
+	}
+}
+
+// validate rejects invalid flag values, including log levels at which response bodies would be
+// logged.
+func (o *options) validate(ctx context.Context) error {
+	if len(o.formats) > 0 && !slices.Contains(o.formats, o.output) {
+		return fmt.Errorf("output format %q is invalid: must be one of %s", o.output, strings.Join(o.formats, ", "))
+	}
+	if !slices.Contains(colorModes, string(o.color)) {
+		return fmt.Errorf("--color=%s is invalid: must be one of %s", o.color, strings.Join(colorModes, ", "))
+	}
+	if tooDetailed := klog.FromContext(ctx).V(maxLogLevel + 1); tooDetailed.Enabled() {
+		return fmt.Errorf("-v must be at most %d: higher levels log response bodies, which contain private keys", maxLogLevel)
+	}
+	return nil
+}
+
+// fromFiles reports whether the input comes from files instead of a cluster.
+func (o *options) fromFiles() bool { return len(o.files) > 0 }
+
+// clusterQuery is a method of cli.Cluster that builds the report for a command.
+type clusterQuery func(*cli.Cluster, context.Context) (*cli.Report, error)
+
+// read builds a report from the files given with -f, or otherwise by running query against the
+// cluster. includePods only applies to files.
+func (o *options) read(ctx context.Context, includePods bool, query clusterQuery) (*cli.Report, error) {
+	if err := o.validate(ctx); err != nil {
+		return nil, err
+	}
+	if o.fromFiles() {
+		return o.readFiles(ctx, includePods)
+	}
+	cluster, err := o.cluster()
+	if err != nil {
+		return nil, err
+	}
+	// Handle signals only on this path. A read from standard input cannot be canceled, so there
+	// the default handler must terminate the process.
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	return query(cluster, ctx)
+}
+
+// readViews is like read, for queries that prefer the aggregated API. It warns if the query fell
+// back to the stored objects.
+func (o *options) readViews(ctx context.Context, query clusterQuery) (*cli.Report, error) {
+	report, err := o.read(ctx, false, query)
+	if err == nil && report.APIError != nil {
+		err = o.warnOfFallback(report.APIError)
+	}
+	return report, err
+}
+
+// warnOfFallback says why the stored objects were read instead of the aggregated API.
+func (o *options) warnOfFallback(apiErr error) error {
+	if errors.Is(apiErr, cli.ErrNotServed) {
+		_, err := fmt.Fprintln(o.ErrOut, "the aggregated API does not serve this namespace, so the stored objects were read instead")
+		return err
+	}
+	_, err := fmt.Fprintf(o.ErrOut, "the aggregated API is unavailable, so the stored objects were read instead: %v\n", apiErr)
+	return err
+}
+
+// readContents is like read, for commands that show the content of checkpoints. It says what could
+// not be read.
+func (o *options) readContents(ctx context.Context) (*cli.Report, error) {
+	report, err := o.read(ctx, false, (*cli.Cluster).Contents)
+	if err != nil {
+		return nil, err
+	}
+	return report, report.PrintOmissions(o.ErrOut)
+}
+
+func (o *options) readFiles(ctx context.Context, includePods bool) (*cli.Report, error) {
+	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace, IncludePods: includePods}
+	if o.allNamespaces && files.Namespace != "" {
+		return nil, errors.New("-A and -n cannot be used together")
+	}
+	input, err := files.Read()
+	if err != nil {
+		return nil, err
+	}
+	klog.FromContext(ctx).V(1).Info("Ignored objects of other kinds", "count", input.Ignored)
+	return cli.Verify(input)
+}
+
+// cluster returns a client for the cluster and namespace that the flags select.
+func (o *options) cluster() (*cli.Cluster, error) {
+	namespace, _, err := o.config.ToRawKubeConfigLoader().Namespace()
+	if err != nil {
+		return nil, err
+	}
+	if o.allNamespaces {
+		namespace = ""
+	}
+	config, err := o.config.ToRESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
+	return cli.NewCluster(config, namespace)
+}
+
+func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+}
+
+// completionTimeout limits how long shell completion waits for the cluster.
+const completionTimeout = 3 * time.Second
+
+// completeCheckpoints completes checkpoint names for up to maxArgs arguments.
+func (o *options) completeCheckpoints(maxArgs int) cobra.CompletionFunc {
+	return o.completeFromReport(maxArgs, (*cli.Cluster).List, func(r *cli.Report) (names []string) {
+		for _, c := range r.Checkpoints {
+			names = append(names, cobra.CompletionWithDesc(c.View.Name, string(c.View.Status.State)))
+		}
+		return names
+	})
+}
+
+// completeTemplates completes one template name.
+func (o *options) completeTemplates() cobra.CompletionFunc {
+	return o.completeFromReport(1, (*cli.Cluster).Intents, func(r *cli.Report) (names []string) {
+		for _, intent := range r.Intents {
+			names = append(names, intent.Name)
+		}
+		return names
+	})
+}
+
+// completeNamespaces completes the namespaces that contain templates.
+func (o *options) completeNamespaces(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	everywhere := *o
+	everywhere.allNamespaces = !o.fromFiles()
+	return everywhere.completeFromReport(1, (*cli.Cluster).Intents, func(r *cli.Report) (names []string) {
+		for _, intent := range r.Intents {
+			names = append(names, intent.Namespace)
+		}
+		return slices.Compact(names)
+	})(cmd, nil, typed)
+}
+
+// completeFromReport completes up to maxArgs arguments with names extracted from a report. It
+// prints no errors, because they would disrupt the command line that the user is typing.
+func (o *options) completeFromReport(maxArgs int, query clusterQuery, extract func(*cli.Report) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= maxArgs {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+		defer cancel()
+		quiet := *o
+		quiet.ErrOut = io.Discard
+		report, err := quiet.readViews(ctx, query)
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		return extract(report), cobra.ShellCompDirectiveNoFileComp
+	}
+}

@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Builds a release, and tests its chart and images under real kubelets.
+#
+#	hack/e2e.sh [--if-possible] SCENARIO-REGEXP
+#
+# If CONTEXT names a kubeconfig context, the tests use that cluster and the images are pushed to
+# REGISTRY. Otherwise the script creates three nodes of version K8S, and deletes them when it ends.
+# With --if-possible, it succeeds without testing if this machine cannot run nodes.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+optional=''
+[[ ${1:-} != --if-possible ]] || { optional=1 && shift; }
+readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e version=v0.1.0-e2e
+export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin
+
+say() { printf 'e2e: %s (%d s so far)\n' "$*" $SECONDS; }
+die() {
+	printf 'e2e: %s\n' "$*" >&2
+	exit 1
+}
+
+# build ARCHITECTURES REGISTRY builds the release and the tests. The tests are compiled in advance,
+# because they may run in a network that cannot download modules.
+build() {
+	say "building the release and the tests"
+	ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release.sh $version "$out/release"
+	go test -c -tags=integration -vet=off -ldflags=-w -o "$out/outages.test" ./test/integration/outages
+}
+
+# run_tests CONTEXT [NODE-SCRIPT]
+run_tests() {
+	say "installing the chart and running the scenarios"
+	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=60m -test.run="^TestEndToEnd_/($scenarios)" \
+		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}")
+	say "passed"
+}
+
+# load_images imports the images into every node, under the names that a kubelet looks up. On these
+# nodes, the tests install the chart with imageRegistry=localhost.
+load_images() {
+	local node image layout=$out/release/images/layout
+	# containerd must never see a name without a prefix. It would expand it and then not find the image.
+	sed 's|\(image\.ref\.name": *"\)|\1localhost/|' "$layout/index.json" >"$out/index.json"
+	for node in $("$nodes" run kubectl get nodes -o jsonpath='{.items[*].metadata.name}'); do
+		tar -c -C "$out" index.json -C "$layout" oci-layout blobs | "$nodes" on "$node" ctr -n k8s.io images import --no-unpack - >/dev/null
+		while read -r image; do
+			"$nodes" on "$node" ctr -n k8s.io images tag --force "localhost/${image%@*}" "localhost/${image%%:*}@${image#*@}" </dev/null >/dev/null
+		done <"$out/release/images/digests.txt"
+	done
+}
+
+delete_nodes() {
+	local status=$?
+	trap '' INT TERM
+	if ((status != 0)) && mkdir -p "$out/logs" && "$nodes" logs "$out/logs" &>/dev/null; then
+		echo "e2e: the logs of the nodes are in $out/logs" >&2
+	fi
+	"$nodes" down
+}
+
+if [[ -n ${CONTEXT:-} ]]; then
+	[[ -n ${REGISTRY:-} ]] || die "set REGISTRY to a registry that the cluster of context $CONTEXT can pull from"
+	archs=$(kubectl --context "$CONTEXT" get nodes -o jsonpath='{range .items[*]}{.status.nodeInfo.architecture}{"\n"}{end}' | sort -u | xargs)
+	build "$archs" "$REGISTRY"
+	run_tests "$CONTEXT"
+	exit
+fi
+
+nodes=$PWD/hack/nodes.sh
+if docker info &>/dev/null; then nodes=$PWD/hack/kind.sh; fi
+missing=$("$nodes" check)
+if [[ -n $missing ]]; then
+	message="hack/${nodes##*/} cannot create nodes here. It needs:"$'\n'"  ${missing//$'\n'/$'\n'  }"
+	[[ -n $optional ]] || die "$message"$'\n'"To use an existing cluster, set CONTEXT and REGISTRY."
+	echo "e2e: SKIPPED, because $message"
+	exit
+fi
+
+# A second run in this clone would delete the nodes of the first.
+mkdir -p "$out"
+if [[ -e $out/pid ]] && ps -o args= -p "$(<"$out/pid")" | grep -q e2e.sh; then
+	die "process $(<"$out/pid") is already running these tests"
+fi
+echo $$ >"$out/pid"
+rm -rf "$out/logs"
+"$nodes" down # a run that was killed leaves its nodes behind
+build "$(go env GOHOSTARCH)" ''
+trap delete_nodes EXIT
+trap 'exit 130' INT TERM
+say "creating three nodes with hack/${nodes##*/}"
+"$nodes" up
+load_images
+run_tests "$("$nodes" run kubectl config current-context)" "$nodes"

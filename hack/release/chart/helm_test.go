@@ -1,0 +1,66 @@
+package chart
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+)
+
+const manifests, chart = "../../../manifests", "../../../charts/holdfast"
+
+// objects holds decoded objects by kind/namespace/name.
+type objects map[string]map[string]any
+
+// tryRender renders the chart for the oldest supported Kubernetes version. values is YAML.
+func tryRender(t *testing.T, values string) ([]byte, error) {
+	t.Helper()
+	bin := os.Getenv("HOLDFAST_BIN")
+	if bin == "" {
+		t.Skip("needs HOLDFAST_BIN with helm: run make test-release")
+	}
+	var stderr bytes.Buffer
+	command := exec.CommandContext(t.Context(), bin+"/helm", "template", "holdfast", chart, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-")
+	command.Stdin, command.Stderr = strings.NewReader(values), &stderr
+	out, err := command.Output()
+	if err != nil {
+		return nil, fmt.Errorf("helm template: %w: %s", err, stderr.Bytes())
+	}
+	return out, nil
+}
+
+func render(t *testing.T, values string) objects {
+	t.Helper()
+	text, err := tryRender(t, values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return decode(t, text)
+}
+
+func decode(t *testing.T, text []byte) objects {
+	t.Helper()
+	found := objects{}
+	for document := range bytes.SplitSeq(text, []byte("\n---\n")) {
+		var object map[string]any
+		// Splitting removes the final newline, which may belong to a block scalar.
+		if err := yaml.UnmarshalStrict([]byte(string(document)+"\n"), &object); err != nil {
+			t.Fatalf("%v\n%s", err, document)
+		}
+		if object == nil {
+			continue
+		}
+		metadata := object["metadata"].(map[string]any)
+		namespace, _ := metadata["namespace"].(string)
+		key := fmt.Sprintf("%s/%s/%s", object["kind"], namespace, metadata["name"])
+		if found[key] != nil {
+			t.Errorf("duplicate object %s", key)
+		}
+		found[key] = object
+	}
+	return found
+}

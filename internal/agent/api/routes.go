@@ -1,0 +1,99 @@
+package api
+
+import "time"
+
+// Version is the API version that the agent reports and the client expects.
+const Version = 1
+
+// IdentityVersion is the only accepted value of a manifest's identity_version. In this version,
+// plans and files are identified by both a digest and a proof.
+const IdentityVersion = 1
+
+// PlanSchemaVersion is the plan schema version that the agent accepts. The agent stores plans
+// without parsing them, so this only guards against a future schema that it would have to parse.
+const PlanSchemaVersion = 1
+
+// Routes of the agent. RouteHealth and RouteReady need no client certificate. The /v1 routes need
+// the controller's certificate. RouteDrain is served only on the pod-local Unix socket.
+const (
+	RouteHealth = "/healthz"
+	RouteReady  = "/readyz"
+	RouteState  = "/v1/state"
+	RouteApply  = "/v1/apply"
+	RouteEpoch  = "/v1/epoch"
+	RouteDrain  = "/drain"
+)
+
+// Query parameters of RouteState.
+const (
+	// QueryVerify=1 makes the agent hash its files and compare the worker with them before
+	// responding.
+	QueryVerify = "verify"
+	// QueryPlan=0 omits the encoded plan from the response.
+	QueryPlan = "plan"
+)
+
+// QueryReloadInterval is a query parameter of RouteApply: the minimum time between reloads, in
+// milliseconds. An earlier reload is scheduled for later. It is not in the manifest because it
+// does not describe the output.
+const QueryReloadInterval = "min_reload_interval_ms"
+
+// Headers that name the intended recipient of a request. The network address is not enough,
+// because another pod can take it over between discovery and connection.
+const (
+	HeaderPodUID      = "Holdfast-Pod-Uid"
+	HeaderTemplateUID = "Holdfast-Template-Uid"
+)
+
+// HeaderTemplateName carries the name of the sender's template. It lets a template that was deleted
+// and recreated take over the pod. It is optional, because older controllers do not send it.
+const HeaderTemplateName = "Holdfast-Template-Name"
+
+// HeaderTerm carries the claim of the term that sends an apply or an announcement. It
+// distinguishes two terms with the same epoch, which can occur after both Leases were deleted.
+const HeaderTerm = "Holdfast-Term"
+
+// DNS names that identify the controller and agent roles in TLS certificates.
+const (
+	ControllerName = "controller.holdfast.internal"
+	AgentName      = "agent.holdfast.internal"
+)
+
+// Form field names of a multipart apply request. The manifest comes first, followed by the plan
+// and the files. A file part's filename parameter is its path in the manifest.
+const (
+	PartManifest = "manifest"
+	PartPlan     = "plan"
+	PartFile     = "file"
+)
+
+// API limits. They bound the resources that one request or response can consume. Exceeding a limit
+// is an error that names the limit, unless noted otherwise.
+const (
+	// MaxApplyBytes limits the body of an apply request.
+	MaxApplyBytes = 64 << 20
+	// MaxManifestBytes limits the manifest part. It is about twice the size of MaxFiles entries
+	// with paths of MaxPathBytes.
+	MaxManifestBytes = 4 << 20
+	// MaxPlanBytes limits the encoded plan.
+	MaxPlanBytes = 8 << 20
+	// MaxFiles limits the number of files in an output.
+	MaxFiles = 4096
+	// MaxPathBytes limits the length of a file path.
+	MaxPathBytes = 255
+	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
+	MaxTemplateNameBytes = 253
+	// MaxEpochBytes limits the body of an epoch announcement.
+	MaxEpochBytes = 4 << 10
+	// MaxResponseBytes limits the response that a client reads. It fits a State with a
+	// base64-encoded plan and MaxFiles entries.
+	MaxResponseBytes = 24 << 20
+	// MaxMessageBytes limits error messages, including HAProxy's. Longer messages are truncated.
+	MaxMessageBytes = 8 << 10
+	// MaxEpochJump is how far an epoch may exceed a pod's nonzero epoch floor. Without this limit,
+	// a corrupt counter could lock out every later leader.
+	MaxEpochJump = 1_000_000
+	// MaxReloadInterval caps the minimum interval between reloads. A request for a longer interval
+	// is reduced to this value.
+	MaxReloadInterval = time.Minute
+)

@@ -1,0 +1,221 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// isStopping reports whether HAProxy is in a soft stop: it serves open connections but accepts no
+// new ones. A reload in that state would start a worker that never receives the stop signal.
+func (a *agent) isStopping() bool { return a.observed.Info.Stopping != 0 }
+
+// activation is a staged file set that is about to become current, and the apply that delivered
+// it.
+type activation struct {
+	staged  *fileSet
+	pending pendingApply
+	due     time.Time      // earliest time for a reload
+	ops     []api.OpResult // results of the runtime operations that were attempted
+	canary  *canary        // nil unless the commit depends on probes
+}
+
+// activate makes a complete file set current and reloads HAProxy. It commits the set if the reload
+// succeeds and a canary's probes pass, and rolls back otherwise. It ignores cancellation of ctx so
+// that an apply never stops halfway.
+func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, error) {
+	if a.isStopping() {
+		return nil, errStopping
+	}
+	ctx = context.WithoutCancel(ctx)
+	if err := a.switchToSet(ctx, act); err != nil {
+		return nil, err
+	}
+	outcome := a.reload(ctx, act.staged.nonce())
+	var result *api.Result
+	if outcome.Result != api.OutcomeReload {
+		result = a.rollback(ctx, act.staged, outcome)
+	} else if failure := a.probeCanary(ctx, act.canary, outcome); failure != nil {
+		result = a.rollbackCanary(ctx, act.staged, failure)
+	} else {
+		a.commit(act.staged, &act.pending)
+		a.recordObservation(ctx, outcome.After, nil)
+		a.verifyLoadedMaps(ctx)
+		result = a.recordResult(act.staged.PlanID, api.OutcomeReload)
+	}
+	result.Reload = &api.Reload{PreviousPID: outcome.Before.Info.PID, WorkerPID: outcome.After.Info.PID, Log: sanitizeMessage(outcome.Log)}
+	result.OpResults = act.ops
+	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
+	a.finishApply(ctx, result)
+	return result, nil
+}
+
+// reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload
+// interval.
+func (a *agent) reload(ctx context.Context, nonce string) reloadResult {
+	began := time.Now()
+	a.haproxy.setReplaced(ctx, true)
+	outcome := a.haproxy.reload(ctx, nonce)
+	if outcome.Result != api.OutcomeReload {
+		a.haproxy.setReplaced(ctx, false)
+	}
+	a.lastReload = time.Now()
+	a.metrics.reloads.WithLabelValues(string(outcome.Result)).Inc()
+	klog.FromContext(ctx).Info("Requested an HAProxy reload", "result", outcome.Result, "reloadSeconds", a.lastReload.Sub(began).Seconds())
+	return outcome
+}
+
+// finishApply persists the result of an apply and cleans up. If the journal cannot be written, the
+// watch loop retries. Should the agent restart first, the pending entry on disk leads it to the
+// same result, except that it rolls back a canary.
+func (a *agent) finishApply(ctx context.Context, result *api.Result) {
+	logger := klog.FromContext(ctx)
+	if err := a.persistJournal(); err != nil {
+		logger.Error(err, "Failed to record the apply result, will retry")
+	} else {
+		a.removeUnusedSets(ctx)
+		a.removeTempFiles(ctx)
+	}
+	if result.OK {
+		logger.Info("Applied output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken, "worker", result.HAProxy.WorkerPID)
+		return
+	}
+	logger.Info("Rejected output", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
+}
+
+// removeUnusedSets deletes the sets that the journal no longer references. Failures are only
+// logged, because a leftover set merely wastes disk space.
+func (a *agent) removeUnusedSets(ctx context.Context) {
+	if err := a.slots.reconcile(a.journal); err != nil {
+		klog.FromContext(ctx).Error(err, "Failed to remove unused file sets")
+	}
+}
+
+// removeTempFiles deletes the temporary files and symlinks of a finished apply.
+func (a *agent) removeTempFiles(ctx context.Context) {
+	if a.journal.Pending != nil {
+		return
+	}
+	l := a.layout
+	for _, leftover := range []string{l.journal() + ".tmp", l.nonce() + ".tmp", l.forwardLink(), l.rollbackLink(), l.opsMarker()} {
+		if err := a.disk.remove(leftover); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to remove a temporary file")
+		}
+	}
+}
+
+// switchToSet makes the staged set current on disk.
+func (a *agent) switchToSet(ctx context.Context, act *activation) error {
+	if err := a.prepareSwitch(ctx, act, len(act.ops) > 0 || a.hasEarlyOps()); err != nil {
+		return err
+	}
+	return a.executeSwitch()
+}
+
+// prepareSwitch records the upcoming switch in the journal. It first creates the symlinks for both
+// the switch and its rollback, so that a full disk cannot block the rollback.
+//
+// workerModified means that runtime operations have changed the worker. Such a worker may hold a
+// mix of both sets, so a rollback must replace it.
+func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModified bool) error {
+	previous, err := os.Readlink(a.layout.current())
+	if err != nil {
+		return fmt.Errorf("reading the current symlink: %w", err)
+	}
+	p := act.pending
+	p.Set, p.Previous = act.staged.ID, previous
+	if !workerModified {
+		p.Worker = a.observed.worker()
+	}
+	if err := a.disk.symlink(previous, a.layout.rollbackLink()); err != nil {
+		return fmt.Errorf("preparing the rollback: %w", err)
+	}
+	if err := a.disk.symlink(currentTarget(p.Set), a.layout.forwardLink()); err != nil {
+		return fmt.Errorf("preparing the switch: %w", err)
+	}
+	a.journal.Pending = &p
+	if err := a.persistJournal(); err != nil {
+		a.journal.Pending = nil
+		return err
+	}
+	a.removeUnusedSets(ctx)
+	return nil
+}
+
+// executeSwitch performs the switch that prepareSwitch recorded.
+func (a *agent) executeSwitch() error {
+	if err := a.disk.rename(a.layout.forwardLink(), a.layout.current()); err != nil {
+		// The rename may have succeeded and only the fsync failed.
+		return errors.Join(fmt.Errorf("switching to the new set: %w", err), a.revertSwitch())
+	}
+	return nil
+}
+
+// revertSwitch makes the previous set current again. Only the worker from before the switch is
+// known to run that set; repairWorker replaces any other worker.
+func (a *agent) revertSwitch() error {
+	p := a.journal.Pending
+	if err := a.disk.relink(p.Previous, a.layout.rollbackLink(), a.layout.current()); err != nil {
+		return fmt.Errorf("restoring the previous set: %w", err)
+	}
+	a.metrics.rollbacks.Inc()
+	a.journal.Pending, a.journal.RollbackWorker = nil, &p.Worker
+	return a.persistJournal()
+}
+
+// commit records that the worker is verified to run the given set.
+func (a *agent) commit(verified *fileSet, p *pendingApply) {
+	j := a.journal
+	j.Current, j.Pending, j.RollbackWorker, j.Disowned = verified.ID, nil, nil, false
+	j.Scheduled, a.scheduled = nil, nil // The scheduled set was this one or an older one.
+	j.AppliedToken, j.LastManifest = p.Token, p.Manifest
+	j.TemplateUID = cmp.Or(p.NewTemplateUID, j.TemplateUID)
+	j.Generation++
+	j.addGood(verified)
+	a.current, a.filesErr = verified, nil
+	a.metrics.generation.Set(float64(j.Generation))
+}
+
+// rollback restores the previous set and returns a result that explains why the new set was
+// rejected.
+func (a *agent) rollback(ctx context.Context, staged *fileSet, outcome reloadResult) *api.Result {
+	detail := &api.ErrorDetail{Stage: api.StageReload}
+	switch {
+	case outcome.Result == api.StageUnresolved:
+		detail.Stage = api.StageUnresolved
+		detail.Message = sanitizeMessage(fmt.Sprintf("could not determine within %s whether HAProxy loaded or rejected the output: %v", a.haproxy.reloadTimeout, outcome.Err))
+	case outcome.Log != "":
+		detail.Message = extractAlerts(outcome.Log)
+	default:
+		detail.Message = a.explainRejection(ctx, staged.ID)
+	}
+	a.journal.Scheduled, a.scheduled = nil, nil // The scheduled set was this one or an older one.
+	a.restorePreviousSet(ctx)
+	a.observe(ctx)
+	return a.reject(staged.PlanID, detail)
+}
+
+// restorePreviousSet reverts the switch of an apply that is being rejected.
+func (a *agent) restorePreviousSet(ctx context.Context) {
+	if err := a.revertSwitch(); err != nil {
+		// The pending entry remains, so a restarted agent retries the rollback. Until then, report
+		// that the "current" symlink does not point to the committed set.
+		klog.FromContext(ctx).Error(err, "Failed to restore the previous file set")
+		a.filesErr = a.checkFiles()
+	}
+}
+
+// reject records and returns the result for a rejected output.
+func (a *agent) reject(planID string, detail *api.ErrorDetail) *api.Result {
+	a.metrics.rejections.WithLabelValues(detail.Stage).Inc()
+	result := a.recordResult(planID, api.OutcomeRejected)
+	result.Rollback, result.Error = true, detail
+	return result
+}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+)
+
+// Until an apply has adopted its new worker, that worker looks foreign. A verified read must wait
+// for the apply instead of reporting it.
+func TestVerify_WaitsForReloadAdoption(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	p.mustLoad(p.output("one"))
+	request, reads := p.request(p.output("two")), 0
+	p.agent.disk.intercept(func(string) error {
+		// The agent writes its journal after the reload, to adopt the new worker.
+		if reads > 0 {
+			return nil
+		}
+		if seen, err := p.agent.haproxy.observe(t.Context()); err != nil || seen.Info.PID == p.agent.published.Load().state.HAProxy.WorkerPID {
+			return nil
+		}
+		reads++
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if state, err := p.agent.verifiedState(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a verified read during the reload returned %+v, %v, want it to wait", state, err)
+		}
+		return nil
+	})
+	result, err := p.client.Apply(t.Context(), p.target, request)
+	if err != nil || !result.OK {
+		t.Fatalf("apply: %+v, %v", result, err)
+	}
+	state, err := p.client.State(t.Context(), p.target, client.StateOptions{Verify: true})
+	must(t, err)
+	if reads != 1 || state.WorkerStatus != api.WorkerOwned || state.RunningPlanID != result.PlanID {
+		t.Errorf("%d reads during the reload, then the state %+v; want 1 and an owned worker with plan %s", reads, state, result.PlanID)
+	}
+}

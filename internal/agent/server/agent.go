@@ -1,0 +1,261 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// Names of invariants, as reported in the state and in metrics.
+const (
+	violationForeignWorker = "foreign_worker"
+	violationFiles         = "disk_is_the_desired_set"
+	violationJournal       = "journal_readable"
+	violationScheduled     = "scheduled_set_is_whole"
+)
+
+// watchInterval is how often an idle agent polls HAProxy to detect a restarted master or a foreign
+// worker.
+const watchInterval = time.Second
+
+// agent is the state machine of one proxy pod. The fields below lock may be changed only while it
+// is held. Readers without the lock use the published snapshot.
+type agent struct {
+	config  Config
+	layout  layout
+	disk    *disk
+	slots   *slotPool
+	haproxy *haproxy
+	metrics *metrics
+	// probeTimeout limits one attempt of a canary's probe. The canary's other waits scale with it.
+	probeTimeout time.Duration
+
+	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a
+	// semaphore so that waiting for it can be canceled.
+	lock *semaphore.Weighted
+
+	journal    *journal
+	lastRepair time.Time // time of repairWorker's last attempt; zero after it succeeds
+	dirty      bool      // the journal has changes that are not on disk yet
+	current    *fileSet  // the committed set; nil if its metadata is unreadable
+	filesErr   error
+	observed   observation
+	observeErr error
+	master     masterState // the last master that responded
+	// lastReload is the time of the last reload attempt, successful or not.
+	lastReload      time.Time
+	scheduled       *fileSet      // the set named by journal.Scheduled
+	opsAppliedEarly bool          // the worker already has parts of the scheduled set
+	wake            chan struct{} // tells the watch loop that a reload was scheduled
+	lastStoppedPID  int64         // the last old worker whose sessions were closed
+	lastStoppedAt   time.Time
+	masterFlags     []string    // the master's command-line options; nil if unknown
+	drift           *driftError // result of the last comparison with the worker
+	driftAfterLoad  *driftError // drift found right after the current set was loaded
+
+	published atomic.Pointer[snapshot]
+}
+
+func newAgent(config Config, l layout, d *disk) *agent {
+	return &agent{
+		config: config, layout: l, disk: d, slots: newSlots(d, l),
+		haproxy: &haproxy{master: l.masterSocket(), worker: l.workerSocket(), reloadTimeout: reloadTimeout},
+		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout,
+		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
+	}
+}
+
+// ready reports whether start has finished.
+func (a *agent) ready() bool { return a.published.Load() != nil }
+
+// watch polls HAProxy and runs the scheduled reload when it is due, until ctx ends.
+func (a *agent) watch(ctx context.Context) {
+	timer := time.NewTimer(watchInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.wake:
+		case <-timer.C:
+			if !a.lock.TryAcquire(1) {
+				break // The request that holds the lock observes HAProxy itself.
+			}
+			if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
+				a.runScheduledReload(ctx, s)
+			} else {
+				a.refresh(ctx)
+			}
+			a.publishState()
+			a.lock.Release(1)
+		}
+		timer.Reset(a.nextWatchDelay())
+	}
+}
+
+// refresh observes the master and the worker. A worker counts as owned if it reports the committed
+// set's nonce and the files are intact, regardless of who started it.
+func (a *agent) refresh(ctx context.Context) {
+	before := a.master
+	a.observe(ctx)
+	if before.MasterPID != 0 && a.master != before && a.workerStatus() == api.WorkerOwned {
+		// Something else started this worker, because the agent records its own reloads under the
+		// lock. The worker may have loaded modified files.
+		if err := a.verifyFiles(ctx); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to record the file check after an HAProxy restart")
+		}
+	}
+	if a.dirty {
+		if err := a.persistJournal(); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to write the journal, will retry")
+		}
+	}
+}
+
+// observe records the state of the master and the worker, and reloads a worker that may hold parts
+// of a rolled-back set.
+func (a *agent) observe(ctx context.Context) {
+	seen, err := a.haproxy.observe(ctx)
+	a.recordObservation(ctx, seen, err)
+	a.repairWorker(ctx)
+}
+
+// masterState is used to detect master restarts. The PID is not enough, because in a container
+// every master has the same PID. A restarted master counts its reloads from zero.
+type masterState struct {
+	MasterPID, Reloads, Worker, WorkerStart int64
+}
+
+// restarted reports whether the master has restarted since before was observed.
+func (l masterState) restarted(before masterState) bool {
+	return before.MasterPID != 0 &&
+		(l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || l.Reloads == before.Reloads && l != before)
+}
+
+func (a *agent) recordObservation(ctx context.Context, seen observation, err error) {
+	before := a.workerStatus()
+	pid := a.observed.Info.PID
+	a.observed, a.observeErr = seen, err
+	after := a.workerStatus()
+	logger := klog.FromContext(ctx)
+	if err == nil {
+		next := masterState{MasterPID: seen.MasterPID, Reloads: seen.Reloads, Worker: seen.Info.PID, WorkerStart: seen.Info.StartTime}
+		if next.restarted(a.master) {
+			a.metrics.masterRestarts.Inc()
+			logger.Info("HAProxy master restarted", "master", next.MasterPID, "worker", next.Worker)
+		}
+		if next != a.master {
+			a.drift = nil // The drift belonged to the previous worker.
+			a.masterFlags = startFlags(a.haproxy.masterPeerPID(ctx))
+		}
+		a.master = next
+	}
+	old := len(seen.Old)
+	if seen.MasterPID == 0 {
+		old = -1
+	}
+	a.metrics.oldWorkers.Set(float64(old))
+	switch {
+	case before != after && after == api.WorkerForeign:
+		a.metrics.violations.WithLabelValues(violationForeignWorker).Inc()
+		logger.Info("Worker is not running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
+	case before != after && after == api.WorkerAbsent:
+		logger.Info("No HAProxy worker is responding", "masterStatus", seen.Master, "reason", err)
+	case after == api.WorkerOwned && pid != seen.Info.PID:
+		logger.Info("Worker is running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
+	}
+}
+
+// nonce returns the nonce that a worker running the committed set reports.
+func (a *agent) nonce() string {
+	if a.current == nil {
+		return nonceOf(a.journal.Current)
+	}
+	return a.current.nonce()
+}
+
+func (a *agent) workerStatus() api.WorkerStatus {
+	switch {
+	case a.observeErr != nil || a.observed.Info.PID == 0:
+		return api.WorkerAbsent
+	case a.observed.Info.Description != a.nonce(), a.journal.RollbackWorker != nil && a.observed.worker() != *a.journal.RollbackWorker:
+		return api.WorkerForeign
+	}
+	return api.WorkerOwned
+}
+
+func (a *agent) phase() api.Phase {
+	switch {
+	case a.journal.Disowned || a.current == nil || a.filesErr != nil || a.workerStatus() == api.WorkerForeign:
+		return api.PhaseDisowned
+	case a.current.isOutput() || a.journal.Scheduled != nil:
+		return api.PhaseConfigured
+	}
+	return api.PhaseBootstrap
+}
+
+// committedPlan returns the plan of the current set. It is empty unless the pod is configured.
+func (a *agent) committedPlan() planRef {
+	if a.phase() != api.PhaseConfigured {
+		return planRef{}
+	}
+	return a.current.ref()
+}
+
+// appliedPlan returns the last accepted plan, or an empty reference if that is unknown. A
+// scheduled plan counts as applied even if the pod is otherwise disowned, because its reload
+// replaces whatever is running.
+func (a *agent) appliedPlan() planRef {
+	if a.journal.Scheduled != nil {
+		return a.journal.Scheduled.Plan
+	}
+	return a.committedPlan()
+}
+
+// persistJournal writes the journal. On failure the journal stays dirty, and the watch loop
+// retries.
+func (a *agent) persistJournal() error {
+	a.dirty = true
+	if err := saveJournal(a.disk, a.layout, a.journal); err != nil {
+		return err
+	}
+	a.dirty = false
+	return nil
+}
+
+// verifyFiles hashes the committed set and marks the pod as disowned on a mismatch. The mark
+// remains even if the files are restored, because HAProxy may have loaded the modified ones. The
+// error is from writing the journal.
+func (a *agent) verifyFiles(ctx context.Context) error {
+	before := a.filesErr
+	a.filesErr = a.checkFiles()
+	if a.filesErr == nil || before != nil {
+		return nil
+	}
+	a.metrics.violations.WithLabelValues(violationFiles).Inc()
+	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)
+	a.journal.Disowned = true
+	return a.persistJournal()
+}
+
+func (a *agent) checkFiles() error {
+	target, err := os.Readlink(a.layout.current())
+	if err != nil {
+		return err
+	}
+	if target != currentTarget(a.journal.Current) {
+		return fmt.Errorf("current symlink points to %q, want %q", target, currentTarget(a.journal.Current))
+	}
+	if a.current == nil {
+		return errors.New("metadata of the committed set is unreadable")
+	}
+	return verifySetFiles(a.layout, a.current)
+}

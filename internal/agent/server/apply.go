@@ -1,0 +1,244 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// upload is a fully read apply request. Its files have been validated against the manifest and
+// written to a staging directory.
+type upload struct {
+	manifest api.Manifest
+	template templateRef
+	// term is the claim of the sender's leadership term.
+	term    string
+	plan    []byte
+	staging *staging
+	// reloadInterval is the minimum time between the previous reload and a reload for this apply.
+	reloadInterval time.Duration
+	// planSizeHint is the size of the pod's current plan, used to preallocate the buffer for the
+	// new one. Growing the buffer would cost more than decompressing the plan.
+	planSizeHint int
+	// local is the address on which the request arrived. It is the pod's own by construction, and
+	// unlike the loopback address it is the one that clients use, so probes are sent to its IP.
+	local netip.AddrPort
+}
+
+// apply validates an upload against the pod's state and applies it. When it returns, the staging
+// directory has been either recorded in the journal or discarded.
+func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return nil, errors.Join(err, up.staging.discard())
+	}
+	defer a.lock.Release(1)
+	defer a.publishState()
+	result, err := a.applyLocked(ctx, up)
+	if err == nil {
+		return result, nil
+	}
+	a.repairWorker(ctx) // Runtime operations may already have changed the worker.
+	if a.dirty {
+		// A rejected apply can still raise the fence. Persist that before responding.
+		err = cmp.Or(a.persistJournal(), err)
+	}
+	return nil, errors.Join(err, up.staging.discard())
+}
+
+func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
+	m := &up.manifest
+	canonical, _ := json.Marshal(m)                             // Marshaling strings and numbers cannot fail.
+	manifestHash := fmt.Sprintf("%x", sha256.Sum256(canonical)) // Identifies a retry of the same manifest.
+	a.observe(ctx)
+	if c := checkTemplate(up.template, a.journal.template()); c != nil {
+		return nil, c
+	}
+	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
+	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
+		return nil, newConflict(api.ReasonWrongTemplate, "this pod belongs to template %s, and a recovery cannot take it over", a.journal.TemplateUID)
+	}
+	if c := checkFence(a.journal, m, up.term); c != nil {
+		return nil, c
+	}
+	if a.isRetry(m, manifestHash) {
+		return a.journal.LastApply, up.staging.discard()
+	}
+	// Raise the fence before acting on the request. It is persisted together with the result.
+	j := a.journal
+	if j.Fence != m.Token || j.FencePlan != planOf(m) {
+		j.Fence, j.FencePlan, j.FenceTerm, a.dirty = m.Token, planOf(m), up.term, true
+	}
+	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
+		a.cancelFencedReload(ctx)
+		return nil, c
+	}
+	if j.TemplateUID == "" {
+		j.TemplateUID, a.dirty = up.template.uid, true
+	}
+	a.learnTemplateName(up.template)
+	pending := pendingApply{Token: m.Token, Manifest: manifestHash}
+	if takeover {
+		pending.NewTemplateUID = up.template.uid
+	}
+	if m.Canary != nil {
+		return a.applyCanary(ctx, up, pending)
+	}
+	return a.applyOutput(ctx, up, pending)
+}
+
+// learnTemplateName stores the name of the pod's template. Only a request with the pod's current
+// template UID can supply it. A pod whose UID is fixed by a flag stores no name, so that it is
+// never taken over.
+func (a *agent) learnTemplateName(from templateRef) {
+	if j := a.journal; j.TemplateName == "" && from.name != "" && from.uid == j.TemplateUID && a.config.TemplateUID == "" {
+		j.TemplateName, a.dirty = from.name, true
+	}
+}
+
+// isRetry reports whether this exact manifest was the last successful apply and is still in
+// effect. A client resends a manifest when it has missed the response.
+func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
+	j := a.journal
+	if j.LastApply == nil || !j.LastApply.OK {
+		return false
+	}
+	if s := j.Scheduled; s != nil {
+		return s.Manifest == manifestHash && s.Token == m.Token
+	}
+	return j.LastManifest == manifestHash && j.AppliedToken == m.Token &&
+		a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
+}
+
+// applyOutput applies the upload in the cheapest possible way: as a no-op, by replacing files
+// only, with runtime operations, or with a reload.
+func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
+	m := &up.manifest
+	// Comparing the worker is expensive, so do it only if that can avoid a reload.
+	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.sameFiles(m.Files)
+	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
+	inSync := (same || fileOnly) && a.isInSync(ctx)
+	if same && inSync {
+		if err := up.staging.discard(); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to remove an unneeded upload")
+		}
+		return a.noop(ctx, up, p)
+	}
+	if a.isStopping() {
+		return nil, errStopping
+	}
+	fileOnly = fileOnly && inSync
+	staged := &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
+	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
+	if fileOnly {
+		staged.inherit(a.current, a.observed)
+	} else if a.canUpdateInPlace(m) {
+		result, err := a.updateInPlace(ctx, act, up)
+		if result != nil || err != nil {
+			return result, err
+		}
+		staged.NonceSetID, staged.UpdatedWorker = "", nil // Fall back to a reload, which needs a new nonce.
+	}
+	if err := a.reuseUnsentFiles(up); err != nil {
+		return nil, err
+	}
+	if err := up.staging.finish(staged); err != nil {
+		return nil, err
+	}
+	if !fileOnly {
+		return a.reloadOrSchedule(ctx, act, m.Ops)
+	}
+	// As with a reload, canceling the request must not interrupt the switch.
+	ctx = context.WithoutCancel(ctx)
+	if err := a.switchToSet(ctx, act); err != nil {
+		return nil, err
+	}
+	return a.commitWithoutReload(ctx, act, api.OutcomeFileOnly), nil
+}
+
+// isInSync reports whether the files and the worker match the committed output, apart from
+// differences that a reload would not fix.
+func (a *agent) isInSync(ctx context.Context) bool {
+	return a.scheduled == nil && a.phase() == api.PhaseConfigured && a.workerStatus() == api.WorkerOwned &&
+		a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
+}
+
+// reuseUnsentFiles takes the files that the request omitted from existing sets. If any are
+// unavailable, it returns an api.Missing error. That error also lists the files that were sent,
+// because this upload is discarded and the next request has to include them again.
+func (a *agent) reuseUnsentFiles(up *upload) error {
+	sent := slices.Collect(maps.Keys(up.staging.have))
+	var missing []string
+	for _, f := range up.manifest.Files {
+		for _, source := range a.journal.reusableSets() {
+			if err := up.staging.reuse(f, source); err != nil {
+				return err
+			}
+		}
+		if !up.staging.have[f.Path] {
+			missing = append(missing, f.Path)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
+}
+
+// noop advances the applied token for an output that is already running.
+func (a *agent) noop(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
+	a.commit(a.current, &p)
+	result := a.recordResult(up.manifest.PlanID, api.OutcomeNoop)
+	a.metrics.applies.WithLabelValues(string(api.OutcomeNoop)).Inc()
+	klog.FromContext(ctx).V(2).Info("Output is already applied", "plan", up.manifest.PlanID, "token", p.Token)
+	return result, a.persistJournal()
+}
+
+// recordResult builds a result from the pod's current state and stores it as the last apply.
+func (a *agent) recordResult(planID string, mode api.Outcome) *api.Result {
+	a.journal.LastApply = &api.Result{
+		PlanID: planID, OK: mode != api.OutcomeRejected, Mode: mode,
+		Plans: a.plans(), AppliedToken: a.journal.token(), HAProxy: a.workerIdentity(),
+		InvariantViolation: a.violation(),
+		At:                 time.Now().UTC(),
+	}
+	return a.journal.LastApply
+}
+
+// announce raises the epoch floor. It waits for any apply in progress, so no output from an
+// earlier term is loaded after it returns.
+func (a *agent) announce(ctx context.Context, template templateRef, epoch uint64, term string) (api.Floor, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return api.Floor{}, err
+	}
+	defer a.lock.Release(1)
+	if c := checkEpoch(a.journal, epoch, term); c != nil {
+		return api.Floor{}, c
+	}
+	// A pod that an older controller configured may not get another apply for a long time.
+	a.learnTemplateName(template)
+	if epoch > a.journal.Fence.LeaderEpoch {
+		a.journal.Fence, a.journal.FencePlan, a.journal.FenceTerm = api.Token{LeaderEpoch: epoch}, planRef{}, term
+		a.dirty = true
+		a.cancelFencedReload(ctx)
+		klog.FromContext(ctx).V(2).Info("Raised the epoch floor", "epoch", epoch)
+	}
+	if a.dirty {
+		// Persist the floor before responding, or a restart would lose it.
+		if err := a.persistJournal(); err != nil {
+			return api.Floor{}, err
+		}
+	}
+	a.publishState()
+	return api.Floor{Floor: a.journal.Fence.LeaderEpoch}, nil
+}

@@ -1,0 +1,94 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+//go:embed bootstrap.cfg
+var defaultBootstrap []byte
+
+// Initialize creates the agent's directory layout with the bootstrap set as the current set. If a
+// current set already exists, the pod has been running before, and Initialize keeps that set for
+// HAProxy to start from. An empty bootstrap selects the built-in configuration.
+func Initialize(ctx context.Context, dir string, bootstrap []byte) error {
+	l, err := newLayout(dir)
+	if err != nil {
+		return err
+	}
+	return initializeDir(ctx, &disk{}, l, bootstrap)
+}
+
+func initializeDir(ctx context.Context, d *disk, l layout, bootstrap []byte) error {
+	for _, dir := range []string{l.dir, l.sets(), l.run()} {
+		if err := d.mkdir(dir); err != nil {
+			return fmt.Errorf("creating directory: %w", err)
+		}
+	}
+	if err := os.Chmod(l.run(), 0o700); err != nil {
+		return fmt.Errorf("restricting permissions of %s: %w", l.run(), err)
+	}
+	if err := d.relink(nonceTarget, l.nonce()+".tmp", l.nonce()); err != nil {
+		return fmt.Errorf("linking %s: %w", l.nonce(), err)
+	}
+	if _, err := os.Lstat(l.current()); !errors.Is(err, fs.ErrNotExist) {
+		return err // Usually nil: a current set exists.
+	}
+	if len(bootstrap) == 0 {
+		bootstrap = defaultBootstrap
+	}
+	id, err := stageBootstrap(newSlots(d, l), bootstrap)
+	if err != nil {
+		return fmt.Errorf("writing bootstrap set: %w", err)
+	}
+	if err := saveJournal(d, l, freshJournal(l, id)); err != nil {
+		return err
+	}
+	if err := d.relink(currentTarget(id), l.forwardLink(), l.current()); err != nil {
+		return err
+	}
+	klog.FromContext(ctx).Info("Created the bootstrap file set", "set", id, "dir", l.dir)
+	return nil
+}
+
+// freshJournal returns the journal for a new bootstrap set. It keeps the fencing state of an
+// existing journal: a pod that lost its "current" symlink must not forget the terms it has seen,
+// or appear to have never been configured.
+func freshJournal(l layout, id string) *journal {
+	fresh := &journal{Current: id}
+	old, err := loadJournal(l)
+	if err != nil {
+		return fresh
+	}
+	fresh.TemplateUID, fresh.TemplateName = old.TemplateUID, old.TemplateName
+	fresh.Fence, fresh.FencePlan, fresh.FenceTerm = old.Fence, old.FencePlan, old.FenceTerm
+	fresh.AppliedToken, fresh.Generation = old.AppliedToken, old.Generation
+	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
+	return fresh
+}
+
+func stageBootstrap(s *slotPool, config []byte) (string, error) {
+	st, err := newStaging(s)
+	if err != nil {
+		return "", err
+	}
+	file := api.Declare(api.File{Path: api.ConfigPath, Kind: plan.FileConfig, ReloadOnChange: true}, config)
+	err = st.write(file, bytes.NewReader(config))
+	if err == nil {
+		err = st.finish(&fileSet{ID: st.id, Bootstrap: true, Files: []api.File{file}})
+	}
+	if err != nil {
+		return "", errors.Join(err, st.discard())
+	}
+	return st.id, nil
+}

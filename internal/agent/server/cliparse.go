@@ -1,0 +1,180 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// processTable is the parsed response to the master's "show proc" command.
+type processTable struct {
+	MasterPID int64
+	// Reloads counts all reload attempts. Failed counts consecutive failures since the last
+	// successful reload. Both are needed to determine the result of a reload.
+	Reloads int64
+	Failed  int64
+	// Worker is the PID of the current worker, or zero if there is none.
+	Worker int64
+	// Old lists the workers from earlier reloads, oldest first.
+	Old []oldWorker
+	// Inferred is the row of Worker if the table lists it among the old workers. See
+	// inferCurrentWorker.
+	Inferred oldWorker
+}
+
+// oldWorker is a worker that has been replaced but still has connections.
+type oldWorker struct {
+	PID int64
+	// Reloads is the number of reloads since the worker started, including failed ones.
+	Reloads int64
+}
+
+// parseProcesses parses a "show proc" response. It relies only on the column and section headers,
+// which all supported versions share. A malformed row is an error, because skipping it could hide
+// an old worker.
+func parseProcesses(response string) (processTable, error) {
+	// A complete response ends with an empty line. A truncated table is unusable, since any row
+	// could be missing.
+	if !strings.HasSuffix(response, "\n\n") {
+		return processTable{}, errors.New("process table is truncated")
+	}
+	var p processTable
+	section, reloads := "", 0
+	for line := range strings.SplitSeq(response, "\n") {
+		fields := strings.Fields(line)
+		switch {
+		case len(fields) == 0:
+			continue
+		case strings.HasPrefix(line, "#<PID>"):
+			reloads = slices.Index(fields, "<reloads>")
+			continue
+		case fields[0] == "#":
+			section = strings.Join(fields[1:], " ")
+			continue
+		case reloads < 2 || len(fields) <= reloads:
+			return processTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloads)
+		}
+		if err := p.parseRow(section, fields, reloads); err != nil {
+			return processTable{}, err
+		}
+	}
+	if p.MasterPID == 0 {
+		return processTable{}, fmt.Errorf("process table lists no master")
+	}
+	slices.SortStableFunc(p.Old, func(a, b oldWorker) int { return cmp.Compare(b.Reloads, a.Reloads) })
+	p.inferCurrentWorker()
+	return p, nil
+}
+
+// inferCurrentWorker treats the newest old worker as current if the table lists no current worker.
+// After a failed reload, HAProxy 3.2 and 3.4 list the serving worker as old until the next
+// successful reload.
+func (p *processTable) inferCurrentWorker() {
+	if newest := len(p.Old) - 1; p.Worker == 0 && newest >= 0 {
+		p.Inferred = p.Old[newest]
+		p.Worker, p.Old = p.Inferred.PID, p.Old[:newest]
+	}
+}
+
+// inferredWorkerWasReplaced reports whether the inferred worker really is an old one: a successful
+// reload told it to stop, and its successor has since exited. After a failed reload there was no
+// successor, so a stopping worker means that the pod is terminating.
+func (p *processTable) inferredWorkerWasReplaced(info workerInfo) bool {
+	return p.Inferred.PID != 0 && info.Stopping != 0 && p.Failed == 0
+}
+
+func (p *processTable) parseRow(section string, fields []string, column int) error {
+	pid, err := strconv.ParseInt(fields[0], 10, 64)
+	if err != nil || pid <= 0 {
+		return fmt.Errorf("process table has a row without a PID: %q", fields[0])
+	}
+	reloads, err := strconv.ParseInt(fields[column], 10, 64)
+	if err != nil {
+		return fmt.Errorf("process table has invalid reload count %q for process %d", fields[column], pid)
+	}
+	switch {
+	case section == "" && fields[1] == "master":
+		p.MasterPID, p.Reloads = pid, reloads
+		failed := failedReloadsPattern.FindStringSubmatch(strings.Join(fields, " "))
+		if failed == nil {
+			return errors.New("process table has no count of failed reloads")
+		}
+		p.Failed, err = strconv.ParseInt(failed[1], 10, 64)
+		return err
+	case section == "workers" && fields[1] == "worker":
+		if p.Worker != 0 {
+			return fmt.Errorf("process table lists two current workers, %d and %d", p.Worker, pid)
+		}
+		p.Worker = pid
+	case section == "old workers":
+		// Count every process type in this section, since each one uses memory.
+		p.Old = append(p.Old, oldWorker{PID: pid, Reloads: reloads})
+	}
+	return nil
+}
+
+// failedReloadsPattern matches the count of failed reloads in the master's row.
+var failedReloadsPattern = regexp.MustCompile(`\[failed: ([0-9]+)\]`)
+
+// workerInfo is the parsed response to a worker's "show info" command.
+type workerInfo struct {
+	PID         int64
+	StartTime   int64 // seconds since 1970
+	Description string
+	FullVersion string
+	Connections int64
+	// Stopping is nonzero once the worker has stopped accepting new connections.
+	Stopping int64
+	// Listeners counts the open listeners. UnstoppableJobs of them lead to the master and stay open
+	// in a stopping worker.
+	Listeners, UnstoppableJobs int64
+}
+
+func parseInfo(response string) (workerInfo, error) {
+	var info workerInfo
+	numbers := map[string]*int64{
+		"Pid": &info.PID, "Start_time_sec": &info.StartTime, "CurrConns": &info.Connections, "Stopping": &info.Stopping,
+		"Listeners": &info.Listeners, "Unstoppable Jobs": &info.UnstoppableJobs,
+	}
+	for line := range strings.SplitSeq(response, "\n") {
+		key, value, ok := strings.Cut(line, ": ")
+		if !ok {
+			continue
+		}
+		value = strings.TrimSpace(value)
+		switch target := numbers[key]; {
+		case target != nil:
+			number, err := strconv.ParseInt(value, 10, 64)
+			if err != nil {
+				return workerInfo{}, fmt.Errorf("worker reports invalid %s %q", key, value)
+			}
+			*target = number
+		case key == "description":
+			info.Description = value
+		case key == "Version":
+			info.FullVersion = value
+		}
+	}
+	if info.PID <= 0 || info.StartTime <= 0 {
+		return workerInfo{}, fmt.Errorf("worker did not report its PID and start time")
+	}
+	return info, nil
+}
+
+// shortVersion matches the numeric part of a version, such as "2.6.12" in "2.6.12-1+deb12u4".
+var shortVersion = regexp.MustCompile(`^[0-9.]*`)
+
+// parseReload parses the response to "reload" into whether the reload failed and the startup log.
+// HAProxy before 2.7 sends no response.
+func parseReload(response string) (failed bool, log string) {
+	head, log, _ := strings.Cut(response, "\n")
+	head = strings.TrimSpace(head)
+	if head != "Success=0" && head != "Success=1" {
+		return false, ""
+	}
+	return head == "Success=0", strings.TrimSpace(strings.TrimPrefix(log, "--\n"))
+}

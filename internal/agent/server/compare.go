@@ -1,0 +1,144 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// Names of the invariants that an owned worker must satisfy, in addition to reporting the right
+// nonce.
+const (
+	violationMaps         = "worker_maps_are_the_files"
+	violationCertificates = "worker_certificates_are_the_files"
+	violationServers      = "worker_servers_are_the_configuration"
+)
+
+// compareTimeout limits one complete comparison of a worker with a set.
+const compareTimeout = 8 * time.Second
+
+// compare compares the worker's runtime state with the set, as far as the HAProxy version exposes
+// it. This detects manual changes and verifies in-place updates.
+//
+// If justLoaded is true, only maps and ACLs are compared, because they are the only files that
+// HAProxy can silently misread. A driftError reports a difference; any other error means that the
+// comparison could not be completed.
+func (c *runtimeClient) compare(ctx context.Context, justLoaded bool) error {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	checks := []func(context.Context) error{
+		func(ctx context.Context) error { return c.comparePatterns(ctx, "map") },
+		func(ctx context.Context) error { return c.comparePatterns(ctx, "acl") },
+		c.compareCertificates, c.compareServers,
+	}
+	if justLoaded {
+		checks = checks[:2]
+	}
+	// Run the checks in parallel, because each one mostly waits for a large response.
+	found := make([]error, len(checks))
+	var wg sync.WaitGroup
+	for i, check := range checks {
+		wg.Go(func() { found[i] = check(ctx) })
+	}
+	wg.Wait()
+	err := errors.Join(found...)
+	if drift, ok := errors.AsType[*driftError](err); ok {
+		return drift // A definite difference takes precedence over read errors.
+	}
+	return err
+}
+
+// verifyLoadedMaps compares the maps and ACLs of a new worker with their files. HAProxy splits a
+// row that exceeds its buffer into two, so a successful reload does not prove that they match.
+// Another reload would not fix drift that is found here.
+func (a *agent) verifyLoadedMaps(ctx context.Context) {
+	if err := a.compareCurrent(ctx, true); err != nil {
+		klog.FromContext(ctx).Error(err, "Failed to compare the new worker's maps; the next verified read will retry")
+	}
+	a.driftAfterLoad = a.drift
+}
+
+// reloadMayFixDrift reports whether the worker has drift other than that found right after its
+// load.
+func (a *agent) reloadMayFixDrift() bool {
+	return a.drift != nil && (a.driftAfterLoad == nil || *a.drift != *a.driftAfterLoad)
+}
+
+// compareCurrent compares an owned worker with the committed set and stores the result in a.drift.
+// It returns an error only if the worker could not be read.
+func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
+	if a.workerStatus() != api.WorkerOwned || a.current == nil || a.filesErr != nil || a.hasEarlyOps() {
+		a.drift = nil
+		return nil
+	}
+	// Query through the master, which can address the current worker by PID.
+	c, err := a.newRuntimeClient(a.current, a.haproxy.master, fmt.Sprintf("@!%d ", a.observed.Info.PID))
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	err = c.compare(ctx, justLoaded)
+	var drift *driftError
+	if err != nil && !errors.As(err, &drift) {
+		return fmt.Errorf("comparing worker %d with its files: %w", a.observed.Info.PID, err)
+	}
+	if drift != nil && a.drift == nil {
+		a.metrics.violations.WithLabelValues(drift.invariant).Inc()
+		klog.FromContext(ctx).Error(drift, "Worker state does not match its files", "invariant", drift.invariant, "worker", a.observed.Info.PID)
+	}
+	a.drift = drift
+	return nil
+}
+
+// comparePatterns compares every map or ACL (kind is "map" or "acl") that the worker loaded from
+// the set. It refers to them by ID, because a path may contain characters that are special to the
+// CLI.
+func (c *runtimeClient) comparePatterns(ctx context.Context, kind string) error {
+	response, err := c.queryWithRetry(ctx, "show "+kind)
+	if err != nil {
+		return err
+	}
+	loaded := patternFiles(response)
+	for _, path := range slices.Sorted(maps.Keys(loaded)) {
+		if _, ok := c.files[path]; !ok {
+			continue
+		}
+		file, err := c.root.Open(path)
+		if err != nil {
+			return err
+		}
+		err = c.cli.stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error { return compareRows(file, worker) })
+		file.Close()
+		if drift, ok := errors.AsType[*driftError](err); ok {
+			drift.detail = path + ": " + drift.detail
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compareServers compares the worker's servers with the configuration. It parses the configuration
+// while HAProxy is producing the response.
+func (c *runtimeClient) compareServers(ctx context.Context) error {
+	return c.cli.stream(ctx, c.socket, c.prefix+"show servers state", func(response io.Reader) error {
+		config, err := c.root.ReadFile(api.ConfigPath)
+		if err != nil {
+			return err
+		}
+		if want := parseServers(string(config)); want != nil {
+			return checkServers(response, want)
+		}
+		return nil
+	})
+}

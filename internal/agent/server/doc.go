@@ -1,0 +1,52 @@
+// Package server implements the agent that runs next to HAProxy in every proxy
+// pod. The agent manages HAProxy's files, CLI sockets and reloads, and serves the
+// HTTP API defined in package api.
+//
+// # Terms
+//
+// A file set ("set") is a directory with all files of one output. The symlink
+// "current" points to the set that HAProxy loads. Changing that symlink is called
+// a switch. A set is committed once a worker is verified to run it. The journal
+// records the committed set and the fencing state across agent restarts.
+//
+// A set's nonce is derived from its random ID. HAProxy reads the nonce from a
+// second configuration file, nonce.cfg, and reports it in "show info". nonce.cfg is
+// a symlink that resolves through "current", so the configuration and the nonce
+// change together. A worker is owned if it reports the committed set's nonce, and
+// foreign otherwise. A pod is disowned if the agent cannot tell what it runs.
+//
+// # Guarantees
+//
+//   - HAProxy's container can restart at any time and finds a complete set. Each
+//     set is written to its own directory and becomes current in one rename.
+//   - An apply is reported as reloaded only after the master's current worker has
+//     reported that set's nonce. A response to the reload command is not enough.
+//   - An output that HAProxy does not run is rolled back, including on disk.
+//   - Nothing is written for a request that is fenced, malformed, or addressed to
+//     another pod or template.
+//   - A foreign worker, modified files and a lost journal are reported as such.
+//     The agent does not guess what is running.
+//   - Private keys never appear in logs, errors, metrics or the reported state.
+//   - Every CLI response is read to its end; see cliClient.
+//
+// # Reloads
+//
+// Reloads are rate-limited. A reload that comes too early is scheduled and then
+// loads the newest accepted output; until then, the committed set stays current.
+// The number of old workers is limited too. At the limit, the agent closes the
+// oldest worker's connections and delays the reload until that worker has exited.
+//
+// # Verified reads
+//
+// A verified read is a state request with verify=1. It hashes the files and
+// compares the worker's maps, ACLs, certificates and servers with them, as far as
+// the HAProxy version exposes these. A difference is called drift. Verified reads
+// wait for applies, because the new worker would appear foreign during one.
+//
+// # Limitations
+//
+// HAProxy does not show private keys, so only certificates are compared.
+// Certificate lists and CA files are not compared, and neither are servers if the
+// configuration has conditional blocks (".if"). The agent does not start HAProxy;
+// it gets the version from the running process.
+package server

@@ -1,0 +1,236 @@
+package server
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// fileSet describes the files of one output or of the bootstrap configuration. It is stored as
+// set.json next to the files, so that both are created and removed together.
+type fileSet struct {
+	ID        string     `json:"id"`
+	Bootstrap bool       `json:"bootstrap,omitempty"`
+	PlanID    string     `json:"plan_id,omitempty"`
+	PlanProof string     `json:"plan_proof,omitempty"`
+	Files     []api.File `json:"files"`
+	// NonceSetID is the ID of the set whose nonce this set inherited. It is set if this set became
+	// current without a reload.
+	NonceSetID string `json:"nonce,omitempty"`
+
+	// UpdatedWorker is the worker that runtime operations updated to this set, if any.
+	UpdatedWorker *updatedWorker `json:"moved,omitempty"`
+
+	// plan is the encoded plan, which is stored in a separate file.
+	plan []byte
+}
+
+// planRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
+type planRef struct {
+	ID    string `json:"id"`
+	Proof string `json:"proof"`
+}
+
+func (s *fileSet) ref() planRef { return planRef{ID: s.PlanID, Proof: s.PlanProof} }
+
+// isOutput reports whether the set came from a controller, as opposed to the bootstrap
+// configuration.
+func (s *fileSet) isOutput() bool { return s.PlanID != "" }
+
+// sameFiles reports whether files declares the same files as the set, in any order.
+func (s *fileSet) sameFiles(files []api.File) bool { return maps.Equal(byPath(s.Files), byPath(files)) }
+
+func byPath(files []api.File) map[string]api.File {
+	found := make(map[string]api.File, len(files))
+	for _, f := range files {
+		found[f.Path] = f
+	}
+	return found
+}
+
+// newSetID returns a set ID made of the slot name and a random suffix. The ID also serves as the
+// nonce that shows which set a worker loaded, so a reused slot must get a new one.
+func newSetID(slot string) string {
+	raw := make([]byte, 16)
+	_, _ = rand.Read(raw) // rand.Read never fails.
+	return fmt.Sprintf("%s-%x", slot, raw)
+}
+
+// slotOf returns the name of the slot directory that holds a set.
+func slotOf(id string) string {
+	slot, _, _ := strings.Cut(id, "-")
+	return slot
+}
+
+var setID = regexp.MustCompile(`^s[0-9]-[0-9a-f]{32}$`)
+
+func isSetID(id string) bool { return setID.MatchString(id) }
+
+// nonceOf returns the "description" that a worker reports after loading the set with this ID.
+func nonceOf(id string) string { return "holdfast-" + id }
+
+// nonce returns the nonce that a worker running this set reports.
+func (s *fileSet) nonce() string { return nonceOf(cmp.Or(s.NonceSetID, s.ID)) }
+
+// inherit copies the nonce of another set, and its UpdatedWorker if that worker is still the
+// current one.
+func (s *fileSet) inherit(from *fileSet, worker observation) {
+	if from.UpdatedWorker.is(worker) {
+		s.UpdatedWorker = from.UpdatedWorker
+	}
+	s.NonceSetID = cmp.Or(from.NonceSetID, from.ID)
+}
+
+// nonceConfig returns the content of nonce.cfg, HAProxy's second configuration file. It also
+// declares the worker socket, so that templates do not have to. verifySetFiles compares the file
+// with this text, so changing the text disowns the sets that are already on disk.
+func nonceConfig(l layout, nonce string) string {
+	return fmt.Sprintf(`# Written by holdfast-agent for this set. No part of any output.
+global
+    description %s
+    stats socket %s mode 600 level admin expose-fd listeners
+`, nonce, l.workerSocket())
+}
+
+// maxSetMetaBytes limits the size of set.json when it is read.
+const maxSetMetaBytes = 2 * api.MaxManifestBytes
+
+// loadSet reads a set's metadata and plan without hashing its files. A missing or corrupt plan is
+// not an error: the proof still identifies the plan, and the controller can resend it.
+func loadSet(l layout, id string) (*fileSet, error) {
+	loaded, err := readSlotMetadata(l, slotOf(id))
+	if err != nil {
+		return nil, err
+	}
+	if loaded.ID != id {
+		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
+	}
+	if blob, err := readBounded(filepath.Join(l.set(id), setPlan), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
+		loaded.plan = blob
+	}
+	return loaded, nil
+}
+
+// readSlotMetadata reads the set.json of a slot.
+func readSlotMetadata(l layout, slot string) (*fileSet, error) {
+	raw, err := readBounded(filepath.Join(l.slot(slot), setMeta), maxSetMetaBytes)
+	if err != nil {
+		return nil, fmt.Errorf("reading slot %s: %w", slot, err)
+	}
+	described, err := decodeSet(raw)
+	if err != nil {
+		return nil, fmt.Errorf("decoding slot %s: %w", slot, err)
+	}
+	return described, nil
+}
+
+func decodeSet(raw []byte) (*fileSet, error) {
+	var decoded fileSet
+	if err := json.Unmarshal(raw, &decoded); err != nil {
+		return nil, err
+	}
+	if !isSetID(decoded.ID) {
+		return nil, fmt.Errorf("invalid set ID %q", decoded.ID)
+	}
+	if decoded.NonceSetID != "" && !isSetID(decoded.NonceSetID) {
+		return nil, fmt.Errorf("nonce %q is not a valid set ID", decoded.NonceSetID)
+	}
+	for _, f := range decoded.Files {
+		if err := api.ValidatePath(f.Path); err != nil {
+			return nil, err
+		}
+	}
+	if !decoded.Bootstrap && (!api.IsDigest(decoded.PlanID) || !api.IsProof(decoded.PlanProof)) {
+		return nil, fmt.Errorf("set has no valid plan and is not the bootstrap set")
+	}
+	return &decoded, nil
+}
+
+func readBounded(path string, limit int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	content, err := readLimited(file, limit)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return content, nil
+}
+
+// hashFile returns the digest, proof, size and permissions of a regular file. It rejects symlinks,
+// whether they point inside or outside root.
+func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
+	info, err := root.Lstat(path)
+	if err != nil {
+		return api.FileState{}, 0, err
+	}
+	if !info.Mode().IsRegular() {
+		return api.FileState{}, 0, fmt.Errorf("%q is not a regular file", path)
+	}
+	file, err := root.Open(path)
+	if err != nil {
+		return api.FileState{}, 0, err
+	}
+	defer file.Close()
+	got, err := api.Identify(io.LimitReader(file, api.MaxApplyBytes+1))
+	return got, info.Mode().Perm(), err
+}
+
+// verifySetFiles hashes a set's files and returns an error if any file is modified, missing or
+// undeclared.
+func verifySetFiles(l layout, s *fileSet) error {
+	dir := filepath.Join(l.set(s.ID), setFiles)
+	for _, path := range []string{l.set(s.ID), dir} {
+		if err := checkRealDir(path); err != nil {
+			return err
+		}
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	missing := byPath(s.Files)
+	err = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		file, ok := missing[path]
+		if !ok {
+			return fmt.Errorf("unexpected file %q in the set", path)
+		}
+		delete(missing, path)
+		got, _, err := hashFile(root, path)
+		if err == nil && got != file.FileState {
+			err = &contentError{Path: path, Want: file.FileState, Got: got}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%d files are missing: %q", len(missing), slices.Sorted(maps.Keys(missing)))
+	}
+	nonce, err := readBounded(filepath.Join(l.set(s.ID), setNonce), 1<<12)
+	if err != nil {
+		return err
+	}
+	if string(nonce) != nonceConfig(l, s.nonce()) {
+		return fmt.Errorf("%s of set %s was modified", setNonce, s.ID)
+	}
+	return nil
+}

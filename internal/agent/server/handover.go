@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/klog/v2"
+)
+
+// replacedVariable is an HAProxy variable that tells a stopping worker whether it has a successor.
+// A template that declares it can pass the requests of idle connections on to the current worker.
+// HAProxy itself does not distinguish a reload from the termination of its pod.
+const replacedVariable = "proc.replaced"
+
+// setReplacedTimeout limits how long a stalled worker delays a reload.
+const setReplacedTimeout = time.Second
+
+// setReplaced sets replacedVariable in the current worker, if its configuration declares it. It is
+// set before a reload, because an old worker can exit in the middle of a command. A failure is only
+// logged: the worker then serves its last requests itself.
+func (s *haproxy) setReplaced(ctx context.Context, replaced bool) {
+	ctx, cancel := context.WithTimeout(ctx, setReplacedTimeout)
+	defer cancel()
+	response, err := s.cli.query(ctx, s.worker, "get var "+replacedVariable)
+	if err == nil && strings.HasPrefix(response, replacedVariable+":") {
+		_, err = s.cli.query(ctx, s.worker, fmt.Sprintf("experimental-mode on; set var %s bool(%t)", replacedVariable, replaced))
+	}
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Could not tell the worker whether it is being replaced", "err", err)
+	}
+}
+
+// handoverPoll is the delay before each check of a replaced worker. A worker without connections
+// usually exits within it and is then never queried.
+const handoverPoll = 25 * time.Millisecond
+
+// handoverQueryTimeout limits the first query of a replaced worker, and doubles after each timeout.
+// The master of HAProxy 3.2 may never respond if the worker exits during the query.
+const handoverQueryTimeout = 200 * time.Millisecond
+
+// awaitHandover waits until a replaced worker has closed its listeners or exited, and reports
+// whether it did. A worker with a "grace" period keeps its listeners on purpose, so at the timeout
+// it is enough that the worker is stopping.
+func (s *haproxy) awaitHandover(ctx context.Context, pid int64, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stopping, queryTimeout := false, handoverQueryTimeout
+	for sleep(ctx, handoverPoll) == nil {
+		seen, err := s.observe(ctx)
+		if err != nil {
+			continue
+		}
+		if !slices.ContainsFunc(seen.Old, func(old oldWorker) bool { return old.PID == pid }) {
+			return true
+		}
+		queryCtx, cancelQuery := context.WithTimeout(ctx, queryTimeout)
+		info, err := s.queryWorker(queryCtx, s.master, fmt.Sprintf("@!%d ", pid), pid)
+		if queryCtx.Err() != nil {
+			queryTimeout *= 2
+		}
+		cancelQuery()
+		if err != nil || info.Stopping == 0 {
+			continue
+		}
+		if stopping = true; info.Listeners <= info.UnstoppableJobs {
+			break
+		}
+	}
+	return stopping
+}

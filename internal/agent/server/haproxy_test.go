@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+// iterations returns full if HOLDFAST_TEST_FULL is set, as in hack/haproxy-matrix.sh, and quick
+// otherwise.
+func iterations(full, quick int) int {
+	if os.Getenv("HOLDFAST_TEST_FULL") != "" {
+		return full
+	}
+	return quick
+}
+
+func (p *pod) startHAProxy() {
+	p.t.Helper()
+	p.startHAProxyWith("-dr")
+}
+
+func (p *pod) startHAProxyWith(flags ...string) {
+	p.t.Helper()
+	arguments := append([]string{"-W"}, flags...)
+	command := exec.Command(requires.HAProxy(p.t), append(arguments, "-S", p.layout.masterSocket()+",level,admin",
+		"-f", filepath.Join(p.layout.current(), "haproxy.cfg"), "-f", p.layout.nonce())...)
+	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
+	command.Stdout, command.Stderr = p.log, p.log
+	if err := command.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	p.haproxy = command
+	p.t.Cleanup(p.killHAProxy)
+}
+
+// killHAProxy kills the master and its current worker, like a container runtime would.
+func (p *pod) killHAProxy() {
+	if p.haproxy == nil {
+		return
+	}
+	seen, _ := (&haproxy{master: p.layout.masterSocket()}).observe(context.Background())
+	_ = p.haproxy.Process.Kill()
+	_ = p.haproxy.Wait()
+	if seen.Worker > 0 {
+		_ = syscall.Kill(int(seen.Worker), syscall.SIGKILL)
+	}
+	p.haproxy = nil
+	// A killed process can still accept connections until the kernel has cleaned it up.
+	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); {
+		conn, err := net.Dial("tcp", p.frontend())
+		if err != nil {
+			return
+		}
+		conn.Close()
+	}
+}
+
+// restartHAProxy simulates a restart of HAProxy's container while the agent keeps running. It
+// waits until the agent reports the new worker, because the killed one may respond for a moment
+// longer.
+func (p *pod) restartHAProxy() {
+	p.t.Helper()
+	before := p.state(true).HAProxy
+	p.killHAProxy()
+	p.startHAProxy()
+	eventually(p.t, "a restarted worker", func() bool {
+		now := p.state(true)
+		return now.WorkerStatus == api.WorkerOwned && now.HAProxy != before
+	})
+}

@@ -1,0 +1,204 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+)
+
+// inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
+// Beyond this time, a reload is faster.
+const inPlaceTimeout = 10 * time.Second
+
+// addressSettleTimeout is how long a worker may keep reporting a server's previous address after a
+// change.
+const addressSettleTimeout = time.Second
+
+// updatedWorker identifies a worker that was updated to a set by runtime operations, and the plan
+// that it originally loaded. Any other worker with the same nonce loaded the set itself.
+type updatedWorker struct {
+	workerID
+	Loaded planRef `json:"loaded"`
+}
+
+// is reports whether the observed worker is this worker. It is false for a nil receiver.
+func (m *updatedWorker) is(seen observation) bool {
+	return m != nil && m.workerID == seen.worker()
+}
+
+// canUpdateInPlace reports whether the worker is known to run the plan that the operations start
+// from, and whether its HAProxy version supports all of them. The caller has already checked that
+// the committed plan is the one the sender expects, and manifest validation ensures that the
+// sender expects one.
+func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
+	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m.Files) {
+		return false
+	}
+	known := supportedOps(a.workerIdentity().Version)
+	return !slices.ContainsFunc(m.Ops, func(op plan.Operation) bool { return !slices.Contains(known, string(op.Kind)) })
+}
+
+// loadedPlan returns the plan that the current worker loaded at its start. The worker must be
+// owned.
+func (a *agent) loadedPlan() planRef {
+	committed := a.committedPlan()
+	if committed != (planRef{}) && a.current.UpdatedWorker.is(a.observed) {
+		return a.current.UpdatedWorker.Loaded
+	}
+	return committed
+}
+
+// updateInPlace updates the worker to the staged set with runtime operations and makes the set
+// current. The operations run first, because they need only the changed files and traffic sees
+// their effect at once. The set is then completed and synced to disk while the worker is compared
+// with it.
+//
+// A nil result with a nil error means that the caller must reload: an operation failed, its effect
+// is unknown, or the worker does not match the set. The worker may then be partially updated.
+// After an error, repairWorker reloads the previous set.
+func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	staged := act.staged
+	ctx = context.WithoutCancel(ctx)
+	// Write the metadata first, to detect a full disk before the worker is changed.
+	staged.inherit(a.current, a.observed)
+	staged.UpdatedWorker = &updatedWorker{workerID: a.observed.worker(), Loaded: a.loadedPlan()}
+	if err := up.staging.writeMetadata(staged); err != nil {
+		return nil, err
+	}
+	if err := a.disk.symlink(staged.ID, a.layout.opsMarker()); err != nil {
+		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
+	}
+	// Use the worker's own socket, which is faster than going through the master.
+	worker, err := a.newRuntimeClient(staged, a.haproxy.worker, "")
+	if err != nil {
+		return nil, err
+	}
+	defer worker.close()
+	opsCtx, cancel := context.WithTimeout(ctx, inPlaceTimeout)
+	defer cancel()
+	var updateErr error
+	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
+	err = a.reuseUnsentFiles(up)
+	var saving errgroup.Group
+	if err == nil {
+		saving.Go(func() error {
+			if err := up.staging.sync(); err != nil {
+				return err
+			}
+			return a.prepareSwitch(ctx, act, true)
+		})
+	}
+	if err == nil && updateErr == nil {
+		updateErr = worker.verifyUpdate(opsCtx, up.manifest.Ops)
+	}
+	if err := cmp.Or(err, saving.Wait()); err != nil {
+		a.journal.RollbackWorker, a.dirty = &workerID{}, true
+		return nil, err
+	}
+	if updateErr != nil {
+		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
+		// Abandon the prepared switch. The caller reloads or discards the set and then writes the
+		// journal.
+		a.journal.Pending, a.dirty = nil, true
+		a.slots.markStaged(staged.ID)
+		return nil, nil
+	}
+	if err := a.executeSwitch(); err != nil {
+		return nil, err
+	}
+	// A worker that started in the meantime could have loaded either set, and both sets have the
+	// same nonce. The worker socket always leads to the newest worker, so if that is still the
+	// same one, no other worker was changed or compared.
+	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
+		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
+		a.slots.markStaged(staged.ID)
+		return nil, a.revertSwitch()
+	}
+	return a.commitWithoutReload(ctx, act, api.OutcomeRuntime), nil
+}
+
+// verifySameWorker checks that both the master socket and the worker socket still lead to the
+// given worker.
+func (a *agent) verifySameWorker(ctx context.Context, worker *updatedWorker) error {
+	seen, err := a.haproxy.observeBoth(ctx)
+	a.recordObservation(ctx, seen, err)
+	if err == nil && !worker.is(seen) {
+		err = fmt.Errorf("current worker %d is not the worker that was updated", seen.Info.PID)
+	}
+	return err
+}
+
+// verifyUpdate compares the updated worker with the set. HAProxy 3.0 applies an address change
+// shortly after acknowledging it, so server differences are retried for up to addressSettleTimeout
+// after such a change.
+func (c *runtimeClient) verifyUpdate(ctx context.Context, ops []plan.Operation) error {
+	var deadline time.Time
+	if slices.ContainsFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpServerAddress }) {
+		deadline = time.Now().Add(addressSettleTimeout)
+	}
+	retry := backoff.Exponential{Initial: pollStart, Max: addressSettleTimeout}
+	for failures := 1; ; failures++ {
+		err := c.compare(ctx, false)
+		var drift *driftError
+		if !errors.As(err, &drift) || drift.invariant != violationServers || time.Now().After(deadline) {
+			return err
+		}
+		if err := sleep(ctx, retry.Delay(failures)); err != nil {
+			return err
+		}
+	}
+}
+
+// isFileOnlyChange reports whether the output differs from the committed set only in files that
+// workers do not load: general files without ReloadOnChange.
+func (a *agent) isFileOnlyChange(files []api.File) bool {
+	return a.current != nil && a.allChangesMatch(files, func(was, now api.File) bool { return !isLoadedByWorker(was) && !isLoadedByWorker(now) }) &&
+		!a.current.sameFiles(files)
+}
+
+// opsCoverChanges reports whether runtime operations can cover every changed file. The agent
+// checks this itself instead of trusting the sender, because other loaded files, such as
+// certificate lists, cannot be compared with the worker afterwards.
+func (a *agent) opsCoverChanges(files []api.File) bool {
+	return a.allChangesMatch(files, func(was, now api.File) bool {
+		operable := now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert
+		return !isLoadedByWorker(was) && !isLoadedByWorker(now) || operable && was.Kind == now.Kind && !was.ReloadOnChange && !now.ReloadOnChange
+	})
+}
+
+// isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in
+// memory.
+func isLoadedByWorker(file api.File) bool {
+	return file.Kind != "" && (file.Kind != plan.FileGeneral || file.ReloadOnChange)
+}
+
+// allChangesMatch reports whether allowed is true for every file that differs from the committed
+// set. A zero api.File stands for an added or removed file's missing side.
+func (a *agent) allChangesMatch(files []api.File, allowed func(was, now api.File) bool) bool {
+	was, now := byPath(a.current.Files), byPath(files)
+	paths := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(now))
+	return !slices.ContainsFunc(paths, func(path string) bool { return was[path] != now[path] && !allowed(was[path], now[path]) })
+}
+
+// commitWithoutReload commits a set that became current while the worker kept running. The set
+// inherited the previous set's nonce, so the agent recognizes both the running worker and one that
+// starts from the new set.
+func (a *agent) commitWithoutReload(ctx context.Context, act *activation, outcome api.Outcome) *api.Result {
+	a.commit(act.staged, &act.pending)
+	result := a.recordResult(act.staged.PlanID, outcome)
+	result.OpResults = act.ops
+	a.metrics.applies.WithLabelValues(string(outcome)).Inc()
+	a.finishApply(ctx, result)
+	return result
+}

@@ -1,0 +1,176 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/go-logr/logr/funcr"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// For every PEM layout, clients must get the new certificate afterwards, or the previous one if
+// HAProxy rejects the file. No transaction may stay open, a reload must serve the same
+// certificate, and no key may leak. See haproxytech/kubernetes-ingress #787.
+func TestInPlace_CertificateFileLayouts(t *testing.T) {
+	t.Parallel()
+	p := newStoppedPod(t)
+	logs := &lockedBuffer{}
+	logger := funcr.New(func(prefix, args string) { _, _ = io.WriteString(logs, prefix+args+"\n") }, funcr.Options{Verbosity: 10})
+	p.logs = klog.NewContext(context.Background(), logger)
+	p.startHAProxy()
+	p.startAgent()
+	port := freePort(t)
+	bind := p.output("tls")[api.ConfigPath] + fmt.Sprintf("    bind 127.0.0.1:%d ssl crt certs\n", port)
+	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "certs/www.pem"}
+	chain := func(length int) (long string) {
+		for range length {
+			long += string(newTestCA(t).pem())
+		}
+		return long
+	}
+	tests := []struct {
+		name  string
+		shape func(certificate, key string) string
+		want  api.Outcome
+	}{
+		{"a normal file", func(c, k string) string { return c + k }, api.OutcomeRuntime},
+		{"an empty line in the middle", func(c, k string) string { return c + "\n" + k }, api.OutcomeRuntime},
+		{"mismatched key", func(c, _ string) string { _, k := p.certs.pair(t, "x"); return c + string(k) }, api.OutcomeRejected},
+		{"CRLF line endings", func(c, k string) string { return strings.ReplaceAll(c+k, "\n", "\r\n") }, api.OutcomeRuntime},
+		{"leading blank lines", func(c, k string) string { return "\n\n" + c + k }, api.OutcomeRuntime},
+		{"no key", func(c, _ string) string { return c }, api.OutcomeRejected},
+		{"no last newline", func(c, k string) string { return strings.TrimSuffix(c+k, "\n") }, api.OutcomeRuntime},
+		{"the key first", func(c, k string) string { return k + c }, api.OutcomeRuntime},
+		{"truncated certificate", func(c, k string) string { return c[:len(c)/2] + k }, api.OutcomeRejected},
+		{"a chain", func(c, k string) string { return c + chain(3) + k }, api.OutcomeRuntime},
+		{"chain above the CLI payload limit", func(c, k string) string { return c + chain(30) + k }, api.OutcomeReload},
+		{"CLI commands between the blocks", func(c, k string) string { return "quit\nshow env\n" + c + "show env\n\nquit\n" + k }, api.OutcomeRuntime},
+	}
+	certificate, key := p.certs.pair(t, "www.example.org")
+	current := output{api.ConfigPath: bind}.with("certs/www.pem", string(certificate)+string(key))
+	p.mustLoad(current)
+	serial, secrets := serialOf(t, certificate), []string{keyFragment(key)}
+	var results []*api.Result
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			certificate, key := p.certs.pair(t, "www.example.org")
+			secrets = append(secrets, keyFragment(key))
+			next := current.with("certs/www.pem", tc.shape(string(certificate), string(key)))
+			result := p.applyOps(next, renew)
+			results = append(results, result)
+			if result.Mode != tc.want {
+				t.Fatalf("apply outcome %s, operations %+v: %+v", result.Mode, result.OpResults, result.Error)
+			}
+			if result.OK {
+				serial, current = serialOf(t, certificate), next
+			}
+			if got := p.servedSerial(port); got != serial {
+				t.Errorf("served certificate has serial %s, want %s", got, serial)
+			}
+			if state := p.state(true); state.InvariantViolation != "" {
+				t.Errorf("unexpected invariant violation %s", state.InvariantViolation)
+			}
+			if open, err := queryCLI(t.Context(), p.layout.workerSocket(), "show ssl cert"); err != nil || strings.Contains(open, "*") {
+				t.Errorf("a transaction is open: %q, %v", open, err)
+			}
+			if file, err := os.ReadFile(filepath.Join(p.layout.current(), "certs/www.pem")); err != nil || string(file) != current["certs/www.pem"] {
+				t.Errorf("certificate file on disk has unexpected content (read error: %v)", err)
+			}
+			if !result.OK {
+				return
+			}
+			forced := p.request(current)
+			forced.Manifest.Mode = api.ModeReload
+			if result, err := p.client.Apply(t.Context(), p.target, forced); err != nil || !result.OK || p.servedSerial(port) != serial {
+				t.Errorf("forced reload: %+v, %v", result, err)
+			}
+		})
+	}
+	p.client.Close()
+	state, err := json.Marshal(p.agent.published.Load().state)
+	must(t, err)
+	responses, err := json.Marshal(results)
+	must(t, err)
+	journal, err := os.ReadFile(p.layout.journal())
+	must(t, err)
+	for where, text := range map[string]string{"logs": logs.String(), "state": string(state), "results": string(responses), "journal": string(journal), "haproxy": p.log.String()} {
+		for _, secret := range secrets {
+			if text == "" || strings.Contains(text, secret) {
+				t.Errorf("%s: empty, or contains part of a private key", where)
+			}
+		}
+	}
+}
+
+// Errors from a broken connection must not include the payload, which may be a private key.
+func TestCLIClient_ErrorOmitsPayload(t *testing.T) {
+	dir := t.TempDir()
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", filepath.Join(dir, "s"))
+	must(t, err)
+	defer listener.Close()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			conn.Close() // Closing with unread data resets the connection.
+		}
+	}()
+	payload := strings.Repeat("secret", 1<<20)
+	_, err = queryCLI(t.Context(), filepath.Join(dir, "s"), "set ssl cert x <<\n"+payload)
+	if err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("got nil or an error that quotes the payload (%d bytes)", len(fmt.Sprint(err)))
+	}
+	if _, err := (&runtimeClient{cli: &cliClient{}, socket: filepath.Join(dir, "s")}).query(t.Context(), "set map #1 k secret"); err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("query() = %v, want an error that does not quote the command", err)
+	}
+}
+
+func TestCertificatePayload(t *testing.T) {
+	authority := newTestCA(t)
+	certificate, key := authority.pair(t, "x")
+	c, k := string(certificate), string(key)
+	encrypted := strings.Replace(k, "-----\n", "-----\nProc-Type: 4,ENCRYPTED\n\n", 1)
+	tests := []struct {
+		name    string
+		content string
+		want    string // empty if an error is expected
+	}{
+		{"text outside blocks is dropped", "\n# x\n" + c + "\nquit\n\n" + k + "show env", c + k},
+		{"blocks keep their order", k + c + c, k + c + c},
+		{"a key with headers", c + encrypted, ""},
+		{"an encrypted key", c + strings.ReplaceAll(k, "EC PRIVATE", "ENCRYPTED PRIVATE"), ""},
+		{"two keys", c + k + k, ""},
+		{"no key", c, ""},
+		{"no certificate", k, ""},
+		{"malformed block", c + k + "-----BEGIN CERTIFICATE-----\n!!\n-----END CERTIFICATE-----\n", ""},
+		{"unterminated block", c + k + "-----BEGIN CERTIFICATE-----\n", ""},
+		{"unsupported block type", c + k + strings.ReplaceAll(c, "CERTIFICATE", "X509 CRL"), ""},
+		{"too large", strings.Repeat(c, 40) + k, ""},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			got, err := certificatePayload([]byte(tc.content))
+			if got != tc.want || (err == nil) != (tc.want != "") {
+				t.Errorf("unexpected payload of %d bytes, error %v", len(got), err)
+			}
+			if err != nil && strings.Contains(err.Error(), keyFragment(key)) {
+				t.Error("the error quotes the key")
+			}
+			if strings.Contains(got, "\n\n") {
+				t.Error("payload contains an empty line, which would end it early")
+			}
+		})
+	}
+}

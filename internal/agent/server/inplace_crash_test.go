@@ -1,0 +1,201 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// A worker that starts after an in-place update loads the updated files. The agent must not
+// attribute the previous worker's operations to it.
+func TestInPlace_WorkerRestart(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	start := p.richOutput("start")
+	p.mustLoad(start)
+	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	next := start.edit(t, "maps/hosts.map", "two words", "x")
+	p.mustApplyInPlace(next, set)
+	before := p.stateWithoutOldWorkers()
+	p.stop()
+	p.startAgent()
+	if diff := cmp.Diff(before, p.state(true)); diff != "" {
+		t.Errorf("state across a restart of the agent (-before +after):\n%s", diff)
+	}
+	p.restartHAProxy()
+	p.mustRun(next, "after a restart of HAProxy")
+	// A file-only update must preserve which plan the worker originally loaded.
+	p.mustApplyInPlace(start, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
+	noted := start.with("note.txt", "x")
+	if result := p.apply(noted); result.Mode != api.OutcomeFileOnly || result.WorkerOpsPlanID != result.PlanID || result.RunningPlanID == result.PlanID {
+		t.Errorf("file-only update after an in-place update: %+v", result)
+	}
+	// Kill the worker between the state request and the apply.
+	request := p.request(next.with("note.txt", "x"))
+	request.Manifest.InPlaceOps, request.Manifest.Ops = true, []plan.Operation{set}
+	must(t, syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL))
+	_ = p.haproxy.Wait()
+	p.haproxy = nil
+	p.startHAProxy()
+	result, err := p.client.Apply(t.Context(), p.target, request)
+	if err != nil || !result.OK {
+		t.Fatalf("apply: %+v, %v", result, err)
+	}
+	if state := p.waitForScheduledReload(); state.InvariantViolation != "" || state.AppliedPlanID != request.Manifest.PlanID {
+		t.Errorf("unexpected final state: %+v", state)
+	}
+}
+
+// The agent is killed at each step of an in-place update. After a restart, the update must be
+// either complete or rolled back, with a partially updated worker reloaded.
+func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	current := p.richOutput("start").with("maps/hosts.map", "k 0\n")
+	p.mustLoad(current)
+	p.stop()
+	between, stride := false, int64(iterations(1, 3))
+	for step := int64(1); ; step += stride {
+		value := fmt.Sprint(step)
+		next := current.with("maps/hosts.map", "k "+value+"\n")
+		doomed := p.startAgentProcess(step)
+		request := p.request(next)
+		request.Manifest.InPlaceOps = true
+		request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value}}
+		writeFile(t, doomed.armed, "")
+		_, err := p.client.Apply(t.Context(), p.target, request)
+		killed := doomed.wasKilled(t, err)
+		rows := func() string {
+			rows, err := queryCLI(t.Context(), p.layout.workerSocket(), "show map maps/hosts.map")
+			must(t, err)
+			return rows
+		}
+		changed := strings.HasSuffix(rows(), " k "+value+"\n\n")
+		p.startAgent()
+		state := p.state(true)
+		what := fmt.Sprintf("step %d (%s, apply: %v)", step, doomed.where(), err)
+		file, _ := os.ReadFile(filepath.Join(p.layout.current(), "maps/hosts.map"))
+		applied := state.AppliedPlanID == request.Manifest.PlanID
+		if applied != (string(file) == "k "+value+"\n") || state.Phase != api.PhaseConfigured {
+			t.Fatalf("%s: file is %q, %+v", what, file, state)
+		}
+		if moved := strings.HasSuffix(rows(), " k "+value+"\n\n"); state.InvariantViolation != "" || moved != applied {
+			t.Fatalf("%s: applied %t, rows %q, violation %q", what, applied, rows(), state.InvariantViolation)
+		}
+		between = between || changed && !applied
+		p.checkNoLeftovers(what)
+		if killed {
+			if result := p.apply(next); !result.OK {
+				t.Fatalf("%s: reapplying the same output had outcome %s", what, result.Mode)
+			}
+		}
+		p.stop()
+		if !killed {
+			t.Logf("killed with stride %d over %d steps", stride, step-1)
+			break
+		}
+		current = next
+	}
+	if !between {
+		t.Error("no step left the worker partially updated, so the test did not cover that case")
+	}
+}
+
+// HAProxy restarts while an in-place update switches sets. It could have loaded either set, so the
+// agent must reload.
+func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	start := p.richOutput("start")
+	p.mustLoad(start)
+	next := start.edit(t, "maps/hosts.map", "two words", "x")
+	request := p.request(next)
+	request.Manifest.InPlaceOps = true
+	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
+	worker, restarted := p.state(true).HAProxy, false
+	p.agent.disk.intercept(func(step string) error {
+		if restarted || step != "rename "+p.layout.current() {
+			return nil
+		}
+		restarted = true // HAProxy restarts from the old set, which is still current.
+		_ = syscall.Kill(int(worker.WorkerPID), syscall.SIGKILL)
+		_ = p.haproxy.Wait()
+		p.haproxy = nil
+		p.startHAProxy()
+		s := &haproxy{master: p.layout.masterSocket(), worker: p.layout.workerSocket()}
+		for {
+			if seen, err := s.observeBoth(t.Context()); err == nil && seen.Info.PID != worker.WorkerPID {
+				return nil
+			}
+			if err := sleep(t.Context(), pollStart); err != nil {
+				return err
+			}
+		}
+	})
+	result, err := p.client.Apply(t.Context(), p.target, request)
+	must(t, err)
+	if !restarted || result.Mode != api.OutcomeReload || len(result.OpResults) != 1 {
+		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
+	}
+	p.agent.disk.intercept(nil)
+	p.mustRun(next, "after the worker was lost")
+	p.mustApplyInPlace(start, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
+	p.checkNoLeftovers("afterwards")
+}
+
+// A file that cannot be reused is noticed only after the operations have run. The update must not
+// be committed, and the next apply must repair the pod.
+func TestInPlace_MissingFilePreventsCommit(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	start := p.richOutput("start")
+	p.mustLoad(start)
+	next := start.edit(t, "maps/hosts.map", "two words", "x")
+	request := p.request(next)
+	request.Manifest.InPlaceOps = true
+	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
+	must(t, os.Remove(filepath.Join(p.layout.current(), "paths.lst")))
+	var conflict *client.ConflictError
+	if result, err := p.client.Apply(t.Context(), p.target, request); !errors.As(err, &conflict) || conflict.Conflict.Reason != api.ReasonUnknownBaseline {
+		t.Fatalf("apply: %+v, %v", result, err)
+	}
+	p.mustLoad(next)
+	p.mustRun(next, "after the file was sent again")
+	p.checkNoLeftovers("afterwards")
+}
+
+// In-place updates ignore the minimum reload interval. A fallback to a reload is scheduled as
+// usual, and the partially updated worker is reported as drifted until then.
+func TestInPlace_FallbackRespectsReloadInterval(t *testing.T) {
+	t.Parallel()
+	p := newStoppedPod(t)
+	p.reloadInterval = api.MaxReloadInterval
+	p.startHAProxy()
+	p.startAgent()
+	start := p.richOutput("start")
+	p.mustLoad(start)
+	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	next := start.edit(t, "maps/hosts.map", "two words", "x")
+	p.mustApplyInPlace(next, set)
+	set.Value = "y"
+	last := start.edit(t, "maps/hosts.map", "two words", "y")
+	result := p.applyOps(last, set, plan.Operation{Kind: plan.OpMapDelete, Path: "maps/hosts.map", Key: "not-there"})
+	if result.Mode != api.OutcomeScheduled || len(result.OpResults) != 2 || result.ReloadPendingAt == nil {
+		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
+	}
+	if state := p.state(true); state.InvariantViolation != violationMaps {
+		t.Errorf("state before the scheduled reload: %+v", state)
+	}
+	p.rescheduleAndWait(0)
+	p.mustRun(last, "after the scheduled reload")
+}

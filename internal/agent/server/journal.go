@@ -1,0 +1,203 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+const journalVersion = 1
+
+// maxJournalBytes limits the size of the journal when it is read. The largest field is an error
+// message.
+const maxJournalBytes = 1 << 20
+
+// maxGoodSets is the number of verified sets that are kept on disk. Keeping two lets an HAProxy
+// that was starting during a switch still find its files.
+const maxGoodSets = 2
+
+// journal is the state that the agent persists across its own restarts.
+type journal struct {
+	Version     int    `json:"version"`
+	TemplateUID string `json:"template_uid,omitempty"`
+	// TemplateName is empty until a controller has sent it together with TemplateUID.
+	TemplateName string `json:"template_name,omitempty"`
+
+	// Fence is the highest token that this pod has seen, including those of rejected applies and
+	// epoch announcements. FencePlan and FenceTerm are the plan and term that came with it. The
+	// fence is separate from AppliedToken so that a pod that never accepted an output remains a
+	// bootstrap pod.
+	Fence        api.Token `json:"fence"`
+	FencePlan    planRef   `json:"fence_plan"`
+	FenceTerm    string    `json:"fence_term,omitempty"`
+	AppliedToken api.Token `json:"applied_token"`
+	Generation   uint64    `json:"generation"`
+
+	// Current is the ID of the committed set. Good lists the sets that a worker was verified to
+	// run, newest first.
+	Current string    `json:"current"`
+	Good    []goodSet `json:"good,omitempty"`
+	// Pending is written before a switch and cleared once the result is known. Finding it at
+	// startup means that the agent crashed during the switch.
+	Pending *pendingApply `json:"pending,omitempty"`
+	// Scheduled is an accepted set that is waiting for its reload. It is not current yet, so if
+	// HAProxy's container restarts first, it starts with the verified set.
+	Scheduled *scheduledApply `json:"scheduled,omitempty"`
+	// RollbackWorker is set from a rollback until repairWorker has checked HAProxy. It identifies
+	// the worker from before the switch, the only one known to run the committed set. It points to
+	// a zero ID if runtime operations had modified that worker.
+	RollbackWorker *workerID `json:"undone,omitempty"`
+	// Disowned means that the pod's files may not match the set named in Current.
+	Disowned bool `json:"disowned,omitempty"`
+
+	LastApply *api.Result `json:"last_apply,omitempty"`
+	// LastManifest is the hash of the last committed manifest, used to detect retries.
+	LastManifest string `json:"last_manifest,omitempty"`
+}
+
+// pendingApply is an apply in progress.
+type pendingApply struct {
+	Set      string    `json:"set"`
+	Token    api.Token `json:"token"`
+	Manifest string    `json:"manifest"`
+	// NewTemplateUID is set if the apply comes from a recreated template. It replaces the pod's
+	// template UID when the apply is committed.
+	NewTemplateUID string `json:"new_template_uid,omitempty"`
+	// Previous is the target of the "current" symlink before the switch.
+	Previous string `json:"previous"`
+	// Worker is the last worker observed before the switch. It is zero if runtime operations
+	// modified that worker.
+	Worker workerID `json:"worker"`
+	// Canary means that the commit depends on probes, so a restarted agent must not adopt the set.
+	Canary bool `json:"canary,omitempty"`
+}
+
+// workerID identifies a worker process by its PID and its start time in Unix seconds.
+type workerID struct {
+	PID   int64 `json:"pid"`
+	Start int64 `json:"start"`
+}
+
+// scheduledApply is an accepted apply whose reload is deferred.
+type scheduledApply struct {
+	Set      string    `json:"set"`
+	Plan     planRef   `json:"plan"`
+	Token    api.Token `json:"token"`
+	Manifest string    `json:"manifest"`
+	// NewTemplateUID is the same as in pendingApply.
+	NewTemplateUID string `json:"new_template_uid,omitempty"`
+	// Due is the time of the reload. A newer apply replaces the set but keeps this time.
+	Due time.Time `json:"due"`
+}
+
+// goodSet is a set that a worker was verified to run.
+type goodSet struct {
+	Set  string  `json:"set"`
+	Plan planRef `json:"plan"`
+}
+
+func decodeJournal(raw []byte) (*journal, error) {
+	var j journal
+	// Decode LastApply leniently, as clients do. An unknown field written by another release must
+	// not make the journal unreadable, which would lose the fence.
+	stored := struct {
+		*journal
+		LastApply json.RawMessage `json:"last_apply"`
+	}{&j, []byte("null")}
+	if err := decodeStrict(raw, &stored); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(stored.LastApply, &j.LastApply); err != nil {
+		return nil, err
+	}
+	if j.Version != journalVersion {
+		return nil, fmt.Errorf("journal version %d, want %d", j.Version, journalVersion)
+	}
+	for _, id := range j.sets() {
+		if !isSetID(id) {
+			return nil, fmt.Errorf("invalid set ID %q", id)
+		}
+	}
+	return &j, nil
+}
+
+func loadJournal(l layout) (*journal, error) {
+	raw, err := readBounded(l.journal(), maxJournalBytes)
+	if err != nil {
+		return nil, fmt.Errorf("reading journal: %w", err)
+	}
+	j, err := decodeJournal(raw)
+	if err != nil {
+		return nil, fmt.Errorf("decoding journal: %w", err)
+	}
+	return j, nil
+}
+
+func saveJournal(d *disk, l layout, j *journal) error {
+	j.Version = journalVersion
+	raw, err := json.MarshalIndent(j, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encoding journal: %w", err)
+	}
+	if err := d.replace(l.journal(), append(raw, '\n')); err != nil {
+		return fmt.Errorf("writing journal: %w", err)
+	}
+	return nil
+}
+
+// addGood puts a verified set at the front of Good and drops the oldest beyond maxGoodSets.
+func (j *journal) addGood(s *fileSet) {
+	good := []goodSet{{Set: s.ID, Plan: s.ref()}}
+	for _, other := range j.Good {
+		if other.Set != s.ID && len(good) < maxGoodSets {
+			good = append(good, other)
+		}
+	}
+	j.Good = good
+}
+
+// sets returns the IDs of all sets that the journal references.
+func (j *journal) sets() []string {
+	ids := []string{j.Current}
+	for _, good := range j.Good {
+		ids = append(ids, good.Set)
+	}
+	if j.Pending != nil {
+		ids = append(ids, j.Pending.Set)
+	}
+	if j.Scheduled != nil {
+		ids = append(ids, j.Scheduled.Set)
+	}
+	return ids
+}
+
+// slots returns the slots of all sets that the journal references.
+func (j *journal) slots() map[string]bool {
+	named := make(map[string]bool)
+	for _, id := range j.sets() {
+		named[slotOf(id)] = true
+	}
+	return named
+}
+
+func (j *journal) template() templateRef {
+	return templateRef{uid: j.TemplateUID, name: j.TemplateName}
+}
+
+// token returns the token of the last accepted output, even if its reload is still scheduled.
+func (j *journal) token() api.Token {
+	if j.Scheduled != nil {
+		return j.Scheduled.Token
+	}
+	return j.AppliedToken
+}
+
+// reusableSets returns the sets from which a new set can reuse files, newest first.
+func (j *journal) reusableSets() []string {
+	if j.Scheduled != nil {
+		return []string{j.Scheduled.Set, j.Current}
+	}
+	return []string{j.Current}
+}

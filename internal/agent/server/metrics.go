@@ -1,0 +1,58 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// metrics holds the agent's Prometheus metrics.
+type metrics struct {
+	applies    *prometheus.CounterVec
+	rejections *prometheus.CounterVec
+	violations *prometheus.CounterVec
+	reloads    *prometheus.CounterVec
+	rollbacks  prometheus.Counter
+	generation prometheus.Gauge
+
+	masterRestarts    prometheus.Counter
+	oldWorkers        prometheus.Gauge
+	oldWorkersStopped prometheus.Counter
+	reloadsScheduled  prometheus.Counter
+}
+
+func newMetrics(reg prometheus.Registerer) *metrics {
+	counter := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "agent", Name: name, Help: help}
+	}
+	gauge := func(name, help string) prometheus.GaugeOpts {
+		return prometheus.GaugeOpts{Namespace: "holdfast", Subsystem: "agent", Name: name, Help: help}
+	}
+	in := promauto.With(reg)
+	m := &metrics{
+		applies: in.NewCounterVec(counter("apply_total",
+			"Number of applies processed, by result: reload, scheduled, runtime, file_only, noop or rejected."), []string{"mode"}),
+		rejections: in.NewCounterVec(counter("apply_rejected_total",
+			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."), []string{"stage"}),
+		violations: in.NewCounterVec(counter("invariant_violations_total",
+			"Number of detected invariant violations, by invariant name."), []string{"name"}),
+		reloads: in.NewCounterVec(counter("reloads_total",
+			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
+		rollbacks: in.NewCounter(counter("rollbacks_total",
+			"Number of rollbacks to the previous file set.")),
+		generation: in.NewGauge(gauge("generation", "Number of successful applies to this pod. Persists across agent restarts.")),
+		masterRestarts: in.NewCounter(counter("master_restarts_total",
+			"Number of HAProxy master restarts detected.")),
+		oldWorkers: in.NewGauge(gauge("old_workers",
+			"Number of old HAProxy workers that still have connections, or -1 if the master's process table cannot be read.")),
+		oldWorkersStopped: in.NewCounter(counter("old_workers_stopped_total",
+			"Number of old workers whose connections were closed to stay within the limit on old workers.")),
+		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
+			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
+	}
+	// Export these series as zero from the start. Otherwise increase() would miss their first
+	// event.
+	for _, name := range []string{violationForeignWorker, violationFiles, violationMaps, violationCertificates, violationServers} {
+		m.violations.WithLabelValues(name)
+	}
+	return m
+}

@@ -1,0 +1,262 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+)
+
+// maxDeleteRetries limits the retries for deleting a server or backend that still has connections,
+// to 155ms of waiting in total. Connections can last for hours, so the agent then falls back to a
+// reload, which leaves them to the old worker.
+const maxDeleteRetries = 5
+
+// retryBackoff spaces the retries of a command that HAProxy cannot execute yet.
+var retryBackoff = backoff.Exponential{Initial: pollStart, Max: pollMax}
+
+// The oldest HAProxy versions that support runtime operations. Adding and deleting backends needs
+// minBackendOpsVersion; all other operations need minOpsVersion.
+var (
+	minOpsVersion        = version.MustParseGeneric("2.6")
+	minBackendOpsVersion = version.MustParseGeneric("3.4")
+)
+
+// supportedOps returns the kinds of runtime operations that an HAProxy version supports. It
+// returns none for an unparsable version.
+func supportedOps(running string) []string {
+	has, err := version.ParseGeneric(running)
+	ops := []string{}
+	for _, kind := range plan.OperationKinds() {
+		first := minOpsVersion
+		if kind == plan.OpBackendAdd || kind == plan.OpBackendDelete {
+			first = minBackendOpsVersion
+		}
+		if err == nil && has.AtLeast(first) {
+			ops = append(ops, string(kind))
+		}
+	}
+	return ops
+}
+
+// runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
+// worker to that set.
+type runtimeClient struct {
+	cli    *cliClient
+	socket string
+	prefix string   // "@!PID " when socket is the master's
+	root   *os.Root // the set's files
+	files  map[string]api.File
+	config func() (string, error)
+	mapIDs map[string]string // cached map IDs by path
+}
+
+func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
+	root, err := os.OpenRoot(filepath.Join(a.layout.set(s.ID), setFiles))
+	if err != nil {
+		return nil, err
+	}
+	config := sync.OnceValues(func() (string, error) {
+		content, err := root.ReadFile(api.ConfigPath)
+		return string(content), err
+	})
+	return &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}, nil
+}
+
+func (c *runtimeClient) close() { _ = c.root.Close() } // The root is only read from.
+
+// opError explains why a runtime operation failed. It never quotes a command or a response,
+// because either may be confidential.
+type opError string
+
+func (r opError) Error() string { return string(r) }
+
+const (
+	errRejectedByWorker = opError("worker rejected the command")
+	errCommandTooLarge  = opError("command exceeds HAProxy's size limit")
+)
+
+// run executes operations in order and stops at the first failure.
+func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
+	var results []api.OpResult
+	for i, op := range ops {
+		if err := c.runOp(ctx, op); err != nil {
+			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
+			return results, fmt.Errorf("operation %d, %s: %w", i, op.Kind, err)
+		}
+		results = append(results, api.OpResult{Kind: op.Kind, OK: true})
+	}
+	return results, nil
+}
+
+func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
+	server := op.Backend + "/" + op.Server
+	if op.Backend != "" {
+		config, err := c.config()
+		switch {
+		case err != nil:
+			return opError("cannot read the configuration from the upload; it may be unchanged")
+		case isConditional(config):
+			return opError("configuration has conditional blocks, so servers cannot be verified")
+		case op.Kind == plan.OpServerAdd && hasDefaultServer(config, op.Backend):
+			return opError("configuration has default-server settings, which servers added at runtime do not inherit")
+		}
+	}
+	switch op.Kind {
+	case plan.OpServerAddress:
+		return c.exec(ctx, fmt.Sprintf("set server %s addr %s port %d", server, op.Address, op.Port),
+			"IP changed from", "port changed from", "no need to change", "nothing changed")
+	case plan.OpServerWeight:
+		return c.exec(ctx, fmt.Sprintf("set server %s weight %d", server, *op.Weight))
+	case plan.OpServerState:
+		return c.setState(ctx, server, op.Disabled)
+	case plan.OpServerAdd:
+		return c.addServer(ctx, server, op)
+	case plan.OpServerDelete:
+		if err := c.setState(ctx, server, true); err != nil {
+			return err
+		}
+		return c.remove(ctx, "del server "+server, "Server deleted.")
+	case plan.OpBackendAdd:
+		if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
+			return err
+		}
+		return c.exec(ctx, "publish backend "+op.Backend, "Backend published.")
+	case plan.OpBackendDelete:
+		if err := c.exec(ctx, "unpublish backend "+op.Backend, "Backend unpublished."); err != nil {
+			return err
+		}
+		return c.remove(ctx, "del backend "+op.Backend, "Backend deleted.")
+	case plan.OpMapSet, plan.OpMapAdd, plan.OpMapDelete:
+		return c.changeRow(ctx, op)
+	case plan.OpMapReplace:
+		return c.replaceMap(ctx, op.Path)
+	case plan.OpCertReplace:
+		return c.replaceCertificate(ctx, op.Path)
+	}
+	return opError("unknown operation kind")
+}
+
+// lockedResponse is part of HAProxy's response to any certificate command while another one is
+// running, from any client. The command was not executed, and the response must not be mistaken
+// for an empty certificate list.
+const lockedResponse = "currently locked"
+
+// maxLockedResponseBytes is the maximum length of a "locked" response. A longer response is real
+// output.
+const maxLockedResponseBytes = 256
+
+// queryWithRetry sends a command, and retries until ctx ends while HAProxy's certificate store is
+// locked.
+func (c *runtimeClient) queryWithRetry(ctx context.Context, command string) (string, error) {
+	for failures := 1; ; failures++ {
+		response, err := c.cli.query(ctx, c.socket, c.prefix+command)
+		if err != nil || len(response) > maxLockedResponseBytes || !strings.Contains(response, lockedResponse) {
+			return response, err
+		}
+		if err := sleep(ctx, retryBackoff.Delay(failures)); err != nil {
+			return "", fmt.Errorf("waiting for the certificate lock: %w", err)
+		}
+	}
+}
+
+// query sends a command that belongs to a runtime operation. It hides the underlying error, which
+// would quote the command.
+func (c *runtimeClient) query(ctx context.Context, command string) (string, error) {
+	line, payload, _ := strings.Cut(command, "\n")
+	if len(line) > api.MaxLineBytes || len(payload) > api.MaxLineBytes {
+		return "", errCommandTooLarge
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	response, err := c.queryWithRetry(ctx, command)
+	if err != nil {
+		return "", opError("worker did not send a complete response")
+	}
+	return response, nil
+}
+
+// exec sends a command and checks that a line of the response starts with one of successPrefixes.
+// Server state messages may precede that line. Without prefixes, the response must be empty.
+func (c *runtimeClient) exec(ctx context.Context, exec string, successPrefixes ...string) error {
+	response, err := c.query(ctx, exec)
+	if err != nil {
+		return err
+	}
+	worked := len(successPrefixes) == 0 && strings.TrimSpace(response) == ""
+	if !worked && !slices.ContainsFunc(successPrefixes, func(s string) bool { return strings.Contains("\n"+response, "\n"+s) }) {
+		return errRejectedByWorker
+	}
+	return nil
+}
+
+func (c *runtimeClient) setState(ctx context.Context, server string, disabled bool) error {
+	state := "ready"
+	if disabled {
+		state = "maint"
+	}
+	return c.exec(ctx, "set server "+server+" state "+state)
+}
+
+// addServer adds a server and, unless it is disabled, takes it out of its initial maintenance
+// state.
+func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
+	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port))
+	if op.Weight != nil {
+		command += fmt.Sprintf(" weight %d", *op.Weight)
+	}
+	if op.Disabled {
+		command += " disabled"
+	}
+	if err := c.exec(ctx, command, "New server registered."); err != nil {
+		return err
+	}
+	config, err := c.config()
+	if err == nil && hasDynamicCookies(config, op.Backend) {
+		// HAProxy 2.6 gives a new server no cookie. This command computes all cookies again.
+		err = c.exec(ctx, "enable dynamic-cookie backend "+op.Backend)
+	}
+	if err != nil || op.Disabled {
+		return err
+	}
+	return c.setState(ctx, server, false)
+}
+
+// remove deletes a server or backend, retrying briefly while it still has connections.
+func (c *runtimeClient) remove(ctx context.Context, command, successPrefix string) error {
+	for failures := 1; ; failures++ {
+		err := c.exec(ctx, command, successPrefix)
+		if !errors.Is(err, errRejectedByWorker) || failures > maxDeleteRetries {
+			return err
+		}
+		if err := sleep(ctx, retryBackoff.Delay(failures)); err != nil {
+			return err
+		}
+	}
+}
+
+// checkLoadedOnce checks that the worker loaded the file under exactly this path and no other. If
+// the file is also loaded under another spelling, an update would change only one of the copies.
+func checkLoadedOnce(loaded []string, file string) error {
+	for _, name := range loaded {
+		if name != file && (path.Clean(name) == file || strings.HasSuffix(name, "/"+file)) {
+			return opError("worker also loaded the file under another path")
+		}
+	}
+	if !slices.Contains(loaded, file) {
+		return opError("worker has not loaded the file")
+	}
+	return nil
+}

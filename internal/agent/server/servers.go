@@ -1,0 +1,307 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// serverConfig is a "server" line, as far as the agent can interpret it without HAProxy.
+type serverConfig struct {
+	serverKey
+	address    netip.AddrPort
+	hasAddress bool // false for host names, variables and sockets
+	// fullyParsed means that the agent understands every option on the line, so weight and
+	// disabled are reliable. Otherwise, the worker's weight and state are compared only with the
+	// initial values that it reports.
+	fullyParsed bool
+	weight      string
+	disabled    bool
+}
+
+// backendConfig holds the servers of an HAProxy configuration. It is rebuilt for every in-place
+// update and can have thousands of servers, so they are stored in one slice.
+type backendConfig struct {
+	hasTemplate   map[string]bool // by backend name; true if a server-template adds unlisted servers
+	list          []serverConfig  // in configuration order, which is also HAProxy's order
+	plainDefaults bool            // no default-server line can change weights or states
+	// defaults is the set of backends that have a default-server line. The empty name stands for
+	// any "defaults" section.
+	defaults map[string]bool
+	// dynamicCookies is the set of backends that have a "cookie ... dynamic" line. The empty name
+	// has the same meaning as in defaults.
+	dynamicCookies map[string]bool
+	// index is built on the first lookup that misses the expected position.
+	index map[serverKey]int
+}
+
+type serverKey struct{ backend, server string }
+
+// find returns the index of a server in list, trying the expected position first.
+func (b *backendConfig) find(backend, server []byte, at int) (int, bool) {
+	if at < len(b.list) && b.list[at].backend == string(backend) && b.list[at].server == string(server) {
+		return at, true
+	}
+	if b.index == nil {
+		b.index = make(map[serverKey]int, len(b.list))
+		for i, server := range b.list {
+			b.index[server.serverKey] = i
+		}
+	}
+	i, ok := b.index[serverKey{string(backend), string(server)}]
+	return i, ok
+}
+
+// isConditional reports whether the configuration has ".if" blocks, which only HAProxy can
+// evaluate.
+func isConditional(config string) bool {
+	if !strings.Contains(config, ".if") {
+		return false
+	}
+	for line := range strings.Lines(config) {
+		if strings.HasPrefix(firstWord(line), ".if") {
+			return true
+		}
+	}
+	return false
+}
+
+// parseServers parses the server lines of a configuration. It returns nil if the configuration has
+// conditional blocks.
+func parseServers(config string) *backendConfig {
+	if isConditional(config) {
+		return nil
+	}
+	lines := strings.Count(config, "server ") // A close upper bound on the number of servers.
+	found := &backendConfig{hasTemplate: make(map[string]bool), defaults: make(map[string]bool), dynamicCookies: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true}
+	var fields []string
+	current := "" // the enclosing backend, if any
+	for line := range strings.Lines(config) {
+		word := firstWord(line)
+		if word == "" || word[0] == '#' {
+			continue
+		}
+		switch {
+		case word == "server" && current != "":
+			if fields = slices.AppendSeq(fields[:0], strings.FieldsSeq(line)); len(fields) > 2 {
+				found.list = append(found.list, parseServerLine(current, fields))
+			}
+		case word == "backend" || word == "listen":
+			if fields := strings.Fields(line); len(fields) > 1 {
+				current = fields[1]
+				found.hasTemplate[current] = false
+			}
+		case slices.Contains(nonBackendSections, word):
+			current = ""
+		case word == "default-server":
+			found.defaults[current] = true
+			for _, option := range strings.Fields(line)[1:] {
+				found.plainDefaults = found.plainDefaults && plan.IsRuntimeSafeKeyword(option)
+			}
+		case word == "cookie":
+			found.dynamicCookies[current] = slices.Contains(strings.Fields(line), "dynamic")
+		case word == "server-template" && current != "":
+			found.hasTemplate[current] = true
+		}
+	}
+	return found
+}
+
+// firstWord returns the first whitespace-separated word of a line.
+func firstWord(line string) string {
+	line = strings.TrimLeft(line, " \t\r\n")
+	if end := strings.IndexAny(line, " \t\r\n"); end >= 0 {
+		return line[:end]
+	}
+	return line
+}
+
+// parseServerLine parses the fields of one "server" line.
+func parseServerLine(backend string, fields []string) serverConfig {
+	address, err := netip.ParseAddrPort(fields[2])
+	server := serverConfig{serverKey: serverKey{backend, fields[1]}, address: address, hasAddress: err == nil, weight: "1", fullyParsed: true}
+	for i := 3; i < len(fields) && !strings.HasPrefix(fields[i], "#"); i++ {
+		switch word := fields[i]; {
+		case word == "weight" && i+1 < len(fields):
+			i++
+			server.weight = fields[i]
+			_, err := strconv.Atoi(fields[i])
+			server.fullyParsed = server.fullyParsed && err == nil
+		case word == "disabled":
+			server.disabled = true
+		case !plan.IsRuntimeSafeKeyword(word):
+			server.fullyParsed = false
+		}
+	}
+	return server
+}
+
+// hasDefaultServer reports whether a default-server line in the backend or in any "defaults"
+// section applies to the backend. Servers added at runtime do not inherit these settings.
+func hasDefaultServer(config, name string) bool {
+	if !strings.Contains(config, "default-server") {
+		return false // The common case; avoids parsing a large configuration.
+	}
+	found := parseServers(config)
+	return found.defaults[""] || found.defaults[name]
+}
+
+// hasDynamicCookies reports whether a backend derives its cookies from the servers' addresses.
+func hasDynamicCookies(config, name string) bool {
+	if !strings.Contains(config, "dynamic-cookie-key") {
+		return false // The common case; avoids parsing a large configuration.
+	}
+	found := parseServers(config)
+	dynamic, hasOwnLine := found.dynamicCookies[name]
+	return dynamic || !hasOwnLine && found.dynamicCookies[""]
+}
+
+// nonBackendSections are the section keywords that end a backend.
+var nonBackendSections = []string{
+	"global", "defaults", "frontend", "peers", "resolvers", "mailers", "userlist", "ring", "log-forward",
+	"http-errors", "cache", "program", "fcgi-app", "crt-store", "traces", "log-profile",
+}
+
+// Bits of the srv_admin_state column in "show servers state".
+const (
+	forcedMaintenance     = 0x01
+	configuredMaintenance = 0x04
+	forcedDrain           = 0x08
+)
+
+// serverTable parses a "show servers state" response one line at a time.
+type serverTable struct {
+	columns map[string]int // column index by name; varies with the HAProxy version
+	fields  [][]byte
+	next    int // expected index of the next row in backendConfig.list
+}
+
+// parseHeader parses the line that names the columns. It returns false for other lines.
+func (t *serverTable) parseHeader(line []byte) bool {
+	names, ok := bytes.CutPrefix(line, []byte("# "))
+	if !ok {
+		return false
+	}
+	t.columns = make(map[string]int)
+	for name := range strings.FieldsSeq(string(names)) {
+		t.columns[name] = len(t.columns)
+	}
+	return true
+}
+
+// parseRow parses a line of values. It returns false unless the line has all columns.
+func (t *serverTable) parseRow(line []byte) bool {
+	t.fields = slices.AppendSeq(t.fields[:0], bytes.FieldsSeq(line))
+	return len(t.columns) > 0 && len(t.fields) >= len(t.columns)
+}
+
+func (t *serverTable) value(column string) []byte {
+	if at, ok := t.columns[column]; ok {
+		return t.fields[at]
+	}
+	return nil
+}
+
+// is compares a column's value without allocating, since there can be thousands of rows.
+func (t *serverTable) is(column, want string) bool { return string(t.value(column)) == want }
+
+// checkServers streams a "show servers state" response and compares it with the configuration. It
+// ignores changes made by health checks, DNS resolvers and agent checks.
+func checkServers(response io.Reader, want *backendConfig) error {
+	var table serverTable
+	seen := make([]bool, len(want.list))
+	scanner := newLineScanner(response)
+	ended := false
+	for scanner.Scan() {
+		line := scanner.Bytes()
+		ended = len(line) == 0
+		if table.parseHeader(line) || !table.parseRow(line) {
+			continue
+		}
+		if err := table.compareRow(want, seen); err != nil {
+			return err
+		}
+	}
+	switch {
+	case scanner.Err() != nil:
+		return scanner.Err()
+	case !ended:
+		// A complete response ends with an empty line. Rows missing from a truncated response must
+		// not be reported as missing servers.
+		return io.ErrUnexpectedEOF
+	}
+	if table.columns == nil {
+		return nil // The response has no table.
+	}
+	for i, server := range want.list {
+		// HAProxy shows names with quotes, escapes or variables differently from the
+		// configuration.
+		if !seen[i] && !strings.ContainsAny(server.backend, `"'\$`) {
+			return &driftError{violationServers, fmt.Sprintf("server %s/%s is missing from the worker", server.backend, server.server)}
+		}
+	}
+	return nil
+}
+
+// compareRow compares the current row with the configuration and marks its server as seen.
+func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
+	backend, name := t.value("be_name"), t.value("srv_name")
+	open, declared := want.hasTemplate[string(backend)]
+	if !declared {
+		return nil // An internal backend, or one from a section that parseServers skips.
+	}
+	i, ok := want.find(backend, name, t.next)
+	var server serverConfig
+	switch {
+	case ok:
+		seen[i], server, t.next = true, want.list[i], i+1
+		server.fullyParsed = server.fullyParsed && want.plainDefaults
+	case !open:
+		return &driftError{violationServers, fmt.Sprintf("server %s/%s: is not in the configuration", backend, name)}
+	}
+	if err := t.compareServer(server); err != nil {
+		return &driftError{violationServers, fmt.Sprintf("server %s/%s: %v", backend, name, err)}
+	}
+	return nil
+}
+
+// compareServer compares the current row with its server line.
+func (t *serverTable) compareServer(server serverConfig) error {
+	if server.hasAddress && t.is("srv_fqdn", "-") && !t.hasAddress(server.address) {
+		return errors.New("address differs")
+	}
+	if !t.is("srv_agent_state", "0") {
+		return nil // An HAProxy agent check controls the weight and state.
+	}
+	weight := server.weight
+	if !server.fullyParsed {
+		weight = string(t.value("srv_iweight"))
+	}
+	if !t.is("srv_uweight", weight) {
+		return errors.New("weight differs")
+	}
+	admin, err := strconv.Atoi(string(t.value("srv_admin_state")))
+	if err != nil {
+		return nil // This HAProxy version lacks the column.
+	}
+	disabled := admin&configuredMaintenance != 0
+	if server.fullyParsed {
+		disabled = server.disabled
+	}
+	if admin&forcedDrain != 0 || (admin&forcedMaintenance != 0) != disabled {
+		return errors.New("state differs")
+	}
+	return nil
+}
+
+func (t *serverTable) hasAddress(want netip.AddrPort) bool {
+	address, err := netip.ParseAddr(string(t.value("srv_addr")))
+	return err == nil && address.Unmap() == want.Addr().Unmap() && t.is("srv_port", strconv.Itoa(int(want.Port())))
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"context"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// snapshot is an immutable copy of the agent's state and of the journal that it was built from.
+type snapshot struct {
+	state   api.State
+	journal journal
+}
+
+// publishState stores a new snapshot, which readers can use without the lock.
+func (a *agent) publishState() {
+	j := a.journal
+	next := &snapshot{journal: *j, state: api.State{
+		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
+		AgentOps: supportedOps(a.workerIdentity().Version), Features: []string{api.FeatureInPlaceOps, api.FeatureS2Parts, api.FeatureCanary},
+		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
+		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
+		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
+		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
+		Files: map[string]api.FileState{}, LastApply: j.LastApply, InvariantViolation: a.violation(),
+	}}
+	if a.drift != nil && next.state.InvariantViolation == a.drift.invariant {
+		next.state.ViolationDetail = a.drift.detail
+	}
+	// Report the files even for a disowned pod, so that the client can skip sending them. This is
+	// safe because each file is hashed before it is reused.
+	accepted := a.current
+	if j.Scheduled != nil {
+		accepted = a.scheduled
+		next.state.ReloadPendingAt = &j.Scheduled.Due
+	}
+	if accepted != nil && accepted.isOutput() {
+		for _, f := range accepted.Files {
+			next.state.Files[f.Path] = f.FileState
+		}
+	}
+	if next.state.AppliedPlanID != "" {
+		next.state.AppliedPlan = accepted.plan
+		next.state.AppliedPlanStored = len(accepted.plan) > 0
+	}
+	if a.observed.MasterPID != 0 {
+		next.state.OldWorkers = &api.OldWorkers{Count: len(a.observed.Old), Limit: a.config.MaxOldWorkers}
+	}
+	a.published.Store(next)
+}
+
+// workerIdentity returns the HAProxy version and the current worker, or the zero value if no
+// worker responded.
+func (a *agent) workerIdentity() api.HAProxy {
+	if a.workerStatus() == api.WorkerAbsent {
+		return api.HAProxy{}
+	}
+	return api.HAProxy{
+		Version:                   shortVersion.FindString(a.observed.Info.FullVersion),
+		FullVersion:               a.observed.Info.FullVersion,
+		WorkerPID:                 a.observed.Info.PID,
+		WorkerStartTimeUnixMicros: a.observed.Info.StartTime * 1_000_000,
+	}
+}
+
+func (a *agent) plans() api.Plans {
+	applied := a.appliedPlan()
+	plans := api.Plans{AppliedPlanID: applied.ID, AppliedPlanProof: applied.Proof}
+	if a.workerStatus() == api.WorkerOwned {
+		running, committed := a.loadedPlan(), a.committedPlan()
+		plans.RunningPlanID, plans.RunningPlanProof = running.ID, running.Proof
+		if running != committed {
+			plans.WorkerOpsPlanID, plans.WorkerOpsPlanProof = committed.ID, committed.Proof
+		}
+	}
+	if good := a.journal.Good; len(good) > 0 {
+		plans.LKGPlanID, plans.LKGPlanProof = good[0].Plan.ID, good[0].Plan.Proof
+	}
+	return plans
+}
+
+func (a *agent) violation() string {
+	switch {
+	case a.filesErr != nil:
+		return violationFiles
+	case a.workerStatus() == api.WorkerForeign:
+		return violationForeignWorker
+	case a.drift != nil && a.workerStatus() == api.WorkerOwned:
+		return a.drift.invariant
+	}
+	return ""
+}
+
+// verifiedState hashes the files, compares the worker with them, and returns the resulting state.
+// It waits for any apply in progress, during which the new worker would appear foreign.
+func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.lock.Release(1)
+	if err := a.verifyFiles(ctx); err != nil {
+		return nil, err
+	}
+	seen, err := a.haproxy.observe(ctx)
+	if ctx.Err() != nil {
+		// The request was canceled, which says nothing about the worker.
+		return nil, context.Cause(ctx)
+	}
+	a.recordObservation(ctx, seen, err)
+	a.repairWorker(ctx)
+	if err := a.compareCurrent(ctx, false); err != nil {
+		return nil, err
+	}
+	a.publishState()
+	return a.published.Load(), nil
+}
+
+// addPodState adds the pod's published state to a conflict.
+func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
+	at := a.published.Load().state
+	c.Plans, c.AppliedToken, c.EpochFloor, c.Phase = at.Plans, at.AppliedToken, at.EpochFloor, at.Phase
+	c.PodUID, c.TemplateUID, c.TemplateName = at.PodUID, at.TemplateUID, at.TemplateName
+	return c
+}

@@ -1,0 +1,212 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"sigs.k8s.io/json"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// uploadTimeout limits the total time for reading one request body.
+const uploadTimeout = 60 * time.Second
+
+// maxParts limits the parts of one request: the manifest, the plan and the files.
+const maxParts = api.MaxFiles + 2
+
+// receive reads an apply request into up. It validates the manifest before writing anything to
+// disk. On success, the caller owns up.staging; on error, the staging directory is already
+// discarded.
+func (a *agent) receive(form *multipart.Reader, up *upload) error {
+	if err := up.readManifest(form); err != nil {
+		return err
+	}
+	// Reject fenced requests early. applyLocked repeats the check under the lock.
+	published := a.published.Load()
+	if c := checkFence(&published.journal, &up.manifest, up.term); c != nil {
+		return c
+	}
+	var err error
+	if up.staging, err = newStaging(a.slots); err != nil {
+		return err
+	}
+	up.planSizeHint = len(published.state.AppliedPlan)
+	if err := up.readParts(form); err != nil {
+		return errors.Join(err, up.staging.discard())
+	}
+	return nil
+}
+
+func (up *upload) readManifest(form *multipart.Reader) error {
+	part, err := form.NextRawPart()
+	if err != nil {
+		return badRequest(api.StageRequest, "reading the first part: %w", err)
+	}
+	if part.FormName() != api.PartManifest {
+		return badRequest(api.StageRequest, "the first part is %q, want %q", part.FormName(), api.PartManifest)
+	}
+	raw, err := readLimited(part, api.MaxManifestBytes)
+	if err == nil {
+		up.manifest, err = decodeManifest(raw)
+	}
+	if err != nil {
+		return badRequest(api.StageManifest, "%w", err)
+	}
+	return nil
+}
+
+// decodeManifest decodes and validates a manifest. It rejects unknown fields, because one could be
+// a precondition that this agent would otherwise silently ignore.
+func decodeManifest(raw []byte) (m api.Manifest, err error) {
+	if err := decodeStrict(raw, &m); err != nil {
+		return m, err
+	}
+	return m, m.Validate()
+}
+
+// decodeStrict decodes JSON and rejects input that two parsers could interpret differently:
+// unknown fields, duplicate fields, and field names in the wrong case.
+func decodeStrict(raw []byte, into any) error {
+	strictErrs, err := json.UnmarshalStrict(raw, into)
+	return cmp.Or(err, errors.Join(strictErrs...))
+}
+
+func (up *upload) readParts(form *multipart.Reader) error {
+	declared := byPath(up.manifest.Files)
+	for count := 1; ; count++ {
+		part, err := form.NextRawPart()
+		if errors.Is(err, io.EOF) {
+			if up.plan == nil {
+				return badRequest(api.StageParts, "the plan part is missing")
+			}
+			return nil
+		}
+		if err != nil {
+			return badRequest(api.StageRequest, "reading part %d: %w", count+1, err)
+		}
+		if count >= maxParts {
+			return badRequest(api.StageParts, "more than %d parts", maxParts)
+		}
+		if err := up.readPart(part, declared); err != nil {
+			return err
+		}
+	}
+}
+
+func (up *upload) readPart(part *multipart.Part, declared map[string]api.File) error {
+	// Parse the header directly, because Part.FileName strips directories.
+	_, params, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
+	if err != nil {
+		return badRequest(api.StageParts, "invalid Content-Disposition header: %w", err)
+	}
+	content, err := partReader(part)
+	if err != nil {
+		return err
+	}
+	path, isFile := params["filename"]
+	if !isFile {
+		return up.readPlan(part.FormName(), content)
+	}
+	file, ok := declared[path]
+	if !ok {
+		return badRequest(api.StageParts, "file %q is not in the manifest", path)
+	}
+	if up.staging.have[path] {
+		return badRequest(api.StageParts, "file %q is sent twice", path)
+	}
+	source := &sourceReader{reader: content}
+	err = up.staging.write(file, source)
+	if _, differs := errors.AsType[*contentError](err); differs || source.err != nil {
+		return badRequest(api.StageParts, "%w", err)
+	}
+	return err
+}
+
+func (up *upload) readPlan(name string, content io.Reader) error {
+	if name != api.PartPlan {
+		return badRequest(api.StageParts, "part %q has no filename and is not %q", name, api.PartPlan)
+	}
+	if up.plan != nil {
+		return badRequest(api.StageParts, "the plan is sent twice")
+	}
+	plan, err := readInto(make([]byte, 0, up.planSizeHint*9/8), content, api.MaxPlanBytes)
+	if err != nil {
+		return badRequest(api.StageParts, "plan: %w", err)
+	}
+	if proof := api.PlanProof(plan); proof != up.manifest.PlanProof {
+		return badRequest(api.StageParts, "plan has proof %s, but the manifest declares %s", proof, up.manifest.PlanProof)
+	}
+	up.plan = plan
+	return nil
+}
+
+// maxS2Block limits the buffer for decompressing a part. minS2Block is the initial buffer size,
+// which suffices for small files.
+const (
+	maxS2Block = 1 << 20
+	minS2Block = 64 << 10
+)
+
+// partReader returns a reader for a part's content, decompressing it if necessary. The caller must
+// limit how much it reads.
+func partReader(part *multipart.Part) (io.Reader, error) {
+	switch encoding := part.Header.Get("Content-Encoding"); encoding {
+	case "":
+		return part, nil
+	case api.EncodingS2:
+		return s2.NewReader(part, s2.ReaderMaxBlockSize(maxS2Block), s2.ReaderAllocBlock(minS2Block)), nil
+	default:
+		return nil, badRequest(api.StageParts, "part has unknown encoding %q", encoding)
+	}
+}
+
+func readLimited(part io.Reader, limit int64) ([]byte, error) { return readInto(nil, part, limit) }
+
+func readInto(buffer []byte, part io.Reader, limit int64) ([]byte, error) {
+	content := bytes.NewBuffer(buffer)
+	if _, err := content.ReadFrom(io.LimitReader(part, limit+1)); err != nil {
+		return nil, err
+	}
+	if int64(content.Len()) > limit {
+		return nil, fmt.Errorf("exceeds %d bytes", limit)
+	}
+	return content.Bytes(), nil
+}
+
+// sourceReader records read errors, to distinguish a failed upload from a failed disk write.
+type sourceReader struct {
+	reader io.Reader
+	err    error
+}
+
+func (s *sourceReader) Read(p []byte) (int, error) {
+	n, err := s.reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		s.err = err
+	}
+	return n, err
+}
+
+// openMultipart returns a reader for an apply request's body, with size and time limits.
+func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration) (*multipart.Reader, error) {
+	control := http.NewResponseController(w)
+	readErr := control.SetReadDeadline(time.Now().Add(timeout))
+	if err := cmp.Or(readErr, control.SetWriteDeadline(time.Now().Add(timeout+2*reloadTimeout+commandTimeout))); err != nil {
+		return nil, fmt.Errorf("setting request deadlines: %w", err)
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, api.MaxApplyBytes)
+	form, err := r.MultipartReader()
+	if err != nil {
+		return nil, badRequest(api.StageRequest, "%w", err)
+	}
+	return form, nil
+}

@@ -1,0 +1,124 @@
+package active
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+)
+
+func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
+	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
+	tests := []struct {
+		name       string
+		now        time.Time
+		read, used int64
+		want       int64
+	}{
+		{"no stored timestamp", at(1000), 0, 0, 1000},
+		{"the clock is ahead of the stored timestamp", at(1000), 999, 0, 1000},
+		{"the stored timestamp is in the current millisecond", at(1000).Add(999 * time.Microsecond), 1000, 0, 1001},
+		{"the clock is behind the stored timestamp", at(1000), 5000, 0, 5001},
+		{"the stored timestamp was lost, but the previous term is known", at(1000), 0, 7000, 7001},
+		{"the stored timestamp is above the previous term", at(1000), 8000, 7000, 8001},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			l := &lock{highestSeen: tc.read}
+			if tc.used > 0 {
+				l.versions, l.recorded = viewcache.NewVersions(at(tc.used)), tc.used
+			}
+			if got := l.versionsForNewTerm(&coordinationv1.Lease{}, tc.now).Latest().UnixMilli(); got != tc.want {
+				t.Errorf("got %d, want %d", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestStampOf(t *testing.T) {
+	for text, want := range map[string]int64{
+		"1767225600000": 1767225600000, "": 0, "0": 0, "-5": 0, "1.5": 0, "soon": 0,
+		"9223372036854775807": 0, "16725225600001": 0, "99999999999999999999": 0,
+	} {
+		lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{stampAnnotation: text}}}
+		if stamp := stampOf(lease); stamp != want {
+			t.Errorf("%q: got %d, want %d", text, stamp, want)
+		}
+	}
+}
+
+func TestDesiredSlice(t *testing.T) {
+	slice := func(endpoints ...discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
+		return &discoveryv1.EndpointSlice{AddressType: discoveryv1.AddressTypeIPv4, Endpoints: endpoints}
+	}
+	to := func(address string, ready *bool) discoveryv1.Endpoint {
+		return discoveryv1.Endpoint{Addresses: []string{address}, Conditions: discoveryv1.EndpointConditions{Ready: ready}}
+	}
+	tests := []struct {
+		name    string
+		slice   *discoveryv1.EndpointSlice
+		address string
+		writes  bool
+		wantErr bool
+	}{
+		{"an empty slice is updated", slice(), first, true, false},
+		{"another replica's address is replaced", slice(to(second, nil)), first, true, false},
+		{"own address is kept", slice(to(first, nil)), first, false, false},
+		{"own ready address is kept", slice(to(first, ptr.To(true))), first, false, false},
+		{"own unready address is updated", slice(to(first, ptr.To(false))), first, true, false},
+		{"an additional address is removed", slice(to(first, nil), to(second, nil)), first, true, false},
+		{"a different IP family is rejected", slice(), "fd00::1", false, true},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			before := tc.slice.DeepCopy()
+			changed, err := desiredSlice(tc.slice, tc.address)
+			if (err != nil) != tc.wantErr || (changed != nil) != tc.writes {
+				t.Fatalf("got %v, error %v", changed, err)
+			}
+			if diff := cmp.Diff(before, tc.slice); diff != "" {
+				t.Errorf("the input was modified (-before +after):\n%s", diff)
+			}
+			if changed != nil && (len(changed.Endpoints) != 1 || !hasAddress(changed, tc.address)) {
+				t.Errorf("got %v", changed.Endpoints)
+			}
+		})
+	}
+}
+
+func TestSettings_Validate(t *testing.T) {
+	valid := NewSettings()
+	valid.Lease, valid.Service, valid.Namespace, valid.Address = "lease", "slice", "system", first
+	tests := []struct {
+		name   string
+		change func(s *Settings)
+		want   string
+	}{
+		{"valid", func(*Settings) {}, ""},
+		{"election disabled", func(s *Settings) { *s = NewSettings() }, ""},
+		{"a Service without a Lease", func(s *Settings) { s.Lease = "" }, "--active-service"},
+		{"a Lease without a Service", func(s *Settings) { s.Service = "" }, "--active-service"},
+		{"no namespace", func(s *Settings) { s.Namespace = "" }, "--active-namespace"},
+		{"the unspecified address", func(s *Settings) { s.Address = "0.0.0.0" }, "--active-address"},
+		{"the loopback address", func(s *Settings) { s.Address = "127.0.0.1" }, "--active-address"},
+		{"a hostname instead of an IP address", func(s *Settings) { s.Address = "pod" }, "--active-address"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			s := valid
+			tc.change(&s)
+			err := errors.Join(s.Validate()...)
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("got %v, want an error that mentions %q", err, tc.want)
+			}
+		})
+	}
+}

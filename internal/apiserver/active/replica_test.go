@@ -1,0 +1,332 @@
+package active
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const (
+	first, second = "10.0.0.1", "10.0.0.2"
+	// waitTimeout is longer than any delay in this package.
+	waitTimeout = time.Minute
+)
+
+// waitUntil advances virtual time until the condition is true, and returns the elapsed time.
+func waitUntil(t *testing.T, what string, holds func() bool) time.Duration {
+	t.Helper()
+	began := time.Now()
+	for {
+		synctest.Wait()
+		if holds() {
+			return time.Since(began)
+		}
+		if time.Since(began) > waitTimeout {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func isActive(c *fakeCluster, address string) func() bool {
+	return func() bool { return c.activeAddress() == address }
+}
+
+// isInactive reports whether the replica knows that the EndpointSlice does not point to it.
+func (r *Replica) isInactive() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.role == roleStandby || r.role == roleFormerLeader && !r.replacedAt.IsZero()
+}
+
+func runWithCluster(name string, t *testing.T, run func(t *testing.T, c *fakeCluster)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { run(t, newCluster()) })
+	})
+}
+
+func TestReplica_Takeover(t *testing.T) {
+	runWithCluster("a standby takes over within six seconds of a crash", t, func(t *testing.T, c *fakeCluster) {
+		a, b := start(t, c, first), start(t, c, second)
+		waitUntil(t, "a replica is active", func() bool { return c.activeAddress() != "" })
+		worst := time.Duration(0)
+		for range 40 {
+			dead, next := a, second
+			if c.activeAddress() == second {
+				dead, next = b, first
+			}
+			time.Sleep(7 * time.Second)
+			dead.kill()
+			took := waitUntil(t, "the other replica is active", isActive(c, next))
+			worst = max(worst, took)
+			if dead == a {
+				a = start(t, c, first)
+			} else {
+				b = start(t, c, second)
+			}
+		}
+		t.Logf("worst of 40 takeovers: %s", worst)
+		if worst > 6*time.Second {
+			t.Errorf("a takeover took %s, want at most 6 s", worst)
+		}
+	})
+
+	runWithCluster("a replica does not join the election before it is ready", t, func(t *testing.T, c *fakeCluster) {
+		var ready atomic.Bool
+		config, _ := configFor(c, first, &fakeViews{})
+		config.Ready = func() error {
+			if ready.Load() {
+				return nil
+			}
+			return errors.New("verifying")
+		}
+		r, err := New(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go r.Run(t.Context())
+		time.Sleep(waitTimeout)
+		if writes := c.state().writes; writes != 0 || c.activeAddress() != "" {
+			t.Errorf("got %d writes and active address %q, want none", writes, c.activeAddress())
+		}
+		ready.Store(true)
+		waitUntil(t, "it is active", isActive(c, first))
+	})
+
+	runWithCluster("a term starts above the stored timestamp even if the clock is behind", t, func(t *testing.T, c *fakeCluster) {
+		future := time.Now().Add(1000 * time.Hour)
+		setStamp(c.lease, future.UnixMilli())
+		p := start(t, c, first)
+		waitUntil(t, "it is active", isActive(c, first))
+		if diff := cmp.Diff([]int64{0, future.UnixMilli() + 1}, p.views.stamps()); diff != "" {
+			t.Errorf("stamps (-want +got):\n%s", diff)
+		}
+		if stamp := stampOf(c.state().lease); stamp != future.UnixMilli()+1 {
+			t.Errorf("stored timestamp = %d, want one above the previous timestamp", stamp)
+		}
+	})
+
+	runWithCluster("a term does not start if the response to the Lease update is lost", t, func(t *testing.T, c *fakeCluster) {
+		config, to := configFor(c, first, &fakeViews{})
+		to.loseReplies(true)
+		r, err := New(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go r.Run(t.Context())
+		time.Sleep(waitTimeout)
+		if !r.isInactive() || c.activeAddress() != "" {
+			t.Errorf("isInactive = %t, active address %q, want true and none", r.isInactive(), c.activeAddress())
+		}
+		to.loseReplies(false)
+		waitUntil(t, "it is active", isActive(c, first))
+	})
+
+	runWithCluster("a missing Lease and EndpointSlice are created", t, func(t *testing.T, c *fakeCluster) {
+		c.delete(true, true)
+		start(t, c, first)
+		waitUntil(t, "it is active", isActive(c, first))
+	})
+
+	runWithCluster("a cleared EndpointSlice is restored", t, func(t *testing.T, c *fakeCluster) {
+		start(t, c, first)
+		waitUntil(t, "it is active", isActive(c, first))
+		c.mu.Lock()
+		c.slice.Endpoints, c.slice.ResourceVersion = nil, "tampered"
+		c.mu.Unlock()
+		waitUntil(t, "it is active again", isActive(c, first))
+	})
+}
+
+func TestReplica_LosesLease(t *testing.T) {
+	runWithCluster("a replica that reacquires the Lease keeps its history", t, func(t *testing.T, c *fakeCluster) {
+		p := start(t, c, first)
+		waitUntil(t, "it is active", isActive(c, first))
+		before := p.views.stamps()
+		p.link.cut(true)
+		time.Sleep(2500 * time.Millisecond)
+		p.link.cut(false)
+		time.Sleep(waitTimeout)
+		if diff := cmp.Diff(before, p.views.stamps()); diff != "" {
+			t.Errorf("version counters changed (-before +after):\n%s", diff)
+		}
+		if p.isInactive() {
+			t.Error("the active replica considers itself replaced")
+		}
+	})
+
+	runWithCluster("a former leader becomes a standby only after the EndpointSlice points elsewhere", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		a.link.cut(true)
+		time.Sleep(2500 * time.Millisecond)
+		a.link.cut(false)
+		if a.isInactive() {
+			t.Error("the replica considers itself replaced while the EndpointSlice still points to this replica")
+		}
+		a.link.cut(true)
+		waitUntil(t, "the second is active", isActive(c, second))
+		a.link.cut(false)
+		waitUntil(t, "the first notices its successor", a.isInactive)
+		if n := len(a.views.stamps()); n != 2 {
+			t.Errorf("Restart was called %d times, want 2: the history must be kept for in-flight requests", n)
+		}
+		waitUntil(t, "the first is a standby", func() bool { return len(a.views.stamps()) == 3 })
+		stamps := a.views.stamps()
+		if stamps[2] != 0 || b.views.stamps()[1] <= stamps[1] {
+			t.Errorf("version timestamps of the first: %v, of the second: %v", stamps, b.views.stamps())
+		}
+	})
+
+	runWithCluster("a paused replica does not overwrite its successor's address", t, func(t *testing.T, c *fakeCluster) {
+		config, to := configFor(c, first, &fakeViews{})
+		resume := make(chan struct{})
+		paused := make(chan struct{})
+		to.beforeSliceWrite = func() {
+			to.cut(true)
+			close(paused)
+			<-resume
+			to.cut(false)
+		}
+		a, err := New(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go a.Run(t.Context())
+		<-paused
+		start(t, c, second)
+		waitUntil(t, "the second is active", isActive(c, second))
+		close(resume)
+		time.Sleep(waitTimeout)
+		if diff := cmp.Diff([]string{second}, c.state().addresses); diff != "" {
+			t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestReplica_HandOver(t *testing.T) {
+	runWithCluster("the successor is in the EndpointSlice before HandOver returns", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		start(t, c, second)
+		time.Sleep(waitTimeout)
+		began := time.Now()
+		var switched time.Duration
+		done := make(chan struct{})
+		go func() { a.HandOver(context.Background()); close(done) }()
+		switched = waitUntil(t, "the second is active", isActive(c, second))
+		<-done
+		took := time.Since(began)
+		t.Logf("switched after %s, returned after %s", switched, took)
+		if switched > 1200*time.Millisecond || took < switched+lag || took > switched+lag+time.Second {
+			t.Errorf("switched after %s, returned after %s", switched, took)
+		}
+		if diff := cmp.Diff([]string{first, second}, c.state().addresses); diff != "" {
+			t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+		}
+		if len(a.views.stamps()) != 2 {
+			t.Errorf("version timestamps %v, want the history to be kept", a.views.stamps())
+		}
+	})
+
+	runWithCluster("the last replica clears the EndpointSlice", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "it is active", isActive(c, first))
+		began := time.Now()
+		a.HandOver(context.Background())
+		if took := time.Since(began); c.activeAddress() != "" || took < a.HandOverLimit || took > a.HandOverLimit+time.Second {
+			t.Errorf("active address is %q after %s, want none after HandOverLimit", c.activeAddress(), took)
+		}
+	})
+
+	runWithCluster("a standby has nothing to hand over", t, func(t *testing.T, c *fakeCluster) {
+		start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		time.Sleep(waitTimeout)
+		began := time.Now()
+		b.HandOver(context.Background())
+		if took := time.Since(began); took > 0 || c.activeAddress() != first {
+			t.Errorf("HandOver took %s and the active address is %s, want no delay and no change", took, c.activeAddress())
+		}
+	})
+
+	runWithCluster("a former leader does not release its successor's Lease", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		a.link.cut(true)
+		waitUntil(t, "the second is active", isActive(c, second))
+		a.link.cut(false)
+		a.HandOver(context.Background())
+		if got := holder(c.state().lease); got != b.lock.identity {
+			t.Errorf("the Lease is held by %q, want %q", got, b.lock.identity)
+		}
+	})
+}
+
+func TestReplica_RecreatesDeletedLeaseAndEndpointSlice(t *testing.T) {
+	runWithCluster("the active replica recreates both objects and stays active", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		before := a.views.stamps()
+		for range 10 {
+			time.Sleep(6 * time.Second)
+			c.delete(true, true)
+			if took := waitUntil(t, "the EndpointSlice is recreated", isActive(c, first)); took > 3*time.Second {
+				t.Errorf("the EndpointSlice was missing or empty for %s", took)
+			}
+		}
+		if got := holder(c.state().lease); got != a.lock.identity {
+			t.Errorf("the Lease is held by %q, want %q", got, a.lock.identity)
+		}
+		if diff := cmp.Diff(before, a.views.stamps()); diff != "" || !b.isInactive() {
+			t.Errorf("the version counter changed (-before +after), or the second replica is active:\n%s", diff)
+		}
+	})
+
+	runWithCluster("a standby recreates the Lease and starts above the last timestamp it saw", t, func(t *testing.T, c *fakeCluster) {
+		future := time.Now().Add(1000 * time.Hour)
+		setStamp(c.lease, future.UnixMilli())
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		time.Sleep(waitTimeout)
+		a.link.cut(true)
+		c.delete(true, false)
+		if took := waitUntil(t, "the second is active", isActive(c, second)); took > 6*time.Second {
+			t.Errorf("the takeover took %s", took)
+		}
+		if stamps := b.views.stamps(); stamps[1] <= a.views.stamps()[1] {
+			t.Errorf("the new term started at %d, want more than %d", stamps[1], a.views.stamps()[1])
+		}
+	})
+}
+
+func TestReplica_RestoredLeaseDoesNotReuseVersions(t *testing.T) {
+	runWithCluster("the replica that was active at backup time leads again", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the first is active", isActive(c, first))
+		b := start(t, c, second)
+		time.Sleep(waitTimeout)
+		a.link.cut(true)
+		c.restore() // the first call only takes the backup
+		waitUntil(t, "the second is active", isActive(c, second))
+		a.link.cut(false)
+		time.Sleep(waitTimeout)
+		b.kill()
+		c.restore()
+		waitUntil(t, "the first is active again", isActive(c, first))
+		stamps := a.views.stamps()
+		if last := stamps[len(stamps)-1]; last <= b.views.stamps()[1] {
+			t.Errorf("the new term started at %d, want more than %d", last, b.views.stamps()[1])
+		}
+	})
+}

@@ -1,0 +1,14 @@
+// Package apiserver implements the aggregated API server for the group
+// retained.haproxy-haptic.org.
+//
+// Authentication and authorization are delegated to the cluster. Only the health endpoints allow
+// anonymous access. Authorization decisions are cached for ten seconds, and an open watch is not
+// authorized again.
+//
+// Discovery is served immediately after startup, because many clients fail if discovery fails for
+// any group. Requests for views and the readiness check wait for the initial verification of all
+// checkpoints.
+//
+// The server has no storage. It writes only the Lease and the EndpointSlice that select the active
+// replica; see package active.
+package apiserver

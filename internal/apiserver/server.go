@@ -1,0 +1,197 @@
+package apiserver
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/version"
+	"k8s.io/apiserver/pkg/registry/rest"
+	genericapiserver "k8s.io/apiserver/pkg/server"
+	"k8s.io/apiserver/pkg/server/healthz"
+	utilfeature "k8s.io/apiserver/pkg/util/feature"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+	restclient "k8s.io/client-go/rest"
+	"k8s.io/component-base/metrics/legacyregistry"
+	baseversion "k8s.io/component-base/version"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/apiserver/active"
+	"github.com/holdfast-project/holdfast/internal/views/viewfeed"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry"
+	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
+	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
+)
+
+// feed keeps the views up to date. It is implemented by viewfeed.Feed.
+type feed interface {
+	// Run blocks until ctx is done and all its goroutines have exited.
+	Run(ctx context.Context)
+	// Ready returns an error until the initial verification has finished.
+	Ready() error
+	// CheckFresh returns an error if the views of a namespace are not ready or may be stale. An
+	// empty namespace means all namespaces.
+	CheckFresh(namespace string) error
+	// Content fetches the content that an object stores, up to size bytes.
+	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
+}
+
+// server serves views and keeps them up to date.
+type server struct {
+	config *genericapiserver.Config
+	views  *viewfeed.Views
+	feed   feed
+	// namespaces lists the served namespaces. Empty means all namespaces.
+	namespaces []string
+	// replica is nil unless active-replica election is enabled.
+	replica *active.Replica
+}
+
+// install creates the generic API server and installs the API group.
+func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
+	if s.replica != nil {
+		preventConnectionReuse(s.config)
+	}
+	restrictAnonymous(s.config)
+	s.config.AddReadyzChecks(
+		healthz.NamedCheck("views", func(*http.Request) error { return s.feed.Ready() }),
+		healthz.NamedCheck("serving-certificate", certificateOf(s.config).ready))
+	generic, err := s.config.Complete(nil).New("holdfast-apiserver", genericapiserver.NewEmptyDelegate())
+	if err != nil {
+		return nil, fmt.Errorf("creating the API server: %w", err)
+	}
+	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh}
+	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
+	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
+	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer
+	// afterwards.
+	group.NegotiatedSerializer = withoutProtobuf{group.NegotiatedSerializer}
+	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = map[string]rest.Storage{
+		"retainedcheckpoints":        checkpoints,
+		"retainedcheckpoints/config": retainedcheckpoint.NewConfigStorage(checkpoints, s.feed.Content),
+		"deploymentintents":          deploymentintent.NewStorage(s.views.Intents, coverage),
+	}
+	if err := generic.InstallAPIGroup(&group); err != nil {
+		return nil, fmt.Errorf("installing group %s: %w", views.GroupName, err)
+	}
+	return generic, nil
+}
+
+// run serves until ctx is done and then shuts down gracefully. The feed keeps running until the
+// last request has finished.
+func (s *server) run(ctx context.Context) error {
+	generic, err := s.install()
+	if err != nil {
+		return err
+	}
+	feedCtx, stopFeed := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	running.Go(func() { s.feed.Run(feedCtx) })
+	if s.replica != nil {
+		running.Go(func() { s.replica.Run(feedCtx) })
+		generic.AddPreShutdownHookOrDie("hand-over", func() error {
+			s.replica.HandOver(context.Background())
+			return nil
+		})
+	}
+	err = generic.PrepareRun().RunWithContext(ctx)
+	stopFeed()
+	running.Wait()
+	s.views.Close()
+	return err
+}
+
+// Run completes and validates the options, and runs the API server until ctx is done.
+func Run(ctx context.Context, o *Options) error {
+	// The library selects feature gates by the version stamped into the binary, which is
+	// Holdfast's version. Interpreted as a Kubernetes version, v0.1.0 would disable streaming
+	// lists. Use the library's own Kubernetes version instead.
+	library := version.MustParseGeneric(baseversion.DefaultKubeBinaryVersion)
+	if err := utilfeature.DefaultMutableFeatureGate.SetEmulationVersion(library); err != nil {
+		return fmt.Errorf("setting the feature gates to Kubernetes %s: %w", library, err)
+	}
+	return run(ctx, o, legacyregistry.Registerer())
+}
+
+func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
+	if err := o.Complete(); err != nil {
+		return err
+	}
+	if err := o.Validate(); err != nil {
+		return err
+	}
+	config, err := o.config()
+	if err != nil {
+		return err
+	}
+	clientConfig, err := o.clientConfig()
+	if err != nil {
+		return err
+	}
+	core, err := kubernetes.NewForConfig(clientConfig)
+	if err != nil {
+		return fmt.Errorf("creating the Kubernetes client: %w", err)
+	}
+	stored, err := versioned.NewForConfig(clientConfig)
+	if err != nil {
+		return fmt.Errorf("creating the Holdfast client: %w", err)
+	}
+	dynamicClient, err := dynamic.NewForConfig(clientConfig)
+	if err != nil {
+		return fmt.Errorf("creating the dynamic client: %w", err)
+	}
+	certificateOf(config).register(reg)
+	metrics := viewfeed.NewMetrics(reg)
+	caches := viewfeed.NewViews(time.Now(), metrics)
+	feed := viewfeed.New(viewfeed.Config{
+		Client:         viewfeed.ClusterClient(stored, core, dynamicClient),
+		Namespaces:     o.Namespaces,
+		WithoutSecrets: o.WithoutSecrets,
+		Views:          caches,
+		Metrics:        metrics,
+	})
+	replica, err := o.newReplica(clientConfig, caches, feed, reg)
+	if err != nil {
+		return err
+	}
+	return (&server{config, caches, feed, o.Namespaces, replica}).run(ctx)
+}
+
+// newReplica returns nil if active-replica election is disabled.
+func (o *Options) newReplica(cluster *restclient.Config, views *viewfeed.Views, feed feed, reg prometheus.Registerer) (*active.Replica, error) {
+	if !o.Active.Enabled() {
+		return nil, nil
+	}
+	// Use a separate client, so that Lease renewals are not throttled behind the reads of the
+	// initial verification. Its timeout keeps a hung request from outlasting the renew deadline.
+	config := restclient.CopyConfig(cluster)
+	config.Timeout = active.RenewDeadline
+	// Every request for Endpoints gets a deprecation warning.
+	config.WarningHandlerWithContext = restclient.NoWarnings{}
+	client, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("creating the Lease client: %w", err)
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		return nil, fmt.Errorf("getting the hostname: %w", err)
+	}
+	return active.New(active.Config{
+		Settings:  o.Active,
+		HostName:  host,
+		Leases:    client.CoordinationV1().Leases(o.Active.Namespace),
+		Slices:    client.DiscoveryV1().EndpointSlices(o.Active.Namespace),
+		Endpoints: client.CoreV1().Endpoints(o.Active.Namespace),
+		Views:     views,
+		Ready:     feed.Ready,
+		Lag:       o.ShutdownDelay,
+		Metrics:   reg,
+	})
+}

@@ -1,0 +1,217 @@
+package checkpoint
+
+// Reasons for refusing a recovery that concern the intent.
+const (
+	// ReasonIntentUnreadable means that the Leases could not be read.
+	ReasonIntentUnreadable Reason = "IntentUnreadable"
+	// ReasonNoIntent means that no deployment was ever recorded.
+	ReasonNoIntent Reason = "NoIntent"
+	// ReasonIntentOutranCheckpoint means that no checkpoint holds the intended output. Recovery
+	// never falls back to an older checkpoint.
+	ReasonIntentOutranCheckpoint Reason = "IntentOutranCheckpoint"
+	// ReasonIntentSuperseded means that the intent changed after it was checked and before a pod
+	// was started.
+	ReasonIntentSuperseded Reason = "IntentSuperseded"
+)
+
+// Reasons for refusing a recovery that concern the stored checkpoints.
+const (
+	// ReasonStoreUnreadable means that pointers, checkpoints or children could not be read.
+	ReasonStoreUnreadable Reason = "StoreUnreadable"
+	// ReasonNoCheckpoint means that there are no pointers.
+	ReasonNoCheckpoint Reason = "NoCheckpoint"
+	// ReasonPointerUntrusted means that the HAProxyCfg that holds the pointers is being deleted or
+	// is not owned by the template.
+	ReasonPointerUntrusted Reason = "PointerUntrusted"
+	// ReasonSnapshotChanged means that the pointers changed while the checkpoints were being read.
+	ReasonSnapshotChanged Reason = "SnapshotChanged"
+	// ReasonCheckpointDamaged means that the verdict for the intended checkpoint is Damaged.
+	ReasonCheckpointDamaged Reason = "CheckpointDamaged"
+	// ReasonCheckpointUnknown means that the verdict for the intended checkpoint is Unknown.
+	ReasonCheckpointUnknown Reason = "CheckpointUnknown"
+	// ReasonCheckpointUnacknowledged means that the intended checkpoint has no receipt.
+	ReasonCheckpointUnacknowledged Reason = "CheckpointUnacknowledged"
+)
+
+// Reasons for refusing a recovery that concern the server delta of the intent.
+const (
+	// ReasonDeltaTooLarge means that the delta exceeds its size limit.
+	ReasonDeltaTooLarge Reason = "DeltaTooLarge"
+	// ReasonDeltaUnreadable means that the delta cannot be decoded, for example because it is
+	// truncated.
+	ReasonDeltaUnreadable Reason = "DeltaUnreadable"
+	// ReasonDeltaBaseMismatch means that the delta was computed for another checkpoint than the
+	// base that it names.
+	ReasonDeltaBaseMismatch Reason = "DeltaBaseMismatch"
+	// ReasonDeltaModified means that the delta does not match its digest.
+	ReasonDeltaModified Reason = "DeltaModified"
+	// ReasonDeltaForged means that the delta was not signed with the template's key.
+	ReasonDeltaForged Reason = "DeltaForged"
+	// ReasonDeltaKeyUnavailable means that the Secret with the template's key is missing or
+	// invalid.
+	ReasonDeltaKeyUnavailable Reason = "DeltaKeyUnavailable"
+	// ReasonDeltaBaseMissing means that no promoted checkpoint holds the delta's base.
+	ReasonDeltaBaseMissing Reason = "DeltaBaseMissing"
+	// ReasonDeltaOutputMismatch means that the base and the delta do not give the intended output.
+	ReasonDeltaOutputMismatch Reason = "DeltaOutputMismatch"
+)
+
+// Reasons for refusing a recovery that concern a proxy pod.
+const (
+	// ReasonPodStarting means that a pod that was just discovered, or is still starting, does not
+	// respond yet. It is only reported by the health endpoint.
+	ReasonPodStarting Reason = "PodStarting"
+	// ReasonPodUnreachable means that a pod does not respond, so its configuration is unknown.
+	ReasonPodUnreachable Reason = "PodUnreachable"
+	// ReasonPodUnverified means that a pod responded without having verified its files and HAProxy
+	// worker.
+	ReasonPodUnverified Reason = "PodUnverified"
+	// ReasonPodForeign means that a pod belongs to another template.
+	ReasonPodForeign Reason = "PodForeign"
+	// ReasonPodViolating means that a pod's agent reports an invariant violation.
+	ReasonPodViolating Reason = "PodViolating"
+	// ReasonPodDisowned means that an agent lost its state while its HAProxy worker may still be
+	// serving.
+	ReasonPodDisowned Reason = "PodDisowned"
+	// ReasonPodWorkerUnknown means that a pod's agent has no known HAProxy worker to prove which
+	// configuration is running.
+	ReasonPodWorkerUnknown Reason = "PodWorkerUnknown"
+	// ReasonPodContradictory means that the phase and the plan IDs reported by a pod contradict
+	// each other.
+	ReasonPodContradictory Reason = "PodContradictory"
+	// ReasonPodPending means that a pod has a pending reload.
+	ReasonPodPending Reason = "PodPending"
+	// ReasonPodOnAnotherPlan means that a configured pod runs an output other than the checkpoint.
+	ReasonPodOnAnotherPlan Reason = "PodOnAnotherPlan"
+	// ReasonPodFilesDiffer means that a configured pod's files differ from the checkpoint.
+	ReasonPodFilesDiffer Reason = "PodFilesDiffer"
+)
+
+// Reasons for refusing a recovery that arise while validating the checkpoint with HAProxy or
+// applying it to bootstrap pods (pods that have no configuration yet).
+const (
+	// ReasonGateRefused means that the controller's HAProxy binary rejects the checkpoint.
+	ReasonGateRefused Reason = "GateRefused"
+	// ReasonGateUnknown means that validation with the controller's HAProxy binary produced no
+	// result.
+	ReasonGateUnknown Reason = "GateUnknown"
+	// ReasonPodRejected means that HAProxy in a bootstrap pod rejected the checkpoint.
+	ReasonPodRejected Reason = "PodRejected"
+	// ReasonPodMoved means that a pod left the bootstrap phase just before the checkpoint was to
+	// be applied.
+	ReasonPodMoved Reason = "PodMoved"
+	// ReasonPodNotStarted means that applying the checkpoint failed for another reason, or that
+	// the result is unknown.
+	ReasonPodNotStarted Reason = "PodNotStarted"
+	// ReasonEpochOutranked means that a bootstrap pod has already seen a higher epoch.
+	ReasonEpochOutranked Reason = "EpochOutranked"
+)
+
+// Reasons that only a rehearsal (a dry run of recovery) reports. An actual recovery only deals
+// with pods that already exist.
+const (
+	// ReasonRecoverable means that a replacement pod would start.
+	ReasonRecoverable Reason = "Recoverable"
+	// ReasonHAProxyDiffers means that a replacement pod would start, but the pods run a different
+	// HAProxy version than the one that validates outputs.
+	ReasonHAProxyDiffers Reason = "HAProxyDiffers"
+	// ReasonReplicaFailure means that the last attempt to create a pod was rejected.
+	ReasonReplicaFailure Reason = "ReplicaFailure"
+	// ReasonQuotaExceeded means that a ResourceQuota does not allow another pod.
+	ReasonQuotaExceeded Reason = "QuotaExceeded"
+)
+
+// Reasons for RetainedCheckpoint and DeploymentIntent conditions that are True.
+const (
+	ReasonPromoted         Reason = "Promoted"
+	ReasonReceiptStored    Reason = "ReceiptStored"
+	ReasonIntended         Reason = "Intended"
+	ReasonIntentRead       Reason = "IntentRead"
+	ReasonLeaderRecorded   Reason = "LeaderRecorded"
+	ReasonCheckpointStored Reason = "CheckpointStored"
+	ReasonRecovering       Reason = "Recovering"
+	// ReasonStandalone means that leader election is disabled, so only the claim in the intent
+	// provides fencing.
+	ReasonStandalone Reason = "Standalone"
+	// ReasonLoadable means that the running HAPTIC release uses the same set ID form as the
+	// checkpoint.
+	ReasonLoadable Reason = "Loadable"
+	// ReasonOwnController means that Holdfast wrote the checkpoint. Holdfast loads every set ID
+	// form.
+	ReasonOwnController Reason = "OwnController"
+)
+
+// Reasons for RetainedCheckpoint conditions that are not True.
+const (
+	// ReasonUnpromoted means that no pointer names the checkpoint.
+	ReasonUnpromoted Reason = "Unpromoted"
+	// ReasonOrdinaryOutputMissing means that the template's ordinary (non-checkpoint) HAProxyCfg,
+	// which holds the pointers, does not exist.
+	ReasonOrdinaryOutputMissing Reason = "OrdinaryOutputMissing"
+	// ReasonPlanUnreadable means that the checkpoint's plan cannot be decoded, so it cannot be
+	// compared with receipts or the intent.
+	ReasonPlanUnreadable Reason = "PlanUnreadable"
+	// ReasonTemplateMissing means that the checkpoint's template does not exist.
+	ReasonTemplateMissing Reason = "TemplateMissing"
+	// ReasonIntentNamesAnotherOutput means that the checkpoint is not the intended output.
+	ReasonIntentNamesAnotherOutput Reason = "IntentNamesAnotherOutput"
+	// ReasonPointerRefused means that another promoted checkpoint is damaged or unacknowledged.
+	// HAPTIC then loads no checkpoint at all.
+	ReasonPointerRefused Reason = "PointerRefused"
+	// ReasonFormsDiffer means that the promoted checkpoints use different set ID forms, so no
+	// single HAPTIC release loads them.
+	ReasonFormsDiffer Reason = "FormsDiffer"
+	// ReasonWrittenByAnotherRelease means that the running HAPTIC release does not support the
+	// checkpoint's set ID form.
+	ReasonWrittenByAnotherRelease Reason = "WrittenByAnotherRelease"
+	// ReasonReleaseUnknown means that the running HAPTIC release cannot be determined because it
+	// has not written an output yet.
+	ReasonReleaseUnknown Reason = "ReleaseUnknown"
+	// Recoverable is False with one of these reasons if the corresponding condition is not True.
+	ReasonNotPromoted     Reason = "NotPromoted"
+	ReasonNotVerified     Reason = "NotVerified"
+	ReasonNotAcknowledged Reason = "NotAcknowledged"
+	ReasonNotIntended     Reason = "NotIntended"
+	ReasonNotLoadable     Reason = "NotLoadable"
+	ReasonNotCheckpointed Reason = "NotCheckpointed"
+)
+
+// Reasons for DeploymentIntent conditions that report a problem or are not True.
+const (
+	// ReasonLeasesDisagree means that the two Leases hold different intents.
+	ReasonLeasesDisagree Reason = "LeasesDisagree"
+	// ReasonOtherLeaseUnreadable means that the intent on the Lease that is not authoritative
+	// cannot be parsed.
+	ReasonOtherLeaseUnreadable Reason = "OtherLeaseUnreadable"
+	// ReasonNoLeader means that the leader-election Lease has no holder or has expired.
+	ReasonNoLeader Reason = "NoLeader"
+	// ReasonTermRefused means that controllers are running but report that they cannot start a
+	// term.
+	ReasonTermRefused Reason = "TermRefused"
+	// ReasonOtherLeader means that the current leader did not write the intent.
+	ReasonOtherLeader Reason = "OtherLeader"
+	// ReasonEpochUnreadable means that the epoch on the leader-election Lease cannot be read.
+	ReasonEpochUnreadable Reason = "EpochUnreadable"
+	// ReasonNotRehearsed means that no rehearsal is recorded for the current output and term.
+	ReasonNotRehearsed Reason = "NotRehearsed"
+	// ReasonNotActive means that the leader has not recorded an active recovery.
+	ReasonNotActive Reason = "NotActive"
+	// ReasonNotRecorded means that the controller does not record whether a recovery is active.
+	ReasonNotRecorded Reason = "NotRecorded"
+)
+
+// Reasons of the CanaryPassed condition of a DeploymentIntent.
+const (
+	// ReasonCanaryRunning means that one pod is testing a new template revision.
+	ReasonCanaryRunning Reason = "Running"
+	// ReasonCanaryFailed means that the newest template revision is rejected.
+	ReasonCanaryFailed Reason = "CanaryFailed"
+)
+
+// Reasons of the UsingLastKnownGood condition of a DeploymentIntent.
+const (
+	// ReasonUsingLastKnownGood means that the intended output uses an earlier revision of an input.
+	ReasonUsingLastKnownGood Reason = "UsingLastKnownGood"
+	// ReasonNewestInputs means that the intended output uses no earlier revision.
+	ReasonNewestInputs Reason = "NewestInputs"
+)

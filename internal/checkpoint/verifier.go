@@ -1,0 +1,204 @@
+package checkpoint
+
+import (
+	"slices"
+	"strings"
+)
+
+// VerifyInput holds everything that VerifySummary needs.
+type VerifyInput struct {
+	Template   Template
+	Checkpoint *CheckpointSummary
+	// Child looks up a referenced object in the checkpoint's namespace.
+	Child func(kind, name string) (*ChildSummary, Presence)
+	// Pointer is the pointer to the checkpoint, or nil if the checkpoint is not promoted.
+	Pointer *Pointer
+	// ContentChecksum returns the cached result of StreamContentChecksum for the content with this
+	// evidence. If it is nil or has no result, the verdict is Unknown at best.
+	ContentChecksum func(evidence string) (checksum string, known bool)
+}
+
+// verifier holds the state of one verification.
+type verifier struct {
+	VerifyInput
+	// Verdict is the result so far.
+	Verdict
+	// leadingFindings are reported before the findings of the artifacts, and trailingFindings
+	// after them. A modified payload thus reports the modification first, and the resulting name
+	// mismatch last.
+	leadingFindings, trailingFindings findings
+	rows                              []artifactRow
+	// partDamaged is true if the configuration, the plan or an artifact failed its own checks. The
+	// digests over all parts must then differ too, so they are not compared.
+	partDamaged bool
+}
+
+// VerifySummary computes the verdict for one checkpoint from summaries. It reports all findings
+// except redundant ones: if one part is damaged, it omits the inevitable mismatches of the
+// evidence, set ID and content checksum.
+func VerifySummary(in VerifyInput) Verdict {
+	return (&verifier{VerifyInput: in}).run()
+}
+
+func (v *verifier) run() Verdict {
+	summary := v.Checkpoint
+	v.Verdict = Verdict{Checksum: summary.Checksum, ConfigurationPath: summary.Path, Configuration: summary.Configuration, PlanID: summary.PlanID}
+	v.leadingFindings = findings{object: summary.object, list: slices.Clone(summary.list)}
+	v.trailingFindings.object = summary.object
+	v.partDamaged = worstState(summary.list) == Damaged
+	v.checkReferences()
+	v.checkArtifacts()
+	v.checkAggregates()
+	v.checkBlobs()
+	if slices.ContainsFunc(summary.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() }) {
+		v.trailingFindings.note(ReasonSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
+	}
+	v.checkIdentity()
+	v.checkReceipt()
+
+	v.Findings, v.Artifacts = v.leadingFindings.list, slices.Grow(v.Artifacts, len(v.rows))
+	for i := range v.rows {
+		v.Findings = append(v.Findings, v.rows[i].list...)
+		v.Artifacts = append(v.Artifacts, v.rows[i].verdict())
+	}
+	v.Findings = append(v.Findings, v.trailingFindings.list...)
+	v.State, v.Reason, v.Message = primaryFinding(v.Findings)
+	return v.Verdict
+}
+
+// checkAggregates checks the total size and the digests that cover several parts: evidence, set ID
+// and content checksum. It skips the digests if any part could not be read.
+func (v *verifier) checkAggregates() {
+	summary := v.Checkpoint
+	sums, size, complete := v.sums()
+	if size > MaxTotalBytes {
+		v.trailingFindings.damaged(ReasonTooLarge, "the configuration and artifacts total %d bytes, which exceeds the limit of %d", size, MaxTotalBytes)
+	}
+	if !complete {
+		return
+	}
+	v.Evidence = Evidence(*summary.Configuration, summary.planJSON, sums)
+	switch {
+	case v.partDamaged:
+	case summary.StoredEvidence != "" && summary.StoredEvidence != v.Evidence:
+		v.trailingFindings.mismatch(ReasonEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
+	default:
+		v.detectSetIDForm()
+		v.checkContentChecksum()
+	}
+}
+
+// sums returns the sums of the artifacts in canonical order, the total size including the
+// configuration, and whether every part could be read.
+func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
+	sums = make([]ArtifactSum, 0, len(v.rows))
+	complete = v.Checkpoint.planReadable && v.Configuration != nil
+	if v.Configuration != nil {
+		size = v.Configuration.Size
+	}
+	for i := range v.rows {
+		row := &v.rows[i]
+		known := row.child != nil && row.child.Sum != nil
+		if known {
+			size += row.child.Sum.Size
+		}
+		switch {
+		case !row.declared:
+		case !known:
+			complete = false
+		case row.Family.IsSealed():
+			sums = append(sums, ArtifactSum{Descriptor: row.Descriptor, Sum: NewSum([]byte(row.Seal))})
+		default:
+			sums = append(sums, ArtifactSum{Descriptor: row.Descriptor, Sum: *row.child.Sum})
+		}
+	}
+	return sums, size, complete
+}
+
+// detectSetIDForm finds the form in which the files produce the stored set ID. If there is none,
+// either a newer release wrote the set ID or it was modified. No known HAPTIC release loads such a
+// checkpoint.
+func (v *verifier) detectSetIDForm() {
+	refs := v.Checkpoint.References
+	if refs == nil || len(refs.Unsupported) > 0 || !strings.HasPrefix(refs.SetID, setIDPrefix) {
+		return
+	}
+	checksums := make([]string, 0, len(v.rows))
+	for i := range v.rows {
+		if row := &v.rows[i]; row.declared {
+			checksums = append(checksums, row.child.fileChecksum())
+		}
+	}
+	v.SetIDs = newFileSet(v.Checkpoint.Descriptors, checksums).ids()
+	if v.SetIDForm = v.SetIDs[refs.SetID]; v.SetIDForm == 0 && refs.SetID == v.Checkpoint.SetIDAnnotation {
+		v.trailingFindings.unknown(ReasonUnsupportedSetID,
+			"status.auxiliaryFiles.setID: %s does not match the files in any known form; it was modified or written by a newer release", quote(refs.SetID))
+	}
+}
+
+func (v *verifier) checkContentChecksum() {
+	checksum, known := "", false
+	if v.ContentChecksum != nil {
+		checksum, known = v.ContentChecksum(v.Evidence)
+	}
+	switch {
+	case !known:
+		v.trailingFindings.unknown(ReasonVerifying, "spec.checksum: the content checksum has not been computed yet")
+	case checksum != v.Checksum:
+		v.trailingFindings.mismatch(ReasonContentChecksumMismatch, "spec.checksum", v.Checksum, checksum)
+	}
+}
+
+// checkIdentity checks the name, pointer, owner, deletion state and labels of the checkpoint.
+func (v *verifier) checkIdentity() {
+	summary, t := v.Checkpoint, v.Template
+	if summary.nameDigest != "" {
+		if name := checkpointNameFor(t.Name, summary.nameDigest); name != summary.Name {
+			v.trailingFindings.mismatch(ReasonNameMismatch, "metadata.name", name, summary.Name)
+		}
+	}
+	if p := v.Pointer; p != nil {
+		if p.Name != summary.Name {
+			v.trailingFindings.mismatch(ReasonPointerMismatch, "name in the pointer", summary.Name, p.Name)
+		}
+		if p.UID == "" || p.UID != summary.UID {
+			v.trailingFindings.mismatch(ReasonPointerMismatch, "uid in the pointer", summary.UID, p.UID)
+		}
+		if p.Checksum != summary.Checksum {
+			v.trailingFindings.mismatch(ReasonPointerMismatch, "checksum in the pointer", summary.Checksum, p.Checksum)
+		}
+	}
+	if problem := t.OwnerProblem(summary.controller(), summary.Namespace); problem != "" {
+		v.trailingFindings.damaged(ReasonOwnerMismatch, "%s", problem)
+	}
+	if summary.Terminating {
+		v.trailingFindings.damaged(ReasonTerminating, "the object is being deleted")
+	}
+	if summary.TemplateLabel != t.Name && summary.TemplateLabel != LabelValue(t.Name) {
+		v.trailingFindings.note(ReasonLabelMismatch, "label template-config: expected %s, found %s", quote(t.Name), quote(summary.TemplateLabel))
+	}
+	if summary.RetainedFor != t.UID {
+		v.trailingFindings.note(ReasonLabelMismatch, "label retained-for: expected %s, found %s", quote(t.UID), quote(summary.RetainedFor))
+	}
+}
+
+// checkReceipt looks for a receipt. A missing receipt is only a note, because whether the data is
+// intact is independent of whether a worker ran it.
+func (v *verifier) checkReceipt() {
+	entries := v.Checkpoint.Receipts
+	for i := range entries {
+		if entries[i].Confirms(v.Checksum, v.PlanID) {
+			v.Receipt, v.Acknowledged = &entries[i], true
+			return
+		}
+	}
+	switch len(entries) {
+	case 0:
+		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods is empty")
+	case 1:
+		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods: the entry of pod %s is not a valid receipt: %s",
+			quote(entries[0].PodName), entries[0].whyNotReceipt(v.Checksum, v.PlanID))
+	default:
+		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods: none of the %d entries is a valid receipt", len(entries))
+	}
+}

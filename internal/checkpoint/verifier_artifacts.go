@@ -1,0 +1,203 @@
+package checkpoint
+
+import "slices"
+
+// artifactKey is a map key made of a family, or a group of families, and a path or name.
+type artifactKey struct {
+	group Family
+	path  string
+}
+
+// validateArtifacts matches the declared artifacts with the referenced children and checks each pair.
+// Afterwards v.rows has one row per artifact in canonical order, followed by one row per child
+// that matches no artifact.
+func (v *verifier) checkArtifacts() {
+	summary := v.Checkpoint
+	if len(summary.Descriptors) == 0 && !summary.planReadable {
+		// The payload's artifact list could not be decoded, so take each file's family, name and
+		// path from the object that stores it.
+		for i := range v.rows {
+			v.rows[i].describeFromChild()
+		}
+		return
+	}
+	matched, taken := v.matchChildren()
+	rows := make([]artifactRow, 0, len(summary.Descriptors))
+	for d, i := range matched {
+		row := artifactRow{findings: findings{object: summary.object}}
+		if i >= 0 {
+			row = v.rows[i]
+		}
+		row.Descriptor, row.declared = summary.Descriptors[d], true
+		v.checkArtifact(&row)
+		v.partDamaged = v.partDamaged || row.hasContentDamage()
+		rows = append(rows, row)
+	}
+	for i, row := range v.rows {
+		if !taken[i] {
+			row.describeFromChild()
+			v.reportUndeclaredChild(&row)
+			rows = append(rows, row)
+		}
+	}
+	v.rows = rows
+}
+
+// describeFromChild sets the file's family, name and path from the object that stores it. It is
+// used when the payload does not declare the file.
+func (row *artifactRow) describeFromChild() {
+	if row.child == nil {
+		row.Family = row.ref.List
+		return
+	}
+	row.Descriptor = Descriptor{Family: row.child.family(), Name: row.child.fileName(), Path: row.child.path()}
+}
+
+// hasContentDamage reports whether the file has damage other than a wrong owner or a pending
+// deletion.
+func (row *artifactRow) hasContentDamage() bool {
+	return slices.ContainsFunc(row.list, func(f Finding) bool {
+		return f.State == Damaged && f.Reason != ReasonOwnerMismatch && f.Reason != ReasonTerminating
+	})
+}
+
+// matchChildren returns, for each descriptor, the index of the row whose child has the same path,
+// or -1. It prefers a child of the same family over one that is only in the same reference list.
+// taken marks the rows that were matched.
+func (v *verifier) matchChildren() (matched []int, taken []bool) {
+	descriptors := v.Checkpoint.Descriptors
+	matched, taken = slices.Repeat([]int{-1}, len(descriptors)), make([]bool, len(v.rows))
+	for _, group := range []func(Family) Family{func(summary Family) Family { return summary }, Family.ReferenceList} {
+		byPath := make(map[artifactKey]int, len(v.rows))
+		for i, row := range slices.Backward(v.rows) {
+			if row.child != nil && !taken[i] {
+				byPath[artifactKey{group(row.child.family()), row.child.path()}] = i
+			}
+		}
+		for d, descriptor := range descriptors {
+			key := artifactKey{group(descriptor.Family), descriptor.Path}
+			if i, ok := byPath[key]; ok && matched[d] < 0 {
+				matched[d], taken[i] = i, true
+				delete(byPath, key)
+			}
+		}
+		if !slices.Contains(matched, -1) {
+			return matched, taken
+		}
+	}
+	// If a reference list has as many unmatched children as unmatched artifacts, pair them in
+	// order, since both are sorted the same way. A child that is missing or has a wrong path is
+	// then reported on the artifact that it should store.
+	unmatched := make(map[Family][]int)
+	for d, i := range matched {
+		if i < 0 {
+			list := descriptors[d].Family.ReferenceList()
+			unmatched[list] = append(unmatched[list], d)
+		}
+	}
+	for list, artifacts := range unmatched {
+		var objects []int
+		for i := range v.rows {
+			if !taken[i] && v.rows[i].ref.List == list {
+				objects = append(objects, i)
+			}
+		}
+		if len(artifacts) != len(objects) {
+			continue
+		}
+		slices.SortStableFunc(artifacts, func(a, b int) int { return compareChecksumOrder(descriptors[a], descriptors[b]) })
+		for n, d := range artifacts {
+			matched[d], taken[objects[n]] = objects[n], true
+		}
+	}
+	return matched, taken
+}
+
+// checkArtifact checks a declared artifact against its child and the plan.
+func (v *verifier) checkArtifact(row *artifactRow) {
+	d, child := row.Descriptor, row.child
+	if !d.Family.Valid() {
+		row.unknown(ReasonUnsupportedFamily, "artifact %s has an unknown family, probably from a newer release", quote(d.Path))
+		return
+	}
+	if child == nil {
+		v.reportMissingChild(row)
+		return
+	}
+	if child.path() != d.Path && child.path() != "" {
+		reason := ReasonPathMismatch
+		if v.hasDuplicateChild(child) {
+			reason = ReasonDuplicateArtifact
+		}
+		row.mismatch(reason, "path", d.Path, child.path())
+	}
+	if child.family() != d.Family && child.family().ReferenceList() == row.ref.List {
+		row.mismatch(ReasonFamilyMismatch, "family", d.Family.String(), child.family().String())
+	}
+	if d.Family.IsSealed() && child.family().IsSealed() {
+		if seal := sealPrefix + d.Seal; child.Checksum != seal && child.Checksum != sealPrefix {
+			row.mismatch(ReasonSealMismatch, "seal", seal, child.Checksum)
+		}
+		if reads := child.attrs.Value().haproxyReads; reads != d.ReloadOnChange && child.family() == d.Family {
+			row.mismatch(ReasonReloadFlagMismatch, "label marks the file as read by HAProxy", d.ReloadOnChange, reads)
+		}
+	}
+	if d.Family.NamedByFile() && child.fileName() != d.Name {
+		row.mismatch(ReasonFileNameMismatch, "spec.fileName", d.Name, child.fileName())
+	}
+	if file, ok := v.Checkpoint.planFileAt(d.RuntimePath); ok && child.Sum != nil {
+		row.checkContent(file)
+	}
+}
+
+// reportMissingChild reports an artifact without a child. If the row has a reference, lookUpChild
+// has already reported the cause. The state is Unknown if the references are not committed yet, or
+// if an unknown reference list could hold the child.
+func (v *verifier) reportMissingChild(row *artifactRow) {
+	refs := v.Checkpoint.References
+	switch {
+	case row.ref != nil:
+	case refs == nil:
+		row.unknown(ReasonUncommitted, "artifact %s: the references have not been committed yet", quote(row.Path))
+	case len(refs.Unsupported) > 0:
+		row.unknown(ReasonUnsupportedFamily, "artifact %s of family %s: its object may be in an unknown reference list from a newer release",
+			quote(row.Path), row.Family)
+	default:
+		row.damaged(ReasonArtifactMissing, "artifact %s of family %s: no referenced object stores it", quote(row.Path), row.Family)
+	}
+}
+
+// checkContent compares the child's content with its plan entry.
+func (row *artifactRow) checkContent(file planFile) {
+	switch child := row.child; {
+	case row.Family.IsSealed():
+		if file.size != child.Sum.Size {
+			row.damaged(ReasonPlanDigestMismatch, "content: size does not match the plan")
+		}
+	case !row.checkPlanFile("content", file, child.Sum):
+	case row.Family == Map && child.family() == Map && file.entries != 0 && file.entries != child.entries:
+		row.damaged(ReasonMapEntriesMismatch, "content: map entries do not match the plan")
+	}
+}
+
+// hasDuplicateChild reports whether another referenced child has the same family and path.
+func (v *verifier) hasDuplicateChild(child *ChildSummary) bool {
+	return slices.ContainsFunc(v.rows, func(row artifactRow) bool {
+		return row.child != nil && row.child != child && row.child.path() == child.path() && row.child.family() == child.family()
+	})
+}
+
+// reportUndeclaredChild reports a child that matches no artifact. The state is Unknown if an
+// artifact of an unknown family has the child's path.
+func (v *verifier) reportUndeclaredChild(row *artifactRow) {
+	child := row.child
+	switch {
+	case child == nil:
+	case v.hasDuplicateChild(child):
+		row.damaged(ReasonDuplicateArtifact, "path: another referenced object also stores %s", quote(child.path()))
+	case slices.ContainsFunc(v.Checkpoint.Descriptors, func(d Descriptor) bool { return !d.Family.Valid() && d.Path == child.path() }):
+		row.unknown(ReasonUnsupportedFamily, "the object stores an artifact of an unknown family, probably from a newer release")
+	default:
+		row.damaged(ReasonUndeclaredChild, "no artifact is declared with path %s", quote(child.path()))
+	}
+}

@@ -1,0 +1,199 @@
+package checkpoint
+
+import (
+	"slices"
+	"strings"
+)
+
+// artifactRow becomes one entry of Verdict.Artifacts. It normally has both a declared artifact and
+// a referenced child, but either can be missing.
+type artifactRow struct {
+	Descriptor
+	declared bool
+	// ref is nil if there is no reference. child is also nil if the referenced object is not
+	// available.
+	ref   *Reference
+	child *ChildSummary
+	// shared is true if the template owns the child or should own it. That applies to every child
+	// that is not marked as belonging to a single checkpoint.
+	shared bool
+	// findings name the child, or the checkpoint if there is no reference.
+	findings
+}
+
+func (row *artifactRow) verdict() ArtifactVerdict {
+	v := ArtifactVerdict{Descriptor: row.Descriptor, Shared: row.shared}
+	v.State, v.Reason, v.Message = primaryFinding(row.list)
+	if row.ref != nil {
+		v.Kind, v.Object = row.ref.Kind, row.ref.Name
+	}
+	if row.child != nil {
+		v.UID = row.child.UID
+		switch {
+		case row.child.Sum == nil:
+		case row.child.family().IsSealed():
+			v.Checksum = row.child.Checksum
+		default:
+			v.Size, v.Checksum = new(row.child.Sum.Size), row.child.fileChecksum()
+		}
+	}
+	return v
+}
+
+// checkReferences validates the reference lists and looks up each child once. It adds a row for
+// each valid reference. validateArtifacts later matches the rows with artifacts.
+func (v *verifier) checkReferences() {
+	refs := v.Checkpoint.References
+	if refs == nil {
+		if v.Pointer == nil {
+			v.leadingFindings.unknown(ReasonUncommitted, "status.auxiliaryFiles is absent: publication is in progress or was interrupted")
+		} else {
+			v.leadingFindings.damaged(ReasonReferencesMissing, "status.auxiliaryFiles is absent although the checkpoint is promoted")
+		}
+		return
+	}
+	v.checkSetIDAnnotation(refs)
+	for _, list := range refs.Unsupported {
+		v.leadingFindings.unknown(ReasonUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
+	}
+	if len(refs.Lists) > MaxFiles {
+		v.leadingFindings.damaged(ReasonTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
+	}
+	seen := make(map[objectName]bool, len(refs.Lists))
+	v.rows = make([]artifactRow, 0, len(refs.Lists))
+	for i := range refs.Lists[:min(len(refs.Lists), MaxFiles)] {
+		ref := &refs.Lists[i]
+		object := objectName{ref.Kind, ref.Name}
+		if v.checkReference(ref, object, seen[object]) {
+			seen[object] = true
+			row := artifactRow{ref: ref, findings: findings{object: object}}
+			v.lookUpChild(&row)
+			v.rows = append(v.rows, row)
+		}
+	}
+}
+
+// checkSetIDAnnotation compares the set ID annotation with the set ID in the status. Before
+// promotion, a difference only means that the references are not committed yet.
+func (v *verifier) checkSetIDAnnotation(refs *References) {
+	annotated := v.Checkpoint.SetIDAnnotation
+	switch {
+	case refs.SetID != annotated && v.Pointer == nil:
+		v.leadingFindings.unknown(ReasonUncommitted, "status.auxiliaryFiles.setID: expected %s from the annotation, found %s", quote(annotated), quote(refs.SetID))
+	case refs.SetID != annotated:
+		v.leadingFindings.mismatch(ReasonSetIDMismatch, "status.auxiliaryFiles.setID compared with the annotation", annotated, refs.SetID)
+	case !strings.HasPrefix(refs.SetID, setIDPrefix):
+		v.leadingFindings.unknown(ReasonUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(refs.SetID))
+	}
+}
+
+// checkReference validates a reference and reports whether its child should be looked up. It
+// returns false for a duplicate, whose child was already looked up.
+func (v *verifier) checkReference(ref *Reference, named objectName, repeated bool) bool {
+	switch {
+	case ref.Name == "":
+		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: a %s reference has no name", ref.List)
+	case ref.Kind != ref.List.Kind():
+		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected kind %s, found %s",
+			named, quote(ref.List.Kind()), quote(ref.Kind))
+	case ref.Namespace != v.Checkpoint.Namespace:
+		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected namespace %s, found %s",
+			named, quote(v.Checkpoint.Namespace), quote(ref.Namespace))
+	case repeated:
+		v.leadingFindings.damaged(ReasonDuplicateReference, "status.auxiliaryFiles: %s is referenced twice", named)
+	default:
+		return true
+	}
+	return false
+}
+
+// lookUpChild fetches the referenced child and runs the checks that do not need its artifact.
+func (v *verifier) lookUpChild(row *artifactRow) {
+	child, presence := v.Child(row.ref.Kind, row.ref.Name)
+	reason, message := presence.Reason()
+	switch presence {
+	case Present:
+		row.child = child
+		v.checkChild(row)
+	case Missing:
+		row.damaged(reason, "%s", message)
+	default:
+		row.unknown(reason, "%s", message)
+	}
+}
+
+func (v *verifier) checkChild(row *artifactRow) {
+	child := row.child
+	row.list = slices.Clone(child.findings)
+	if child.family().ReferenceList() != row.ref.List {
+		row.damaged(ReasonFamilyMismatch, "the object stores family %s but is referenced in the list for family %s", child.family(), row.ref.List)
+	}
+	if child.Terminating {
+		row.damaged(ReasonTerminating, "the object is being deleted")
+	}
+	v.checkChildOwner(row)
+	v.checkChildName(row)
+}
+
+// checkChildOwner accepts the same two kinds of ownership as HAPTIC's loader:
+//   - A shared child has the template's UID in its retained-for label, and the template as its
+//     controller owner.
+//   - A child of a single checkpoint, as HAPTIC 0.5 wrote them, names the checkpoint in its
+//     runtime-config label and in any of its owner references.
+func (v *verifier) checkChildOwner(row *artifactRow) {
+	summary, attrs := v.Checkpoint, row.child.attrs.Value()
+	labelled := attrs.retainedFor == v.Template.UID
+	templateProblem := v.Template.OwnerProblem(attrs.owner, attrs.namespace)
+	if row.shared = labelled && templateProblem == ""; row.shared {
+		return
+	}
+	checkpointLabel, want := LabelValue(summary.Name), expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
+	owned := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool { return ownerProblem(o, attrs.namespace, want) == "" })
+	if owned && attrs.runtimeConfig == checkpointLabel {
+		return
+	}
+	// The child is invalid. Describe the problem in terms of the kind of ownership that it
+	// resembles most.
+	row.shared = labelled || attrs.runtimeConfig != checkpointLabel && attrs.owner.Kind != KindCfg
+	switch {
+	case row.shared && templateProblem != "":
+		row.damaged(ReasonOwnerMismatch, "%s", templateProblem)
+	case row.shared:
+		row.mismatch(ReasonChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
+	case !owned:
+		row.damaged(ReasonOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
+	default:
+		row.mismatch(ReasonChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)
+	}
+}
+
+// checkChildName verifies that the name ends with the content digest, followed by the suffix for
+// shared children or the checkpoint's own suffix. Holdfast 0.1 omitted the suffix for shared
+// children, which is accepted if the checkpoint has evidence.
+func (v *verifier) checkChildName(row *artifactRow) {
+	child := row.child
+	if child.Sum == nil || !child.family().Valid() || child.Checksum == sealPrefix {
+		return
+	}
+	tail := sharedSuffix
+	if at := strings.LastIndex(v.Checkpoint.Name, retainedInfix); at >= 0 && !row.shared {
+		tail = v.Checkpoint.Name[at:]
+	}
+	name, hasTail := strings.CutSuffix(child.Name, tail)
+	hasTail = hasTail || row.shared && v.Checkpoint.StoredEvidence != ""
+	suffix := func(checksum string) string {
+		return ContentSuffix(child.Kind(), child.path(), checksum, child.family().IsCA())
+	}
+	// Accept a name that matches either the declared or the computed checksum. A difference
+	// between the two has already been reported.
+	if hasTail && strings.HasSuffix(name, suffix(child.Checksum)) {
+		return
+	}
+	computed := child.Checksum
+	if !child.family().IsSealed() {
+		computed = child.fileChecksum()
+	}
+	if !hasTail || !strings.HasSuffix(name, suffix(computed)) {
+		row.damaged(ReasonChildNameMismatch, "metadata.name: expected suffix %s", quote(suffix(computed)+tail))
+	}
+}

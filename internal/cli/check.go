@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// apiServiceName is the name of the APIService that registers the aggregated API.
+const apiServiceName = "v1alpha1." + views.GroupName
+
+// Check verifies that the aggregated API is installed, reachable, permitted for this user and up
+// to date, and that it serves the namespace. It returns one line for each problem, with a suggested
+// fix. It requires no RBAC permissions, but gives more detail to users who can read the APIService.
+// It returns an error if the cluster cannot be queried.
+func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
+	add := func(what, why, fix string) {
+		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, printable(why), fix))
+	}
+
+	// Every authenticated user can read the discovery endpoints.
+	err = withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) error {
+		return c.client.Get().AbsPath("/apis/" + views.SchemeGroupVersion.String()).MaxRetries(aggregatedRetries).Do(ctx).Error()
+	})
+	var apiStatus apierrors.APIStatus
+	if err != nil && !errors.As(err, &apiStatus) && !errors.Is(err, errNoResponse) {
+		return nil, fmt.Errorf("querying discovery for the aggregated API: %w", err)
+	}
+	reachable := err == nil || !isUnavailable(err)
+	switch {
+	case apierrors.IsNotFound(err):
+		add("installed", "APIService "+apiServiceName+" does not exist; it is created once the API server is ready",
+			"apply the manifests, then run kubectl -n holdfast-system get pods")
+	case !reachable:
+		add("reachable", c.unavailableReason(ctx, err), "kubectl -n holdfast-system describe pods")
+	}
+
+	permitted, err := c.canListCheckpoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !permitted {
+		where, binding := "all namespaces", "clusterrolebinding retained-viewer"
+		if c.namespace != "" {
+			where, binding = "namespace "+c.namespace, "rolebinding retained-viewer -n "+c.namespace
+		}
+		add("permitted", "you cannot list "+checkpointViews+" in "+where,
+			"ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME")
+	}
+	if reachable && permitted {
+		switch err := c.ProbeAggregatedAPI(ctx); {
+		case errors.Is(err, ErrNotServed):
+			add("served", err.Error(), "ask an administrator to add it to --namespaces of holdfast-apiserver (the chart value namespaces)")
+		case err != nil:
+			add("current", err.Error(), "kubectl -n holdfast-system logs deployment/holdfast-apiserver")
+		}
+	}
+	return problems, nil
+}
+
+// unavailableReason explains why the aggregator cannot reach the API server. It uses the
+// APIService's Available condition if the user can read it, and requestErr otherwise.
+func (c *Cluster) unavailableReason(ctx context.Context, requestErr error) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var service unstructured.Unstructured
+	raw, err := c.client.Get().AbsPath("/apis/apiregistration.k8s.io/v1/apiservices/" + apiServiceName).Do(ctx).Raw()
+	if err == nil && json.Unmarshal(raw, &service.Object) == nil {
+		if available := meta.FindStatusCondition(inventory.StoredConditions(&service), "Available"); available != nil && available.Status != metav1.ConditionTrue {
+			return available.Reason + ": " + available.Message
+		}
+	}
+	return requestErr.Error()
+}
+
+func (c *Cluster) canListCheckpoints(ctx context.Context) (bool, error) {
+	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
+		ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "list", Group: views.GroupName, Resource: checkpointViews, Namespace: c.namespace},
+	}}
+	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) error {
+		return c.client.Post().AbsPath("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews").Body(review).Do(ctx).Into(review)
+	})
+	if err != nil {
+		return false, fmt.Errorf("creating a SelfSubjectAccessReview: %w", err)
+	}
+	return review.Status.Allowed, nil
+}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// The fake responses match those of a real aggregator. test/integration/aggregation runs the
+// command against one.
+func TestCheck_ReportsProblems(t *testing.T) {
+	const condition = `{"status":{"conditions":[{"type":"Available","status":"False","reason":"MissingEndpoints","message":"no addresses"}]}}`
+	tests := []struct {
+		name            string
+		kinds, list     int // HTTP status codes for discovery and for the list request
+		readsAPIService bool
+		forbidden       bool
+		want            []string
+	}{
+		{name: "healthy", kinds: 200, list: 200},
+		{name: "APIService is not installed", kinds: 404, list: 404, want: []string{"not installed: APIService"}},
+		{name: "API server is down", kinds: 503, list: 503, readsAPIService: true, want: []string{"not reachable: MissingEndpoints: no addresses; fix: "}},
+		{name: "API server is down and the APIService is forbidden", kinds: 503, list: 503, want: []string{"not reachable: injected error; fix: "}},
+		{name: "user has no list permission", kinds: 200, list: 403, forbidden: true, want: []string{"not permitted: you cannot list retainedcheckpoints in namespace edge; fix: "}},
+		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: ", "not permitted: "}},
+		{name: "API server has stale data", kinds: 200, list: 503, want: []string{"not current: injected error; fix: "}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			server := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				code, body := http.StatusForbidden, `{}`
+				switch {
+				case strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews"):
+					code, body = http.StatusCreated, fmt.Sprintf(`{"kind":"SelfSubjectAccessReview","apiVersion":"authorization.k8s.io/v1","status":{"allowed":%t}}`, !tc.forbidden)
+				case strings.Contains(r.URL.Path, "/apiservices/") && tc.readsAPIService:
+					code, body = http.StatusOK, condition
+				case strings.HasSuffix(r.URL.Path, views.SchemeGroupVersion.String()):
+					code = tc.kinds
+				case strings.HasSuffix(r.URL.Path, checkpointViews):
+					code = tc.list
+				}
+				if code >= http.StatusBadRequest {
+					body = fmt.Sprintf(`{"kind":"Status","apiVersion":"v1","status":"Failure","message":"injected error","code":%d,"reason":%q}`,
+						code, map[int]string{403: "Forbidden", 404: "NotFound", 503: "ServiceUnavailable"}[code])
+				}
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(code)
+				_, _ = fmt.Fprint(w, body)
+			})
+			got, err := clusterOf(t, server, "edge").Check(t.Context())
+			if err != nil || !slices.EqualFunc(got, tc.want, strings.HasPrefix) {
+				t.Errorf("Check() = %q, want %q; error %v", got, tc.want, err)
+			}
+		})
+	}
+}

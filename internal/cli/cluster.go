@@ -1,0 +1,293 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// pageSize limits one list response to about 150 MiB, at 1.5 MiB per object.
+	pageSize = 100
+	// Client-side rate limit. It is generous because each referenced file may need its own GET.
+	clientQPS, clientBurst = 50, 100
+)
+
+// resources lists the resources in the order they are read: first the stored objects that are
+// verified, then Pods and Events.
+var resources = slices.Concat(inventory.Resources, []inventory.Resource{
+	{Kind: KindPod, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("pods"), Example: &corev1.Pod{}},
+	{Kind: KindEvent, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("events"), Example: &corev1.Event{}},
+})
+
+func isPodOrEvent(kind string) bool { return kind == KindPod || kind == KindEvent }
+
+// resourceOf returns the resource for a kind, or nil if this package does not read the kind.
+func resourceOf(kind string) *inventory.Resource {
+	i := slices.IndexFunc(resources, func(r inventory.Resource) bool { return r.Kind == kind })
+	if i < 0 {
+		return nil
+	}
+	return &resources[i]
+}
+
+// Cluster reads stored objects and views from a live cluster.
+type Cluster struct {
+	client rest.Interface
+	// namespace is empty for all namespaces.
+	namespace string
+	// now is the API server's time at its most recent response. Lease expiry is evaluated against
+	// it, because the local clock may be skewed.
+	now atomic.Pointer[time.Time]
+	// coverage is the aggregated API's warning that a list omits the namespaces it does not serve.
+	// It is nil if there was no such warning.
+	coverage atomic.Pointer[string]
+}
+
+// dateRecorder is an http.RoundTripper that tracks the API server's clock.
+type dateRecorder struct {
+	*Cluster
+	next http.RoundTripper
+}
+
+// RoundTrip sends the request and records the Date header of the response.
+func (c dateRecorder) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := c.next.RoundTrip(request)
+	if err == nil {
+		if now, err := http.ParseTime(response.Header.Get("Date")); err == nil {
+			c.now.Store(&now)
+		}
+	}
+	return response, err
+}
+
+// NewCluster returns a Cluster that reads the given namespace, or all namespaces if it is empty.
+func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
+	config = rest.CopyConfig(config)
+	config.NegotiatedSerializer = scheme.Codecs.WithoutConversion()
+	config.QPS, config.Burst = clientQPS, clientBurst
+	c := &Cluster{namespace: namespace}
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateRecorder{c, next} })
+	client, err := rest.UnversionedRESTClientFor(config)
+	if err != nil {
+		return nil, fmt.Errorf("creating REST client: %w", err)
+	}
+	c.client = client
+	return c, nil
+}
+
+// Verify reads the stored objects from the cluster and verifies them. The report has a note for
+// each kind that the user has no permission to read.
+func (c *Cluster) Verify(ctx context.Context) (*Report, error) {
+	return c.verifyWithRetry(ctx, false, func(r *Report) bool { return r.Result() != ResultDamaged })
+}
+
+// verifyWithRetry reads and verifies the stored objects, and retries once if the report is not
+// acceptable. The lists are not a consistent snapshot: the controller may have published or
+// garbage collected a checkpoint between two of them.
+func (c *Cluster) verifyWithRetry(ctx context.Context, includePods bool, acceptable func(*Report) bool) (*Report, error) {
+	var report *Report
+	for range 2 {
+		in, err := c.read(ctx, includePods)
+		if err != nil {
+			return nil, err
+		}
+		if report, err = Verify(in); err != nil {
+			return nil, err
+		}
+		if acceptable(report) {
+			break
+		}
+	}
+	report.noteUnreadable(storedOmissions)
+	return report, nil
+}
+
+// templatesInAllNamespaces describes the templates of all namespaces, as a hint for a user who
+// chose the wrong one. It returns nil if they cannot be listed.
+func (c *Cluster) templatesInAllNamespaces(ctx context.Context) []string {
+	everywhere := &Cluster{client: c.client}
+	in := newInput(true)
+	if err := everywhere.readAll(ctx, in, resourceOf(v1alpha1.KindTemplateConfig)); err != nil {
+		return nil // the hint is optional
+	}
+	var found []string
+	for _, t := range objectsOf[*unstructured.Unstructured](in, "") {
+		found = append(found, fmt.Sprintf("%s/%s (-n %s)", t.GetNamespace(), t.GetName(), t.GetNamespace()))
+	}
+	return found
+}
+
+// read lists the stored objects. If includePods is true, it also lists Pods and Events.
+func (c *Cluster) read(ctx context.Context, includePods bool) (*Input, error) {
+	in := newInput(true)
+	in.includePods = includePods
+	for i := range resources {
+		resource := &resources[i]
+		if isPodOrEvent(resource.Kind) && !includePods {
+			continue
+		}
+		err := c.readAll(ctx, in, resource)
+		switch {
+		case err == nil, apierrors.IsNotFound(err):
+			// NotFound means that the CRD is not installed, so there are no objects.
+		case apierrors.IsForbidden(err) && resource.Kind != v1alpha1.KindCfg:
+			in.forbiddenKinds[resource.Kind] = true
+		case apierrors.IsForbidden(err):
+			return nil, fmt.Errorf("listing %s (requires the retained-auditor role): %w", resource.Resource, err)
+		default:
+			return nil, fmt.Errorf("listing %s: %w", resource.Resource, err)
+		}
+	}
+	if now := c.now.Load(); now != nil {
+		in.now = *now
+	}
+	if err := c.findReplacedFiles(ctx, in); err != nil {
+		return nil, err
+	}
+	return in, c.readReferenced(ctx, in)
+}
+
+// readAll adds all objects of one resource to the input.
+func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Resource) error {
+	options := resource.AddSelectors(c.namespace, metav1.ListOptions{Limit: pageSize})
+	if resource.Kind == KindEvent {
+		options.FieldSelector = fields.OneTermEqualSelector("involvedObject.kind", v1alpha1.KindTemplateConfig).String()
+	}
+	items, err := c.list(ctx, resource.GroupVersion(), resource.Resource, options)
+	for _, item := range items {
+		if err == nil {
+			err = in.readValue(item, metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}, "the cluster", 0)
+		}
+	}
+	return err
+}
+
+// list returns all items of a resource, following pagination.
+func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions) (items []json.RawMessage, err error) {
+	for budget := newInputBudget(); ; {
+		raw, err := c.listPage(ctx, version, resource, &options)
+		if apierrors.IsResourceExpired(err) && options.Continue != "" {
+			// The continue token expired. Start over without pagination.
+			options.Continue, options.Limit, items = "", 0, nil
+			continue
+		}
+		if err == nil {
+			err = budget.consume(len(raw))
+		}
+		if err != nil {
+			return nil, err
+		}
+		var page struct {
+			Metadata metav1.ListMeta   `json:"metadata"`
+			Items    []json.RawMessage `json:"items"`
+		}
+		if err := json.Unmarshal(raw, &page); err != nil {
+			return nil, fmt.Errorf("decoding the list of %s: %w", resource, decodeError(err))
+		}
+		items = append(items, page.Items...)
+		if options.Continue = page.Metadata.Continue; options.Continue == "" {
+			return items, nil
+		}
+	}
+}
+
+// listPage returns one page of a list. It returns ErrNotServed if the aggregated API warns that it
+// does not serve the namespace, because the empty list then says nothing about what is stored.
+func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, resource string, options *metav1.ListOptions) ([]byte, error) {
+	request := c.request(version, c.namespace, resource).SpecificallyVersionedParams(options, scheme.ParameterCodec, corev1.SchemeGroupVersion)
+	if version == views.SchemeGroupVersion {
+		request.MaxRetries(aggregatedRetries)
+	}
+	result := request.Do(ctx)
+	for _, warning := range result.Warnings() {
+		switch {
+		case strings.Contains(warning.Text, notServedWarning):
+			return nil, fmt.Errorf("%w %s", ErrNotServed, c.namespace)
+		case strings.HasPrefix(warning.Text, coverageWarning):
+			c.coverage.Store(&warning.Text)
+		}
+	}
+	return bodyOf(result)
+}
+
+// readReferenced fetches referenced files that the lists did not return. This covers Secrets that
+// lost their label, and users who have get permission but no list permission.
+//
+// After one denied request, the other files of that kind and namespace count as forbidden too.
+// Their names contain a hash, so roles do not grant them one by one, and a request for each would
+// fill the audit log with denied reads of Secrets.
+func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
+	denied := map[objectKey]bool{}
+	for _, cfg := range objectsOf[*v1alpha1.HAProxyCfg](in, "") {
+		if !convert.IsCheckpoint(cfg) {
+			continue
+		}
+		for _, id := range referencesOf(cfg) {
+			scope := objectKey{kind: id.kind, namespace: id.namespace}
+			if denied[scope] && in.objects[id] == nil {
+				in.forbiddenObjects[id] = true
+			}
+			if err := c.readFile(ctx, in, id); err != nil {
+				return err
+			}
+			denied[scope] = denied[scope] || in.forbiddenObjects[id]
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) readFile(ctx context.Context, in *Input, id objectKey) error {
+	resource := resourceOf(id.kind)
+	if resource == nil || !resource.StoresFiles() || in.objects[id] != nil || in.forbiddenObjects[id] || !isSafeName(id.name) {
+		return nil // an invalid reference is reported later, by verification
+	}
+	raw, err := bodyOf(c.request(resource.GroupVersion(), id.namespace, resource.Resource).Name(id.name).Do(ctx))
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil
+	case apierrors.IsForbidden(err):
+		in.forbiddenObjects[id] = true
+		return nil
+	case err != nil:
+		return fmt.Errorf("reading %s %s: %w", resource.Resource, id.name, err)
+	}
+	return in.readJSON(raw, "the cluster")
+}
+
+// request builds a GET request for a resource. An empty namespace means all namespaces.
+func (c *Cluster) request(version schema.GroupVersion, namespace, resource string) *rest.Request {
+	prefix := "/apis/" + version.String()
+	if version.Group == "" {
+		prefix = "/api/" + version.Version
+	}
+	return c.client.Get().AbsPath(prefix).NamespaceIfScoped(namespace, namespace != "").Resource(resource)
+}
+
+// bodyOf returns the body of a successful response.
+func bodyOf(result rest.Result) ([]byte, error) {
+	// Check Error first: unlike Raw, it includes the server's status message.
+	if err := result.Error(); err != nil {
+		return nil, err
+	}
+	return result.Raw()
+}

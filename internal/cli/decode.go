@@ -1,0 +1,218 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	kjson "sigs.k8s.io/json"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Kinds that are read for the status, but not verified.
+const (
+	KindPod   = "Pod"
+	KindEvent = "Event"
+)
+
+// maxLists limits the nesting depth of Lists.
+const maxLists = 4
+
+// readObjects reads a stream of YAML or JSON documents. source names the stream in errors.
+func (in *Input) readObjects(stream io.Reader, source string) error {
+	return eachDocument(stream, func(number int, document []byte) error {
+		where := source
+		if number > 1 {
+			where = fmt.Sprintf("%s, document %d", source, number)
+		}
+		if err := in.budget.entries.charge(1); err != nil {
+			return err
+		}
+		raw, err := toJSON(document, &in.budget)
+		if err != nil {
+			err = fmt.Errorf("%s %w", where, err)
+		} else {
+			err = in.readJSON(raw, where)
+		}
+		if err != nil && in.lenient && !errors.Is(err, errTooLarge) && isUnrelated(document) {
+			in.Ignored++ // for example a Helm template, a CI pipeline, or another application's encrypted Secret
+			return nil
+		}
+		return err
+	})
+}
+
+// readJSON reads a sequence of JSON values.
+func (in *Input) readJSON(raw []byte, where string) error {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	for {
+		var value json.RawMessage
+		err := decoder.Decode(&value)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("%s is not valid JSON: %w", where, decodeError(err))
+		}
+		if err := in.readValue(value, metav1.TypeMeta{}, where, 0); err != nil {
+			return err
+		}
+	}
+}
+
+// readValue reads an object or a List. implied is the type of items in a typed List, which can
+// omit apiVersion and kind.
+func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where string, depth int) error {
+	if err := in.budget.entries.charge(1); err != nil {
+		return err
+	}
+	var head struct {
+		metav1.TypeMeta `json:",inline"`
+		Items           json.RawMessage `json:"items"`
+		Metadata        struct {
+			Continue string `json:"continue"`
+		} `json:"metadata"`
+	}
+	repeated, err := kjson.UnmarshalStrict(raw, &head, kjson.DisallowDuplicateFields)
+	if head.Kind == "" {
+		head.TypeMeta = implied
+	}
+	switch untyped := head.Kind == "" || head.APIVersion == ""; {
+	case in.lenient && (err != nil || untyped):
+		in.Ignored++
+		return nil
+	case err != nil:
+		return fmt.Errorf("%s contains a value that is not an object: %w", where, decodeError(err))
+	case untyped:
+		return fmt.Errorf("%s contains an object without apiVersion or kind", where)
+	}
+	kind, isList := strings.CutSuffix(head.Kind, "List")
+	if !isList {
+		return in.readObject(raw, head.TypeMeta, where)
+	}
+	// Only a duplicate items field loses data. Other duplicate fields are harmless.
+	if err := errors.Join(repeated...); err != nil && strings.Contains(err.Error(), `"items"`) {
+		return fmt.Errorf("%s: a List has two items fields; separate concatenated Lists with ---", where)
+	}
+	if depth >= maxLists {
+		return fmt.Errorf("%s: Lists are nested more than %d deep", where, maxLists)
+	}
+	if head.Metadata.Continue != "" {
+		in.partialKinds[kind] = true
+	}
+	var items []json.RawMessage
+	if len(head.Items) > 0 && json.Unmarshal(head.Items, &items) != nil {
+		return fmt.Errorf("%s: the items field of a List is not an array", where)
+	}
+	for _, item := range items {
+		if err := in.readValue(item, metav1.TypeMeta{APIVersion: head.APIVersion, Kind: kind}, where, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readObject reads one object, and skips it if its kind is irrelevant.
+func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where string) error {
+	gv, err := schema.ParseGroupVersion(kind.APIVersion)
+	if err != nil {
+		return fmt.Errorf("%s contains an object with an invalid apiVersion", where)
+	}
+	known := resourceOf(kind.Kind)
+	if known == nil || known.GroupVersion() != gv || isPodOrEvent(kind.Kind) && !in.includePods {
+		in.Ignored++
+		if gv.Group == v1alpha1.GroupName {
+			in.unsupportedKinds[gv.String()+" "+kind.Kind]++
+		}
+		return nil
+	}
+	if err := in.budget.consume(len(raw) + len(where)); err != nil {
+		return err
+	}
+	return in.decode(raw, known, where)
+}
+
+// decode decodes an object of a relevant kind and adds it to the input. Duplicate fields are
+// rejected, because parsers disagree about which value wins.
+func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where string) error {
+	kind, object := known.Kind, known.Example.DeepCopyObject().(metav1.Object)
+	var into any = object
+	if template, ok := object.(*unstructured.Unstructured); ok {
+		into = &template.Object
+	}
+	repeated, err := kjson.UnmarshalStrict(raw, into, kjson.DisallowDuplicateFields)
+	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !isUnrelated(raw) {
+		// The API server only stores valid base64, so the data was encrypted or redacted later.
+		// Keep the metadata.
+		var rest struct {
+			Metadata metav1.ObjectMeta `json:"metadata"`
+		}
+		if err = json.Unmarshal(raw, &rest); err == nil {
+			*secret = corev1.Secret{ObjectMeta: rest.Metadata}
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: decoding %s: %w", where, kind, decodeError(err))
+	}
+	if len(repeated) > 0 {
+		return fmt.Errorf("%s: %s has duplicate fields: %w", where, kind, errors.Join(repeated...))
+	}
+	if object.GetNamespace() == "" {
+		object.SetNamespace(in.namespace)
+	}
+	id := objectKey{kind, object.GetNamespace(), object.GetName()}
+	switch {
+	case !isSafeName(id.name):
+		return fmt.Errorf("%s: %s has a missing or invalid metadata.name", where, kind)
+	case id.namespace == "":
+		return fmt.Errorf("%s: %s has no namespace; specify one with -n", where, id)
+	case !isSafeName(id.namespace):
+		return fmt.Errorf("%s: %s has an invalid metadata.namespace", where, id)
+	case in.namespace != "" && id.namespace != in.namespace:
+		return nil
+	case object.GetUID() == "" && known.GroupVersion() == v1alpha1.SchemeGroupVersion:
+		in.withoutUID++
+		return nil
+	}
+	return in.add(id, &inputObject{object: object, raw: raw, source: where})
+}
+
+// isSafeName reports whether a name can be printed without escaping. It accepts more than
+// Kubernetes does, so that verification can report invalid names.
+func isSafeName(name string) bool {
+	const longest = 253
+	isUnsafe := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
+	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isUnsafe)
+}
+
+// decodeError describes a JSON decoding error without quoting the input, which may be secret.
+func decodeError(err error) error {
+	var wrongType *json.UnmarshalTypeError
+	var syntax *json.SyntaxError
+	var encoding base64.CorruptInputError
+	switch {
+	case errors.As(err, &wrongType):
+		is, _, _ := strings.Cut(wrongType.Value, " ")
+		if wrongType.Field == "" {
+			return fmt.Errorf("found a JSON %s", is)
+		}
+		return fmt.Errorf("field %s has unexpected type %s", wrongType.Field, is)
+	case errors.As(err, &syntax):
+		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
+	case errors.As(err, &encoding):
+		return errors.New("a field is not valid base64")
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("unexpected end of input")
+	}
+	return errors.New("a field has an invalid value")
+}

@@ -1,0 +1,221 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// maxDocument is the size limit of one document in bytes. A stored object is at most about 1.5 MiB,
+// but a single List may hold the whole input.
+const maxDocument = 512 << 20
+
+var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", errTooLarge, maxDocument)
+
+// eachDocument splits a stream at YAML document markers and calls handle for each non-blank
+// document. This is safe for JSON, where no line can start with a marker. The document bytes are
+// only valid until handle returns.
+//
+// Unrelated Secrets are dropped from YAML Lists before parsing. A namespace can hold hundreds of
+// megabytes of them, and parsing YAML needs many times the input size in memory.
+func eachDocument(r io.Reader, handle func(number int, document []byte) error) error {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxDocument)
+	var document []byte
+	number, item := 0, -1
+	endItem := func() {
+		if item >= 0 && isUnrelatedSecret(document[item:]) {
+			document = document[:item]
+		}
+		item = -1
+	}
+	finish := func() error {
+		endItem()
+		defer func() { document = document[:0] }()
+		if isBlank(document) {
+			return nil
+		}
+		number++
+		return handle(number, document)
+	}
+	for lines.Scan() {
+		line := lines.Bytes()
+		if rest, mark := cutDocumentMarker(line); mark {
+			if err := finish(); err != nil {
+				return err
+			}
+			line = rest
+		}
+		if len(line) > 0 && line[0] != ' ' && line[0] != '\t' {
+			endItem()
+			if line[0] == '-' {
+				item = len(document)
+			}
+		}
+		if len(document)+len(line) >= maxDocument {
+			return errDocumentTooLarge
+		}
+		document = append(append(document, line...), '\n')
+	}
+	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return errDocumentTooLarge
+	} else if err != nil {
+		return err
+	}
+	return finish()
+}
+
+// isUnrelatedSecret reports whether a YAML List item is a Secret with no label, annotation or name
+// that suggests it stores a checkpoint file.
+func isUnrelatedSecret(item []byte) bool {
+	return bytes.Contains(item, []byte("\n  kind: Secret\n")) && isUnrelated(item)
+}
+
+func isUnrelated(text []byte) bool {
+	return !bytes.Contains(text, []byte(v1alpha1.GroupName)) && !bytes.Contains(text, []byte("-content-"))
+}
+
+// cutDocumentMarker returns the rest of a line that starts with a YAML document marker.
+func cutDocumentMarker(line []byte) (rest []byte, found bool) {
+	for _, mark := range [...]string{"---", "..."} {
+		rest, ok := bytes.CutPrefix(line, []byte(mark))
+		if ok && (len(rest) == 0 || bytes.ContainsRune([]byte(" \t\r\n"), rune(rest[0]))) {
+			return rest, true
+		}
+	}
+	return nil, false
+}
+
+// isBlank reports whether a document contains only comments, directives and white space.
+func isBlank(document []byte) bool {
+	for line := range bytes.Lines(document) {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 && line[0] != '#' && line[0] != '%' {
+			return false
+		}
+	}
+	return true
+}
+
+// toJSON converts a YAML or JSON document to JSON. Its errors read as the rest of a sentence that
+// starts with the name of the source.
+func toJSON(document []byte, budget *inputBudget) ([]byte, error) {
+	if bytes.HasPrefix(document, []byte("\xff\xfe")) || bytes.HasPrefix(document, []byte("\xfe\xff")) {
+		// PowerShell's output redirection writes UTF-16.
+		return nil, errors.New("is encoded as UTF-16; only UTF-8 is supported")
+	}
+	document = bytes.TrimPrefix(document, []byte("\xef\xbb\xbf"))
+	if trimmed := bytes.TrimLeft(document, " \t\r\n"); len(trimmed) > 0 && trimmed[0] == '{' {
+		return document, nil
+	}
+	return yamlToJSON(document, budget)
+}
+
+const (
+	// maxNesting limits the nesting depth of YAML values. Stored objects have fewer than ten
+	// levels.
+	maxNesting = 100
+	// maxYAMLIndicators limits the number of characters in a YAML document that can start a node.
+	// Each node costs a few hundred bytes of memory, however short it is.
+	maxYAMLIndicators = 8 << 20
+)
+
+// yamlToJSON converts one YAML document to JSON. It rejects aliases: tools that write Kubernetes
+// objects do not use them, and a few bytes of aliases can expand to exhaust memory.
+func yamlToJSON(document []byte, budget *inputBudget) ([]byte, error) {
+	marks := 0
+	for _, mark := range "\n,[{:-" {
+		marks += bytes.Count(document, []byte(string(mark)))
+	}
+	if marks > maxYAMLIndicators {
+		return nil, fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", errTooLarge, maxYAMLIndicators)
+	}
+	if err := budget.yamlIndicators.charge(int64(marks)); err != nil {
+		return nil, err
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(document))
+	var root yaml.Node
+	if err := decoder.Decode(&root); err != nil {
+		return nil, yamlError(err)
+	}
+	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return nil, errors.New("has unexpected content after the end of the YAML document")
+	}
+	var out bytes.Buffer
+	// Allow duplicate fields here, so that the object decoder can report them by name.
+	err := writeNode(jsontext.NewEncoder(&out, jsontext.AllowDuplicateNames(true)), &root, 0)
+	return out.Bytes(), err
+}
+
+// yamlError strips quoted text from a parser error, because that text comes from the input and may
+// be secret.
+func yamlError(err error) error {
+	message, _, _ := strings.Cut(err.Error(), "'")
+	message, _, _ = strings.Cut(message, "`")
+	return fmt.Errorf("is not valid YAML: %s", strings.TrimSpace(message))
+}
+
+func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
+	if depth > maxNesting {
+		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, maxNesting)
+	}
+	start, end := jsontext.BeginArray, jsontext.EndArray
+	switch n.Kind {
+	case yaml.DocumentNode:
+		return writeNode(out, n.Content[0], depth)
+	case yaml.ScalarNode:
+		return out.WriteToken(scalarToken(n))
+	case yaml.AliasNode:
+		return fmt.Errorf("line %d: anchors and aliases are not supported", n.Line)
+	case yaml.MappingNode:
+		start, end = jsontext.BeginObject, jsontext.EndObject
+	}
+	if err := out.WriteToken(start); err != nil {
+		return err
+	}
+	for i, item := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 0 {
+			if item.Kind != yaml.ScalarNode {
+				return fmt.Errorf("line %d: a mapping key is not a string", item.Line)
+			}
+			item.Style = yaml.DoubleQuotedStyle // JSON keys are always strings
+		}
+		if err := writeNode(out, item, depth+1); err != nil {
+			return err
+		}
+	}
+	return out.WriteToken(end)
+}
+
+// scalarToken converts a YAML scalar to JSON. An unquoted scalar stays a string unless it is
+// clearly null, a boolean or an integer. Stored objects contain no floats, and some YAML writers
+// do not quote a checksum such as 12e4567890123456, which would parse as one.
+func scalarToken(n *yaml.Node) jsontext.Token {
+	const quoted = yaml.DoubleQuotedStyle | yaml.SingleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
+	if n.Style&quoted != 0 || n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str" {
+		return jsontext.String(n.Value)
+	}
+	switch n.Value {
+	case "", "~", "null", "Null", "NULL":
+		return jsontext.Null
+	case "true", "True", "TRUE":
+		return jsontext.True
+	case "false", "False", "FALSE":
+		return jsontext.False
+	}
+	// Only the canonical form counts as an integer, so a checksum with leading zeros stays a
+	// string.
+	if number, err := strconv.ParseInt(n.Value, 10, 64); err == nil && strconv.FormatInt(number, 10) == n.Value {
+		return jsontext.Int(number)
+	}
+	return jsontext.String(n.Value)
+}

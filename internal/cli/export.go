@@ -1,0 +1,321 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	kjson "sigs.k8s.io/json"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// ExportFormat is the format identifier in an export's manifest.
+	ExportFormat = "holdfast-export/1"
+	// Layout of an export. exportManifest marks a directory as an export, exportObjects holds the
+	// stored objects, and exportDirectory holds the files as the proxies had them.
+	exportManifest, exportObjects, exportDirectory = "holdfast-export.json", "objects.json", "files"
+)
+
+// ErrSecretsUnavailable is returned when an export should include Secrets, but one cannot be read
+// or has no data.
+var ErrSecretsUnavailable = errors.New("cannot export Secret")
+
+// ExportSettings selects the content of an export.
+type ExportSettings struct {
+	// Checkpoint is the name of the checkpoint or a prefix of its checksum.
+	Checkpoint string
+	// Secrets includes certificates, private keys and CA bundles.
+	Secrets bool
+	// Now and Version (of this program) are recorded in the manifest.
+	Now     time.Time
+	Version string
+}
+
+// ExportManifest describes the content of an export and its verification result.
+type ExportManifest struct {
+	Format      string    `json:"format"`
+	ExportedAt  time.Time `json:"exportedAt"`
+	ExportedBy  string    `json:"exportedBy"`
+	FromCluster bool      `json:"fromCluster"`
+	// Secrets is true if the export includes private keys.
+	Secrets    bool   `json:"secrets"`
+	Namespace  string `json:"namespace"`
+	Checkpoint string `json:"checkpoint"`
+	// Verdict and Findings record the verification result at export time. They are informational:
+	// an export is verified again when it is read.
+	Verdict  checkpoint.State `json:"verdict"`
+	Findings []ExportFinding  `json:"findings"`
+	LeftOut  []LeftOut        `json:"leftOut"`
+}
+
+// ExportFinding is one finding from the verification at export time.
+type ExportFinding struct {
+	State   checkpoint.State  `json:"state"`
+	Reason  checkpoint.Reason `json:"reason"`
+	Message string            `json:"message"`
+}
+
+// LeftOut describes a part of the checkpoint that the export omits, and why.
+type LeftOut struct {
+	What string `json:"what"`
+	Why  string `json:"why"`
+}
+
+// Export holds a checkpoint's stored objects and files in memory, ready to be written.
+type Export struct {
+	Manifest ExportManifest
+	// state is the state of the verdict, or Unknown if a file was omitted because of an unsafe
+	// path.
+	state      checkpoint.State
+	contents   map[string][]byte
+	report     *Report
+	checkpoint *Checkpoint
+	cfg        *v1alpha1.HAProxyCfg
+}
+
+// Result reports whether the exported checkpoint passed verification. Unlike Report.Result, it
+// does not consider whether the checkpoint is promoted.
+func (x *Export) Result() Result { return resultOf(x.state) }
+
+// NewExport extracts one checkpoint, and the objects needed to verify it, from a report. A damaged
+// checkpoint is exported too, so that it can be investigated, but only verified files are
+// extracted.
+//
+// It returns ErrNoUniqueCheckpoint or ErrSecretsUnavailable if the settings cannot be satisfied.
+func NewExport(report *Report, settings ExportSettings) (*Export, error) {
+	selected, err := report.find(settings.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	verdict, name, namespace := &selected.Verdict, selected.View.Status.StoredName, selected.View.Namespace
+	x := &Export{
+		state: verdict.State, contents: map[string][]byte{}, report: report, checkpoint: selected, cfg: report.input.checkpointIn(namespace, name),
+		Manifest: ExportManifest{
+			Format: ExportFormat, ExportedAt: settings.Now.UTC(), ExportedBy: settings.Version, FromCluster: report.input.live,
+			Secrets: settings.Secrets, Namespace: namespace, Checkpoint: name, Verdict: verdict.State,
+			Findings: []ExportFinding{}, LeftOut: []LeftOut{},
+		},
+	}
+	for _, f := range verdict.Findings {
+		x.Manifest.Findings = append(x.Manifest.Findings, ExportFinding(f))
+	}
+	if err := x.addObjects(); err != nil {
+		return nil, err
+	}
+	x.addFiles()
+	x.contents[exportManifest], err = marshalPrintable(x.Manifest, "  ")
+	return x, err
+}
+
+func (x *Export) leaveOut(what, why string, args ...any) {
+	x.Manifest.LeftOut = append(x.Manifest.LeftOut, LeftOut{What: what, Why: fmt.Sprintf(why, args...)})
+}
+
+// verifiedFile is a file in its stored encoding, with its verified checksum.
+type verifiedFile struct {
+	path, checksum, text string
+	compressed           bool
+}
+
+// verifiedFiles returns the files that an export of the checkpoint contains, and those that it
+// omits. It is used both to write an export and to verify one.
+func (in *Input) verifiedFiles(c *Checkpoint, secrets bool) (files []verifiedFile, left []LeftOut) {
+	verdict, cfg := &c.Verdict, in.checkpointIn(c.View.Namespace, c.View.Status.StoredName)
+	if verdict.State == checkpoint.Damaged {
+		left = append(left, LeftOut{"configuration", "the checkpoint failed verification; the stored content is in " + exportObjects})
+	} else if verdict.Configuration != nil {
+		files = append(files, verifiedFile{verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed})
+	}
+	for _, a := range verdict.Artifacts {
+		what := a.Family.String() + " " + a.Path
+		switch {
+		case a.State != checkpoint.Verified:
+			left = append(left, LeftOut{what, "verification failed: " + string(a.Reason)})
+		case !secrets && (a.Family.IsSecret() || a.Family.IsCA()):
+			left = append(left, LeftOut{what, withoutSecrets})
+		default:
+			_, stored := inventory.Child(in.objects[objectKey{a.Kind, cfg.Namespace, a.Object}].object)
+			if a.Family.IsSealed() {
+				a.Checksum = stored.Checksum // for this family the verdict holds a seal instead of a checksum
+			}
+			files = append(files, verifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})
+		}
+	}
+	return files, left
+}
+
+// addFiles adds the verified files under the paths that they had on the proxies.
+func (x *Export) addFiles() {
+	files, left := x.report.input.verifiedFiles(x.checkpoint, x.Manifest.Secrets)
+	budget := checkpoint.NewBudget()
+	for _, f := range files {
+		x.addFile(f, budget)
+	}
+	x.Manifest.LeftOut = append(x.Manifest.LeftOut, left...)
+}
+
+func (x *Export) addFile(f verifiedFile, budget *checkpoint.Budget) {
+	to := exportPath(f.path)
+	if to == "" {
+		// Continue with the export. The stored objects are still useful without this file.
+		x.leaveOut(quoted(f.path), "its path was rejected because it is not a clean path inside the export directory")
+		if x.state != checkpoint.Damaged {
+			x.state = checkpoint.Unknown
+		}
+		return
+	}
+	raw, err := checkpoint.DecodeContent(f.text, f.compressed, budget)
+	switch {
+	case err != nil:
+		x.leaveOut(quoted(f.path), "its content cannot be decoded")
+	case x.contents[to] != nil:
+		x.leaveOut(quoted(f.path), "another file has the same path")
+	case checkpoint.FileChecksum(raw) != f.checksum:
+		x.leaveOut(quoted(f.path), "its content does not match checksum %s", f.checksum)
+	default:
+		x.contents[to] = raw
+	}
+}
+
+// exportPath maps a stored file path to its path inside an export. Stored paths are untrusted, so
+// it returns "" for a path that is not clean or would escape the directory.
+func exportPath(stored string) string {
+	relative := strings.TrimPrefix(stored, "/")
+	isUnsafe := func(r rune) bool { return r < ' ' || r == 0x7f || r == '\\' || r == ':' }
+	if relative == "" || relative == "." || path.Clean(relative) != relative || !filepath.IsLocal(relative) || strings.ContainsFunc(relative, isUnsafe) {
+		return ""
+	}
+	return exportDirectory + "/" + relative
+}
+
+// lastApplied is the annotation in which kubectl apply stores a copy of the whole object,
+// including Secret data.
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+
+const withoutSecrets = "--with-secrets was not set"
+
+// addObjects adds the redacted stored objects to the export.
+func (x *Export) addObjects() error {
+	items := []any{}
+	wanted := x.requiredObjects()
+	for i, id := range wanted {
+		if slices.Contains(wanted[:i], id) {
+			continue
+		}
+		obj := x.report.input.objects[id]
+		if obj == nil {
+			if err := x.handleMissing(id); err != nil {
+				return err
+			}
+			continue
+		}
+		value := map[string]any{}
+		if err := kjson.UnmarshalCaseSensitivePreserveInts(obj.raw, &value); err != nil {
+			return fmt.Errorf("%s: %w", id, decodeError(err))
+		}
+		if err := x.redact(id, value); err != nil {
+			return err
+		}
+		items = append(items, value)
+	}
+	x.leaveOut("other checkpoints of the template", "an export contains only one checkpoint")
+	var err error
+	x.contents[exportObjects], err = marshalPrintable(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "  ")
+	return err
+}
+
+// requiredObjects returns the keys of the stored objects needed to verify the checkpoint.
+func (x *Export) requiredObjects() []objectKey {
+	namespace := x.cfg.Namespace
+	template, _ := convert.TemplateOf(x.cfg)
+	wanted := append([]objectKey{
+		{v1alpha1.KindTemplateConfig, namespace, template},
+		{v1alpha1.KindCfg, namespace, checkpoint.OrdinaryName(template)},
+		{v1alpha1.KindCfg, namespace, x.cfg.Name},
+	}, referencesOf(x.cfg)...)
+	if t := x.report.input.templateIn(namespace, template); t != nil {
+		election, retained := inventory.LeaseNames(t)
+		for _, name := range append(election, retained) {
+			wanted = append(wanted, objectKey{inventory.KindLease, namespace, name})
+		}
+	}
+	return wanted
+}
+
+// handleMissing records why an object is not in the export. If Secrets were requested and one is
+// forbidden, it returns an error instead. Otherwise the user might not notice the missing keys
+// until they are needed.
+func (x *Export) handleMissing(id objectKey) error {
+	in, object := x.report.input, id.String()
+	denied := in.forbiddenObjects[id] || in.forbiddenKinds[id.kind]
+	switch {
+	case denied && id.kind == v1alpha1.KindSecret && x.Manifest.Secrets:
+		return fmt.Errorf("%w: no permission to read %s in namespace %s", ErrSecretsUnavailable, object, id.namespace)
+	case denied:
+		x.leaveOut(object, "no permission to read it")
+	case in.live:
+		x.leaveOut(object, "it does not exist")
+	default:
+		x.leaveOut(object, "it is not in the input")
+	}
+	return nil
+}
+
+// redact removes sensitive and unnecessary fields from an object.
+func (x *Export) redact(id objectKey, value map[string]any) error {
+	object := id.String()
+	meta, ok := value["metadata"].(map[string]any)
+	if !ok {
+		return fmt.Errorf("%s has no metadata", object)
+	}
+	// Items of typed lists can omit these fields.
+	meta["namespace"] = id.namespace
+	value["apiVersion"], value["kind"] = resourceOf(id.kind).GroupVersion().String(), id.kind
+	annotations, _ := meta["annotations"].(map[string]any)
+	delete(annotations, lastApplied)
+	spec, _ := value["spec"].(map[string]any)
+	switch {
+	case id.kind == v1alpha1.KindTemplateConfig:
+		value["spec"] = map[string]any{"podSelector": spec["podSelector"], "controller": electionOf(spec)}
+		x.leaveOut(object, "spec is reduced to the pod selector and leader election settings; verification needs nothing else")
+	case id.kind == v1alpha1.KindCfg && id.name != x.cfg.Name:
+		delete(spec, "content")
+		delete(spec, "compressed")
+		x.leaveOut(object+", spec.content", "it belongs to the latest output, not to the checkpoint")
+	case id.kind == v1alpha1.KindGeneralFile && spec["caFile"] == true && !x.Manifest.Secrets:
+		delete(spec, "content")
+		x.leaveOut(object+", spec.content", "it is a CA bundle and "+withoutSecrets)
+	case id.kind == v1alpha1.KindSecret && !x.Manifest.Secrets:
+		for field := range value {
+			if !slices.Contains([]string{"apiVersion", "kind", "metadata", "type"}, field) {
+				delete(value, field)
+			}
+		}
+		for name := range annotations {
+			// Third-party annotations can contain anything, including a copy of the data.
+			if !strings.HasPrefix(name, v1alpha1.GroupName+"/") {
+				delete(annotations, name)
+			}
+		}
+		x.leaveOut(object+", data", withoutSecrets)
+	case id.kind == v1alpha1.KindSecret:
+		if data, _ := value["data"].(map[string]any); len(data) == 0 {
+			return fmt.Errorf("%w: %s in namespace %s has no data in the input", ErrSecretsUnavailable, object, id.namespace)
+		}
+	}
+	return nil
+}
+
+func electionOf(spec map[string]any) map[string]any {
+	controller, _ := spec["controller"].(map[string]any)
+	return map[string]any{"leaderElection": controller["leaderElection"]}
+}

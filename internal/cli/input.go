@@ -1,0 +1,303 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sort"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	kjson "sigs.k8s.io/json"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Input holds all objects that were read from files or from a cluster.
+type Input struct {
+	budget inputBudget
+	// namespace, if set, is the default for objects that have none. Objects in other namespaces
+	// are dropped.
+	namespace string
+	// includePods is true if Pods and Events are read too.
+	includePods bool
+	// lenient skips documents that are not Kubernetes objects instead of failing.
+	lenient bool
+	// live is true if the input comes from a cluster. A missing object then does not exist,
+	// whereas files may just omit it.
+	live bool
+	// sorted caches the sorted keys of objects. Keys are never removed, so the cache is valid
+	// while the lengths match.
+	objects map[objectKey]*inputObject
+	sorted  []objectKey
+	// forbiddenKinds are the kinds that the user has no permission to list. forbiddenObjects are
+	// the objects that the user has no permission to get.
+	forbiddenKinds   map[string]bool
+	forbiddenObjects map[objectKey]bool
+	// replacedFiles are files of an ordinary output that was replaced while the cluster was read.
+	replacedFiles map[objectKey]bool
+	// Ignored counts the objects that are irrelevant to verification. unsupportedKinds counts
+	// those in the HAPTIC API group, by apiVersion and kind.
+	Ignored          int
+	unsupportedKinds map[string]int
+	// partialKinds are the kinds for which the input has only one page of a List.
+	partialKinds map[string]bool
+	// withoutUID counts the objects in the HAPTIC API group that were skipped because they have no
+	// UID.
+	withoutUID int
+	exports    []*exportedFiles
+	// now is the API server's time. It is zero for files, where Lease expiry cannot be evaluated.
+	now time.Time
+}
+
+type objectKey struct{ kind, namespace, name string }
+
+func (id objectKey) String() string { return id.kind + "/" + id.name }
+
+// inputObject is a decoded object with its raw JSON and the source that it was read from.
+type inputObject struct {
+	object metav1.Object
+	raw    json.RawMessage
+	source string
+}
+
+func newInput(live bool) *Input {
+	return &Input{
+		budget: newInputBudget(), live: live, objects: map[objectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[objectKey]bool{},
+		unsupportedKinds: map[string]int{}, partialKinds: map[string]bool{}, replacedFiles: map[objectKey]bool{},
+	}
+}
+
+// add adds an object to the input. If the object is already present, the higher resourceVersion
+// wins. Copies of the same version are merged. It returns an error if the copies conflict and
+// cannot be ordered.
+func (in *Input) add(id objectKey, g *inputObject) error {
+	before := in.objects[id]
+	if before == nil || reflect.DeepEqual(before.object, g.object) {
+		in.objects[id] = g
+		return nil
+	}
+	order, err := resourceversion.CompareResourceVersion(before.object.GetResourceVersion(), g.object.GetResourceVersion())
+	if err == nil && order == 0 && before.object.GetUID() == g.object.GetUID() {
+		if whole := mergeCopies(before.raw, g.raw); whole != nil {
+			delete(in.objects, id)
+			return in.decode(whole, resourceOf(id.kind), g.source)
+		}
+	}
+	if err != nil || order == 0 {
+		return fmt.Errorf("%s in namespace %s appears twice with different content: in %s and in %s", id, id.namespace, before.source, g.source)
+	}
+	if order < 0 {
+		in.objects[id] = g
+	}
+	return nil
+}
+
+// mergeCopies merges two copies of the same object version, or returns nil if they conflict.
+// Copies can differ because exports redact fields and kubectl omits managedFields.
+func mergeCopies(a, b json.RawMessage) json.RawMessage {
+	var left, right any
+	if kjson.UnmarshalCaseSensitivePreserveInts(a, &left) != nil || kjson.UnmarshalCaseSensitivePreserveInts(b, &right) != nil {
+		return nil
+	}
+	all, ok := mergeValues(left, right)
+	if !ok {
+		return nil
+	}
+	raw, _ := json.Marshal(all) // decoded JSON can always be encoded
+	return raw
+}
+
+func mergeValues(a, b any) (all any, ok bool) {
+	left, isObject := a.(map[string]any)
+	right, both := b.(map[string]any)
+	switch {
+	case a == nil:
+		return b, true
+	case b == nil:
+		return a, true
+	case !isObject || !both:
+		return a, reflect.DeepEqual(a, b)
+	}
+	for name, value := range right {
+		if left[name], ok = mergeValues(left[name], value); !ok {
+			return nil, false
+		}
+	}
+	return left, true
+}
+
+// sortedKeys returns the keys of all objects, sorted by namespace, kind and name.
+func (in *Input) sortedKeys() []objectKey {
+	if len(in.sorted) != len(in.objects) {
+		in.sorted = slices.SortedFunc(maps.Keys(in.objects), func(a, b objectKey) int {
+			return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
+		})
+	}
+	return in.sorted
+}
+
+// keysIn returns the keys of the objects in one namespace, sorted by kind and name.
+func (in *Input) keysIn(namespace string) []objectKey {
+	all := in.sortedKeys()
+	start := sort.Search(len(all), func(i int) bool { return all[i].namespace >= namespace })
+	end := sort.Search(len(all), func(i int) bool { return all[i].namespace > namespace })
+	return all[start:end]
+}
+
+// objectsOf returns the objects of type T in a namespace, sorted by name. An empty namespace means
+// all namespaces.
+func objectsOf[T metav1.Object](in *Input, namespace string) []T {
+	ids := in.sortedKeys()
+	if namespace != "" {
+		ids = in.keysIn(namespace)
+	}
+	var found []T
+	for _, id := range ids {
+		if o, ok := in.objects[id].object.(T); ok {
+			found = append(found, o)
+		}
+	}
+	return found
+}
+
+// isStripped reports whether essential content was removed from an object: the data of a Secret,
+// the content of a CA bundle, or the status of an ordinary output.
+func isStripped(object metav1.Object) bool {
+	switch o := object.(type) {
+	case *corev1.Secret:
+		return isRedacted(o.Data)
+	case *v1alpha1.HAProxyGeneralFile:
+		return o.Spec.CAFile && o.Spec.Content == "" && !o.Spec.Empty
+	case *v1alpha1.HAProxyCfg:
+		return !convert.IsCheckpoint(o) && reflect.DeepEqual(o.Status, v1alpha1.HAProxyCfgStatus{})
+	}
+	return false
+}
+
+// isRedacted reports whether the values of a Secret were removed, all replaced with the same
+// placeholder, or replaced with their lengths as must-gather does.
+func isRedacted(data map[string][]byte) bool {
+	path := data[v1alpha1.SecretKeyPath]
+	for _, value := range data {
+		if !bytes.Equal(value, path) {
+			return bytes.HasSuffix(path, []byte(" bytes long"))
+		}
+	}
+	return len(data) != 1
+}
+
+// absence returns a function that classifies an object missing from the input: it does not exist,
+// it is forbidden, or the input does not include it.
+func (in *Input) absence(namespace string) inventory.AbsenceFunc {
+	if in.live {
+		return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
+			switch id := (objectKey{kind, namespace, name}); {
+			// The files of checkpoints were fetched individually if they could not be listed.
+			case in.forbiddenKinds[kind] && (referencedBy == nil || !resourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
+				return checkpoint.Forbidden
+			case in.replacedFiles[id] && referencedBy == nil:
+				return checkpoint.Pending
+			}
+			return checkpoint.Missing
+		}
+	}
+	hasKind := map[string]bool{}
+	for _, id := range in.keysIn(namespace) {
+		hasKind[id.kind] = hasKind[id.kind] || !isStripped(in.objects[id].object)
+	}
+	for kind := range in.partialKinds {
+		hasKind[kind] = false
+	}
+	missing := checkpoint.Missing
+	if in.isInconsistentSnapshot(namespace, hasKind) {
+		missing = checkpoint.InconsistentInput
+	}
+	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
+		switch {
+		case !hasKind[kind], in.objects[objectKey{kind, namespace, name}] != nil, kind != inventory.KindLease && referencedBy == nil:
+			return checkpoint.NotInInput
+		case kind == inventory.KindLease:
+			return checkpoint.Missing
+		}
+		return missing
+	}
+}
+
+// isInconsistentSnapshot reports whether the output changed while the input was being written, so
+// that its objects are from different points in time. In a consistent snapshot, the ordinary
+// output references exactly the files that it owns.
+func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]bool) bool {
+	for _, cfg := range objectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
+		referenced := referencesOf(cfg)
+		if !convert.IsCheckpoint(cfg) && in.isOutdated(cfg) {
+			return true
+		}
+		if convert.IsCheckpoint(cfg) || referenced == nil {
+			continue
+		}
+		isMissing := func(id objectKey) bool { return hasKind[id.kind] && in.objects[id] == nil }
+		isUnreferenced := func(id objectKey) bool {
+			owner := metav1.GetControllerOf(in.objects[id].object)
+			return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)
+		}
+		if slices.ContainsFunc(referenced, isMissing) || slices.ContainsFunc(in.keysIn(namespace), isUnreferenced) {
+			return true
+		}
+	}
+	return false
+}
+
+// isOutdated reports whether the intent names a different output than the ordinary HAProxyCfg. The
+// documented kubectl command reads Leases last, so the intent is the newer of the two. This
+// detects a change to the configuration alone, which leaves the file references intact.
+func (in *Input) isOutdated(cfg *v1alpha1.HAProxyCfg) bool {
+	template, _ := convert.TemplateOf(cfg)
+	g := in.objects[objectKey{inventory.KindLease, cfg.Namespace, checkpoint.RetainedStateLeaseName(template)}]
+	if g == nil || cfg.Name != checkpoint.OrdinaryName(template) {
+		return false
+	}
+	intent := convert.RetainedLease(g.object.(*coordinationv1.Lease)).Intent.Intent
+	return intent.HasPlan() && intent.Checksum != cfg.Spec.Checksum
+}
+
+// referencesOf returns the keys of the objects that store an output's files, or nil if its status
+// has no references.
+func referencesOf(cfg *v1alpha1.HAProxyCfg) []objectKey {
+	references := convert.Checkpoint(cfg).References
+	if references == nil {
+		return nil
+	}
+	found := make([]objectKey, len(references.Lists))
+	for i, ref := range references.Lists {
+		found[i] = objectKey{ref.Kind, cfg.Namespace, ref.Name}
+	}
+	return found
+}
+
+// checkpointIn returns the named checkpoint, or nil if it is not in the input.
+func (in *Input) checkpointIn(namespace, name string) *v1alpha1.HAProxyCfg {
+	if g := in.objects[objectKey{v1alpha1.KindCfg, namespace, name}]; g != nil && convert.IsCheckpoint(g.object.(*v1alpha1.HAProxyCfg)) {
+		return g.object.(*v1alpha1.HAProxyCfg)
+	}
+	return nil
+}
+
+// templateIn returns the named template, or nil if it is not in the input.
+func (in *Input) templateIn(namespace, name string) *unstructured.Unstructured {
+	if g := in.objects[objectKey{v1alpha1.KindTemplateConfig, namespace, name}]; g != nil {
+		return g.object.(*unstructured.Unstructured)
+	}
+	return nil
+}

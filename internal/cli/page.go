@@ -1,0 +1,249 @@
+package cli
+
+import (
+	"cmp"
+	_ "embed"
+	"errors"
+	"fmt"
+	"html/template"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+//go:embed page.html
+var pageText string
+
+// page is the data for the page.html template.
+type page struct {
+	Written   time.Time
+	Live      bool
+	Title     string
+	Templates []pageTemplate
+	// NoTemplate is shown if Templates is empty.
+	NoTemplate string
+	Elsewhere  []string
+	// NoEvents is true if the user has no permission to read Events.
+	NoEvents bool
+	Notices  []Notice
+}
+
+type pageTemplate struct {
+	*TemplateStatus
+	// ServingAnswer and Answer are the two headlines of the status screen.
+	ServingAnswer, Answer string
+	Rows                  []row
+	Timeline              []timelineEntry
+	Checkpoints           []pageCheckpoint
+}
+
+type pageCheckpoint struct {
+	View       *views.RetainedCheckpoint
+	State      checkpoint.State
+	Unverified int
+	// Before is the checksum of the older checkpoint that Changes is relative to, if any.
+	Before  string
+	Changes []change
+	// Unknown explains why the changes could not be computed.
+	Unknown error
+}
+
+// WriteHTML writes the status, a timeline and all checkpoints as a single HTML page. The page
+// loads no external resources and contains no file content.
+func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
+	p := page{Written: now, Live: s.report.input.live || s.report.viewSource != nil, Elsewhere: s.report.otherTemplates, Notices: s.report.Notices}
+	p.NoTemplate, p.NoEvents = s.report.noTemplateText(), s.report.input.isUnreadable(KindEvent)
+	var names []string
+	for i := range s.Templates {
+		t, intent := &s.Templates[i], s.report.Intents[i]
+		names = append(names, t.Namespace+"/"+t.Template)
+		checkpoints := s.report.checkpointsOf(intent)
+		shown := pageTemplate{
+			TemplateStatus: t, ServingAnswer: t.servingHeadline(), Answer: t.headline(), Rows: t.rows(s.report.input.now),
+			Timeline: s.report.input.timeline(t, intent, checkpoints),
+		}
+		for k, c := range checkpoints {
+			shown.Checkpoints = append(shown.Checkpoints, s.report.input.pageCheckpoint(c, checkpoints[k+1:]))
+		}
+		p.Templates = append(p.Templates, shown)
+	}
+	p.Title = cmp.Or(strings.Join(names, ", "), "no template")
+	// Hide file digests. The page may be shared, and a digest lets a reader confirm a guess at a
+	// short secret.
+	plain := s.report.shorten("…")
+	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "about": func(path, text string) string {
+		return strings.TrimPrefix(plain(text), path+": ")
+	}}).Parse(pageText)
+	if err != nil {
+		return fmt.Errorf("parsing the HTML template: %w", err)
+	}
+	return parsed.Execute(out, p)
+}
+
+// positions lists the checkpoint positions from newest to oldest, with unpromoted checkpoints
+// last.
+var positions = []views.Position{views.PositionNewest, views.PositionPredecessor, views.PositionRetained, views.PositionUnpromoted}
+
+// checkpointsOf returns the checkpoints of the intent's template, newest first.
+func (r *Report) checkpointsOf(intent *views.DeploymentIntent) []*views.RetainedCheckpoint {
+	var found []*views.RetainedCheckpoint
+	for _, c := range r.Checkpoints {
+		if c.View.Namespace == intent.Namespace && c.View.Status.Template.Name == intent.Name {
+			found = append(found, c.View)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b *views.RetainedCheckpoint) int {
+		return cmp.Or(cmp.Compare(slices.Index(positions, a.Status.Position), slices.Index(positions, b.Status.Position)),
+			b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
+	})
+	return found
+}
+
+var errOnlyViews = errors.New("comparing checkpoints requires permission to read the stored objects")
+
+// pageCheckpoint returns the page data for a checkpoint, including its changes from the next older
+// one.
+func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
+	shown := pageCheckpoint{View: v, State: inventory.StateOf(v), Unverified: inventory.CountUnverified(v)}
+	if len(older) == 0 {
+		return shown
+	}
+	shown.Before = older[0].Status.Checksum
+	was, is := in.checkpointIn(v.Namespace, older[0].Status.StoredName), in.checkpointIn(v.Namespace, v.Status.StoredName)
+	if was == nil || is == nil {
+		shown.Unknown = errOnlyViews
+		return shown
+	}
+	from, fromErr := checkpoint.DecodePlan(was.Spec.RetainedPlan)
+	to, err := checkpoint.DecodePlan(is.Spec.RetainedPlan)
+	if shown.Unknown = errors.Join(fromErr, err); shown.Unknown == nil {
+		shown.Changes = changes(from, to)
+	}
+	return shown
+}
+
+// longDigest matches a file digest, including one that is part of an object name.
+var longDigest = regexp.MustCompile(`"?([a-z0-9-]+:)?([0-9a-fA-F]{8})[0-9a-fA-F]{24,}"?`)
+
+// shorten returns a function that abbreviates a message. It replaces checkpoint names with the
+// first eight digits of their checksum, file object names with their path, and digests with the
+// given regexp replacement.
+func (r *Report) shorten(digest string) func(string) string {
+	var names []string
+	for i := range r.Checkpoints {
+		v := r.Checkpoints[i].View
+		checksum := fmt.Sprintf("%.8s", v.Status.Checksum)
+		names = append(names, v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum, v.Status.StoredName, checksum, v.Name, checksum, cmp.Or(v.Status.Checksum, v.Name), checksum)
+		for _, file := range v.Status.StoredFiles {
+			if file.Object != nil {
+				object := file.Object.Kind + "/" + file.Object.Name
+				names = append(names, "file "+file.Path+": "+object, file.Path, object, file.Path)
+			}
+		}
+	}
+	short := strings.NewReplacer(names...)
+	return func(text string) string { return longDigest.ReplaceAllString(short.Replace(text), digest) }
+}
+
+// terminalText returns a function that abbreviates and sanitizes a message for a terminal. Digests
+// are cut to eight digits.
+func (r *Report) terminalText() func(string) string {
+	shorten := r.shorten("$2…")
+	return func(text string) string { return printable(shorten(text)) }
+}
+
+// timelineEntry is one row of the report's timeline.
+type timelineEntry struct {
+	Time       time.Time
+	What, Text string
+	// Bad highlights an entry that may need attention.
+	Bad bool
+}
+
+var outcomeDescriptions = map[views.HistoryOutcome]string{
+	views.OutcomeRetained: "retained as a checkpoint", views.OutcomeAcknowledged: "acknowledged, but not retained",
+	views.OutcomeRefused: "rejected by every pod that responded", views.OutcomeReplaced: "replaced before any pod responded",
+	views.OutcomePending: "no pod has responded yet",
+}
+
+// timeline returns the recorded history of a fleet, newest first. It combines the intent's
+// history, the last transition of each condition, and Events, which a cluster keeps for an hour.
+func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, checkpoints []*views.RetainedCheckpoint) []timelineEntry {
+	var found []timelineEntry
+	add := func(at time.Time, bad bool, what, format string, args ...any) {
+		found = append(found, timelineEntry{at, what, fmt.Sprintf(format, args...), bad})
+	}
+	known, recoveries := map[string]bool{}, []time.Time{}
+	for _, e := range intent.Status.History {
+		if e.Outcome == views.OutcomeRecovery {
+			recoveries = append(recoveries, e.FirstTime.Time)
+			add(e.FirstTime.Time, true, "Recovery", "New pods were started from checkpoint %.8s%s because rendering failed: %s", e.Checksum, recoveryDuration(&e), e.Message)
+			continue
+		}
+		known[e.Checksum] = true
+		changed := ""
+		if e.LastTime.After(e.FirstTime.Time) {
+			changed = fmt.Sprintf("; endpoints or routes changed until %s", e.LastTime.UTC().Format(screenTime))
+		}
+		add(e.FirstTime.Time, e.Outcome == views.OutcomeRefused, "Output", "%.8s of epoch %d, %d routes and %d backends: %s%s",
+			e.Checksum, e.Epoch, e.Routes, e.Backends, cmp.Or(outcomeDescriptions[e.Outcome], string(e.Outcome)), changed)
+	}
+	for _, v := range checkpoints {
+		if !known[v.Status.Checksum] {
+			add(v.CreationTimestamp.Time, false, "Checkpoint", "%.8s was stored", v.Status.Checksum)
+		}
+	}
+	for _, c := range t.Blocked {
+		add(c.LastTransitionTime.Time, true, cmp.Or(conditionTexts[c.Reason].title, conditionTexts[c.Type].title), "%s", c.Message)
+	}
+	conditions := inventory.StoredConditions(in.templateIn(t.Namespace, t.Template))
+	if c := inventory.FindCondition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
+		add(c.LastTransitionTime.Time, false, cmp.Or(conditionTexts[c.Reason].title, conditionTexts["Accepted"].title), "%s", c.Message)
+	}
+	switch c := inventory.FindCondition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
+	case metav1.ConditionTrue:
+		add(c.LastTransitionTime.Time, false, "Rehearsal", "Replacement pods would start from this point on") // names no checkpoint, because the newest one may have changed since
+	case metav1.ConditionFalse:
+		add(c.LastTransitionTime.Time, true, "Rehearsal", "Replacement pods would not start: %s", c.Message)
+	}
+	if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
+		add(c.LastTransitionTime.Time, false, "Leader", "%s became leader in epoch %d", podOf(intent.Status.Intent.Holder), intent.Status.Intent.Epoch)
+	}
+	if l := t.Leader; l != nil && l.Expired {
+		add(*l.Renewed, true, "Leader", "%s was last seen", podOf(l.Holder))
+	}
+	for _, e := range objectsOf[*corev1.Event](in, t.Namespace) {
+		at := e.FirstTimestamp.Time
+		// Skip Events about other objects, and recovery Events that the history already covers in
+		// more detail.
+		if e.InvolvedObject.Kind != v1alpha1.KindTemplateConfig || e.InvolvedObject.Name != t.Template ||
+			e.Reason == selection.EventActive && slices.ContainsFunc(recoveries, func(r time.Time) bool { return at.Sub(r).Abs() < time.Minute }) {
+			continue
+		}
+		add(at, e.Type == corev1.EventTypeWarning, cmp.Or(conditionTexts[e.Reason].title, e.Reason), "%s", e.Message)
+	}
+	for _, c := range canariesOf(intent) {
+		switch {
+		case c.State == views.CanaryRunning:
+			add(c.Since.Time, false, "Canary", "%s", c.Message)
+		case !slices.ContainsFunc(found, func(e timelineEntry) bool { return quotes(e.Text, c.Message) }): // the record outlives the condition and the Event
+			add(c.Since.Time, true, conditionTexts[reasonCanaryFailed].title, "%s", c.Message)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b timelineEntry) int { return b.Time.Compare(a.Time) })
+	// Merge a condition with the Event that reports the same transition.
+	return slices.CompactFunc(found, func(a, b timelineEntry) bool {
+		return a.What == b.What && a.Text == b.Text && a.Time.Sub(b.Time) < time.Minute
+	})
+}

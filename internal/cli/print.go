@@ -1,0 +1,228 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metatable "k8s.io/apimachinery/pkg/api/meta/table"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/cli-runtime/pkg/printers"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
+)
+
+// Formats are the output formats of Printer.Print. ListFormats are those of Printer.PrintList.
+var (
+	Formats     = []string{"table", "json", "yaml", "name"}
+	ListFormats = []string{"table", "wide", "json", "yaml", "name"}
+)
+
+// Printer prints a Report in one of the supported formats.
+type Printer struct {
+	// Out receives the report. ErrOut receives the notices if the format cannot represent them.
+	Out, ErrOut io.Writer
+	// Format is one of Formats, or one of ListFormats for PrintList.
+	Format string
+}
+
+// Print prints a report. The table format includes the notices. Other formats write them to
+// ErrOut.
+func (p *Printer) Print(report *Report) error {
+	if p.Format == "table" {
+		return printVerdicts(p.Out, report)
+	}
+	if err := p.printObjects(listOf(report)); err != nil {
+		return fmt.Errorf("printing the report: %w", err)
+	}
+	return p.printNotices(report)
+}
+
+func (p *Printer) printObjects(list *corev1.List) error {
+	switch p.Format {
+	case "json":
+		return printJSON(p.Out, list)
+	case "name":
+		for _, item := range list.Items {
+			if err := (&printers.NamePrinter{}).PrintObj(item.Object, p.Out); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	raw, err := marshalPrintable(list, "")
+	if err != nil {
+		return err
+	}
+	if raw, err = yaml.JSONToYAML(raw); err != nil {
+		return err
+	}
+	_, err = p.Out.Write(raw)
+	return err
+}
+
+func (p *Printer) printNotices(report *Report) error {
+	for _, n := range report.Notices {
+		if _, err := fmt.Fprintf(p.ErrOut, "%s: %s: %s%s\n", n.State, n.Reason, inNamespace(n.Namespace), n.Message); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func inNamespace(namespace string) string {
+	if namespace == "" {
+		return ""
+	}
+	return "namespace " + namespace + ": "
+}
+
+// listOf returns the report's views as a List: checkpoints first, then intents.
+func listOf(report *Report) *corev1.List {
+	list := &corev1.List{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "List"}, Items: []runtime.RawExtension{}}
+	add := func(view runtime.Object, kind string) {
+		view.GetObjectKind().SetGroupVersionKind(views.SchemeGroupVersion.WithKind(kind))
+		list.Items = append(list.Items, runtime.RawExtension{Object: view})
+	}
+	for i := range report.Checkpoints {
+		add(report.Checkpoints[i].View.DeepCopy(), "RetainedCheckpoint")
+	}
+	for _, intent := range report.Intents {
+		add(intent.DeepCopy(), "DeploymentIntent")
+	}
+	return list
+}
+
+// marshalPrintable encodes a value as indented JSON that is safe to print.
+func marshalPrintable(value any, indent string) ([]byte, error) {
+	raw, err := json.MarshalIndent(value, "", indent)
+	if err != nil {
+		return nil, fmt.Errorf("encoding a %T: %w", value, err)
+	}
+	return append(escapeControls(raw), '\n'), nil
+}
+
+// printJSON prints a value as JSON with the same indentation as kubectl.
+func printJSON(out io.Writer, value any) error {
+	raw, err := marshalPrintable(value, "    ")
+	if err != nil {
+		return err
+	}
+	_, err = out.Write(raw)
+	return err
+}
+
+// escapeControls escapes the control characters that JSON allows unescaped. They come from
+// untrusted input, are invalid in YAML, and are interpreted by terminals.
+func escapeControls(raw []byte) []byte {
+	var out bytes.Buffer
+	for _, r := range string(raw) {
+		if r >= 0x7f && r < 0xa0 || r == 0xfeff || r == 0xfffe || r == 0xffff {
+			fmt.Fprintf(&out, "\\u%04x", r)
+			continue
+		}
+		out.WriteRune(r)
+	}
+	return out.Bytes()
+}
+
+// quoted truncates and quotes a value from the input for use in a message.
+func quoted(text string) string {
+	const longest = 256
+	return strconv.Quote(text[:min(len(text), longest)])
+}
+
+// printable replaces line breaks and terminal control characters with "?". It returns "-" for an
+// empty string.
+func printable(cell string) string {
+	if cell == "" {
+		return "-"
+	}
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 {
+			return '?'
+		}
+		return r
+	}, cell)
+}
+
+// printVerdicts prints each checkpoint with its findings, followed by the notices.
+func printVerdicts(out io.Writer, report *Report) error {
+	var text strings.Builder
+	short := report.terminalText()
+	add := func(f *checkpoint.Finding, where string) {
+		wrap(&text, strings.ToLower(string(f.State)), short(string(f.Reason)+": "+where+f.Message))
+	}
+	for i := range report.Checkpoints {
+		c := &report.Checkpoints[i]
+		v, acknowledged := c.View, "acknowledged"
+		position, promoted := string(c.View.Status.Position), conditionOf(c.View, views.ConditionPromoted)
+		if promoted.Status == metav1.ConditionUnknown {
+			position = "position unknown"
+		}
+		if !c.Verdict.Acknowledged {
+			acknowledged = "NOT ACKNOWLEDGED by any pod"
+		}
+		fmt.Fprintf(&text, "%s/%s %s    %s: %s, %s\n", printable(v.Namespace), printable(v.Status.Template.Name),
+			printable(fmt.Sprintf("%.8s", v.Status.Checksum)), position, c.Verdict.State, acknowledged)
+		if promoted.Status == metav1.ConditionUnknown {
+			wrap(&text, "unknown", short(promoted.Reason+": "+promoted.Message))
+		}
+		for k := range c.Verdict.Findings {
+			add(&c.Verdict.Findings[k], "")
+		}
+	}
+	for i := range report.Notices {
+		add(&report.Notices[i].Finding, inNamespace(report.Notices[i].Namespace))
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+// PrintList prints the checkpoints without the intents. Notices go to ErrOut.
+func (p *Printer) PrintList(report *Report, withNamespace bool) error {
+	only := &Report{Checkpoints: report.Checkpoints, Notices: withoutDeltaNotes(report.Notices)}
+	if p.Format != "table" && p.Format != "wide" {
+		return p.Print(only)
+	}
+	if len(only.Checkpoints) > 0 {
+		printer := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: p.Format == "wide"})
+		var text bytes.Buffer // the table printer ignores write errors, so buffer its output
+		err := printer.PrintObj(tableOf(only), &text)
+		if err == nil {
+			_, err = p.Out.Write(text.Bytes())
+		}
+		if err != nil {
+			return fmt.Errorf("printing the list: %w", err)
+		}
+	} else if _, err := fmt.Fprintln(p.ErrOut, "No checkpoints found."); err != nil {
+		return err
+	}
+	return p.printNotices(report)
+}
+
+// tableOf builds the same table as the aggregated API.
+func tableOf(report *Report) *metav1.Table {
+	t := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
+	for i := range report.Checkpoints {
+		v := report.Checkpoints[i].View
+		row := metav1.TableRow{Object: runtime.RawExtension{Object: v}}
+		for _, cell := range columns.Cells(v, metatable.ConvertToHumanReadableDateType(v.CreationTimestamp)) {
+			if cell != "" {
+				cell = printable(fmt.Sprint(cell))
+			}
+			row.Cells = append(row.Cells, cell)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}

@@ -1,0 +1,317 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// aggregatedTimeout limits the wait for the aggregated API. After it, the plugin falls back to
+	// the stored objects.
+	aggregatedTimeout = 10 * time.Second
+	// probeTimeout limits the wait when the response is only used for a diagnostic message.
+	probeTimeout = 3 * time.Second
+	// aggregatedRetries limits the retries after a response with Retry-After. With client-go's ten
+	// retries, the timeouts would expire first and hide the server's explanation.
+	aggregatedRetries = 1
+)
+
+// Parts of the aggregated API's Warning headers. Warnings have no machine-readable code.
+const (
+	notServedWarning = "is not served by holdfast-apiserver"
+	coverageWarning  = "holdfast-apiserver serves only these namespaces"
+)
+
+// ErrNotServed means that the aggregated API works, but does not serve the selected namespace.
+var ErrNotServed = errors.New("the aggregated API does not serve namespace")
+
+// errNoResponse means that a request timed out.
+var errNoResponse = errors.New("no response")
+
+// Resources of the aggregated API.
+const (
+	checkpointViews = "retainedcheckpoints"
+	intentViews     = "deploymentintents"
+)
+
+// List returns a report with the checkpoints. It prefers the aggregated API, which requires no
+// permission to read the stored objects, and falls back to Verify if that API is unavailable.
+func (c *Cluster) List(ctx context.Context) (*Report, error) {
+	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, checkpointViews)
+	return c.fallBackToStored(ctx, c.reportFromViews(checkpoints, nil), err)
+}
+
+// Intents returns a report with the intents. It has the same fallback as List.
+func (c *Cluster) Intents(ctx context.Context) (*Report, error) {
+	intents, err := listViews[views.DeploymentIntent](ctx, c, intentViews)
+	return c.fallBackToStored(ctx, c.reportFromViews(nil, intents), err)
+}
+
+// fallBackToStored returns the result of an aggregated API request. If that API is not installed
+// or is unavailable, or does not serve the namespace, it verifies the stored objects instead and
+// sets Report.APIError.
+func (c *Cluster) fallBackToStored(ctx context.Context, served *Report, apiErr error) (*Report, error) {
+	if apiErr == nil || ctx.Err() != nil || !isUnavailable(apiErr) {
+		return served, apiErr
+	}
+	report, err := c.Verify(ctx)
+	if err != nil {
+		return nil, bothFailed(apiErr, err)
+	}
+	report.APIError = apiErr
+	return report, nil
+}
+
+// bothFailed combines the errors of the aggregated API and of reading the stored objects. Most
+// users are not meant to read the stored objects, so a denial is not presented as the problem.
+func bothFailed(apiErr, storedErr error) error {
+	if apierrors.IsForbidden(storedErr) {
+		return fmt.Errorf("%w (the stored objects cannot be used instead, because you have no permission to read them)", apiErr)
+	}
+	return fmt.Errorf("%w; reading the stored objects instead: %w", apiErr, storedErr)
+}
+
+// Status returns a report with everything that NewStatus needs. It reads the stored objects, Pods
+// and Events, and uses the aggregated API where the user's permissions leave the result open.
+func (c *Cluster) Status(ctx context.Context) (*Report, error) {
+	report, err := c.verifyWithRetry(ctx, true, func(r *Report) bool { return NewStatus(r).Overall() == RecoverabilityYes || r.needsViews() })
+	switch {
+	case apierrors.IsForbidden(err):
+		report, err = c.statusFromViews(ctx, err)
+	case err != nil:
+	case report.needsViews():
+		report = c.completeWithViews(ctx, report)
+	default:
+		report.APIError = c.ProbeAggregatedAPI(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	report.noteUnreadable(statusOmissions)
+	if len(report.Intents) == 0 && c.namespace != "" {
+		report.otherTemplates = c.templatesInAllNamespaces(ctx)
+	}
+	return report, nil
+}
+
+// needsViews reports whether missing permissions may be why a status is Unknown.
+func (r *Report) needsViews() bool {
+	templates := NewStatus(r).Templates
+	unknown := len(templates) == 0 || slices.ContainsFunc(templates, func(t TemplateStatus) bool { return t.Starts == RecoverabilityUnknown })
+	return unknown && len(r.input.unreadable(storedOmissions)) > 0
+}
+
+// statusFromViews builds the report for a user who was denied the stored objects with storedErr.
+func (c *Cluster) statusFromViews(ctx context.Context, storedErr error) (*Report, error) {
+	report, err := c.readViews(ctx)
+	if errors.Is(err, ErrNotServed) {
+		report = &Report{input: newInput(true), templatesUnknown: true}
+		report.addNotice("", checkpoint.Unknown, reasonNotServed, "%v. An administrator can add the namespace to --namespaces of holdfast-apiserver", bothFailed(err, storedErr))
+		return report, nil
+	}
+	if err != nil {
+		return nil, bothFailed(err, storedErr)
+	}
+	report.addNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted,
+		"proxies, rendering errors and leader liveness are not shown because you have no permission to read the stored objects")
+	report.input.includePods = true
+	err = c.readAll(ctx, report.input, resourceOf(KindEvent))
+	if report.input.forbiddenKinds[KindEvent] = apierrors.IsForbidden(err); err != nil && !apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("listing events: %w", err)
+	}
+	return report, nil
+}
+
+// completeWithViews replaces the results of a report with those of the aggregated API, which can
+// read every stored object. Results that the API does not provide are kept.
+func (c *Cluster) completeWithViews(ctx context.Context, stored *Report) *Report {
+	report, err := c.readViews(ctx)
+	if err != nil {
+		if isUnavailable(err) {
+			stored.APIError = err
+		}
+		return stored
+	}
+	report.input = stored.input // keep the templates, pods and events that were readable
+	served := map[string]bool{}
+	for _, intent := range report.Intents {
+		served[intent.Namespace] = true
+	}
+	for _, c := range report.Checkpoints {
+		served[c.View.Namespace] = true
+	}
+	report.Intents = append(report.Intents, slices.DeleteFunc(stored.Intents, func(i *views.DeploymentIntent) bool { return served[i.Namespace] })...)
+	report.Checkpoints = append(report.Checkpoints, slices.DeleteFunc(stored.Checkpoints, func(c Checkpoint) bool { return served[c.View.Namespace] })...)
+	slices.SortStableFunc(report.Intents, func(a, b *views.DeploymentIntent) int { return cmp.Compare(a.Namespace, b.Namespace) })
+	slices.SortStableFunc(report.Checkpoints, func(a, b Checkpoint) int { return cmp.Compare(a.View.Namespace, b.View.Namespace) })
+	report.addNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted,
+		"the verdicts come from the aggregated API because you have no permission to read %s", strings.Join(report.input.unreadable(storedOmissions), ", "))
+	return report
+}
+
+// Contents returns a report for reading the content of checkpoints. It uses the stored objects if
+// the user can read all of them except Secrets, whose content is never shown. Otherwise it prefers
+// the aggregated API.
+func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
+	stored, err := c.Verify(ctx)
+	if err != nil && !apierrors.IsForbidden(err) {
+		return nil, err
+	}
+	if err == nil && !slices.ContainsFunc(stored.input.unreadable(storedOmissions), func(resource string) bool { return resource != "secrets" }) {
+		return stored, nil
+	}
+	served, apiErr := c.readViews(ctx)
+	switch {
+	case apiErr == nil:
+		return served, nil
+	case err == nil:
+		return stored, nil
+	}
+	return nil, bothFailed(apiErr, err)
+}
+
+// readViews returns a report with the checkpoints and intents of the aggregated API.
+func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
+	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, checkpointViews)
+	if err != nil {
+		return nil, err
+	}
+	intents, err := listViews[views.DeploymentIntent](ctx, c, intentViews)
+	if err != nil {
+		return nil, err
+	}
+	report := c.reportFromViews(checkpoints, intents)
+	if coverage := c.coverage.Load(); coverage != nil {
+		report.templatesUnknown = true
+		report.addNotice("", checkpoint.Note, reasonNotServed, "%s", printable(*coverage))
+	}
+	return report, nil
+}
+
+// ProbeAggregatedAPI returns an error if the aggregated API is installed but unavailable, and
+// ErrNotServed if it does not serve the namespace. A Forbidden response counts as available.
+func (c *Cluster) ProbeAggregatedAPI(ctx context.Context) error {
+	err := withTimeout(ctx, probeTimeout, func(ctx context.Context) error {
+		_, err := c.listPage(ctx, views.SchemeGroupVersion, checkpointViews, &metav1.ListOptions{Limit: 1})
+		return err
+	})
+	if err != nil && isUnavailable(err) && !apierrors.IsNotFound(err) {
+		return err
+	}
+	return nil
+}
+
+// withTimeout calls send with a timeout. It returns errNoResponse if the timeout expires.
+func withTimeout(ctx context.Context, timeout time.Duration, send func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := send(limited)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w within %s", errNoResponse, timeout)
+	}
+	return err
+}
+
+// isUnavailable reports whether err means that the API is missing, is down or does not serve the
+// namespace, as opposed to rejecting the request.
+func isUnavailable(err error) bool {
+	var status apierrors.APIStatus
+	if !errors.As(err, &status) {
+		return true // no response at all, or ErrNotServed
+	}
+	code := status.Status().Code
+	return code == http.StatusNotFound || code >= http.StatusInternalServerError
+}
+
+func listViews[T any](ctx context.Context, c *Cluster, resource string) ([]*T, error) {
+	var items []json.RawMessage
+	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) (err error) {
+		items, err = c.list(ctx, views.SchemeGroupVersion, resource, metav1.ListOptions{Limit: pageSize})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listing %s: %w", resource, err)
+	}
+	found := make([]*T, len(items))
+	for i, item := range items {
+		if err := json.Unmarshal(item, &found[i]); err != nil {
+			return nil, fmt.Errorf("decoding the list of %s: %w", resource, decodeError(err))
+		}
+	}
+	return found, nil
+}
+
+// reportFromViews builds a report from views. File content is fetched on demand.
+func (c *Cluster) reportFromViews(checkpoints []*views.RetainedCheckpoint, intents []*views.DeploymentIntent) *Report {
+	report := &Report{Intents: intents, input: newInput(true), viewSource: c}
+	if now := c.now.Load(); now != nil {
+		report.input.now = *now
+	}
+	for _, v := range checkpoints {
+		report.Checkpoints = append(report.Checkpoints, Checkpoint{View: v})
+	}
+	return report
+}
+
+// fetchFile fetches a checkpoint's file from the config subresource of the aggregated API.
+func (c *Cluster) fetchFile(ctx context.Context, v *views.RetainedCheckpoint, path string) ([]byte, error) {
+	for _, a := range v.Status.StoredFiles {
+		if a.Path == path && !checkpoint.IsContentViewable(a.Family) {
+			return nil, sensitiveFileError(path, displayName(v), a.Family)
+		}
+	}
+	request := c.request(views.SchemeGroupVersion, v.Namespace, checkpointViews).Name(v.Name).SubResource("config").SetHeader("Accept", "*/*")
+	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {
+		request = request.Param("path", path)
+	}
+	text, err := bodyOf(request.Do(ctx))
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("%w\nReading content requires the retained-config-reader role. An administrator can grant it with:\n"+
+			"  kubectl create rolebinding retained-config-reader -n %s --clusterrole=retained-config-reader --user=NAME", err, v.Namespace)
+	}
+	return text, err
+}
+
+// output fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are
+// not served, so they get a placeholder that is only useful for comparison.
+func (c *Cluster) output(ctx context.Context, v *views.RetainedCheckpoint) (*checkpoint.Output, error) {
+	text, err := c.fetchFile(ctx, v, "")
+	if err != nil {
+		return nil, err
+	}
+	output := &checkpoint.Output{Configuration: text}
+	if v.Status.Configuration != nil {
+		output.ConfigurationPath = v.Status.Configuration.Path
+	}
+	for _, a := range v.Status.StoredFiles {
+		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(a.Family), Name: a.Name, Path: a.Path}}
+		if checkpoint.IsContentViewable(a.Family) {
+			artifact.Content, err = c.fetchFile(ctx, v, a.Path)
+		} else if a.Object != nil {
+			artifact.Content = []byte(a.Object.Name) // the object name changes whenever the content does
+		}
+		if err != nil {
+			return nil, err
+		}
+		output.Artifacts = append(output.Artifacts, artifact)
+	}
+	return output, nil
+}
+
+func conditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condition {
+	return inventory.FindCondition(v.Status.Conditions, conditionType)
+}

@@ -1,0 +1,102 @@
+package fencing
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// MaxRejectedCanaries bounds Intent.RejectedCanaries, because every intent write repeats the list.
+const MaxRejectedCanaries = 5
+
+// CanaryReason says why a canary failed.
+type CanaryReason string
+
+const (
+	// CanaryProbeFailed means that a probe passed before the pod loaded the output and failed afterwards.
+	CanaryProbeFailed CanaryReason = "ProbeFailed"
+	// CanaryLoadFailed means that HAProxy in the pod did not load the output.
+	CanaryLoadFailed CanaryReason = "LoadFailed"
+	// CanaryNoResult means that the apply may have begun but its result is unknown, for example
+	// because the agent restarted.
+	CanaryNoResult CanaryReason = "NoResult"
+)
+
+// CanaryOutcome is the way in which a canary ended.
+type CanaryOutcome string
+
+// The outcomes are also the values of a metric label.
+const (
+	// CanaryPassed means that the pod proved that it runs the output and that the probes passed.
+	CanaryPassed CanaryOutcome = "passed"
+	// CanaryRejected means that the apply failed, or that it may have begun and has no result.
+	CanaryRejected CanaryOutcome = "rejected"
+	// CanaryNotStarted means that the apply provably never began, so another pod may be tried.
+	CanaryNotStarted CanaryOutcome = "not_started"
+	// CanarySkipped means that the pod's agent predates canaries.
+	CanarySkipped CanaryOutcome = "skipped"
+)
+
+// CanaryResult is the result of one canary.
+type CanaryResult struct {
+	Outcome CanaryOutcome
+	// Reason and Probe are set for CanaryRejected. See Canary.
+	Reason CanaryReason
+	Probe  string
+	// Detail is a redacted message for operators. It is not stored in the intent.
+	Detail string
+}
+
+// Canary records the trial of a new template revision on one pod. It authorizes an apply of that
+// plan to that pod only. It contains names and reason codes, but never quotes an input.
+type Canary struct {
+	// Template is the hash of the revision, and Generation the template's generation at the start.
+	Template   string `json:"template"`
+	Generation int64  `json:"generation"`
+	PlanID     string `json:"planID"`
+	PodName    string `json:"podName"`
+	PodUID     string `json:"podUID"`
+	// Since is the time at which the canary started.
+	Since time.Time `json:"since"`
+	// Reason is empty while the canary runs. Otherwise the revision is rejected.
+	Reason CanaryReason `json:"reason,omitempty"`
+	// Probe is the name of the probe that failed. It is set only for CanaryProbeFailed.
+	Probe string `json:"probe,omitempty"`
+}
+
+// IsRejected reports whether the canary has failed. c may be nil.
+func (c *Canary) IsRejected() bool { return c != nil && c.Reason != "" }
+
+// Equal reports whether two records are the same. Either may be nil.
+func (c *Canary) Equal(other *Canary) bool {
+	if c == nil || other == nil {
+		return c == other
+	}
+	a, b := *c, *other
+	a.Since, b.Since = a.Since.UTC(), b.Since.UTC()
+	return a == b
+}
+
+// Describe returns one sentence, without a final period, for conditions and events.
+func (c *Canary) Describe() string {
+	cause := "its result is unknown"
+	switch c.Reason {
+	case "":
+		return fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
+	case CanaryProbeFailed:
+		cause = fmt.Sprintf("probe %q failed", c.Probe)
+	case CanaryLoadFailed:
+		cause = "HAProxy did not load it"
+	}
+	return fmt.Sprintf("Generation %d was rejected by its canary on pod %s: %s", c.Generation, c.PodName, cause)
+}
+
+// SetCanary replaces the canary, or removes it if canary is nil. A rejection is also added to
+// RejectedCanaries. The recorded output does not change.
+func (i *Intent) SetCanary(canary *Canary) {
+	if canary.IsRejected() && !canary.Equal(i.Canary) {
+		earlier := i.RejectedCanaries[:min(len(i.RejectedCanaries), MaxRejectedCanaries-1)]
+		i.RejectedCanaries = slices.Concat([]Canary{*canary}, earlier)
+	}
+	i.Canary = canary
+}

@@ -1,0 +1,161 @@
+package fencing
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+const (
+	// maxEntries and maxHistoryBytes limit the history, because it is rewritten with every intent.
+	maxEntries      = 50
+	maxHistoryBytes = 16 << 10
+)
+
+// DeploymentOutcome records how far the deployment of an output got. A higher value supersedes a
+// lower one.
+type DeploymentOutcome uint8
+
+// These values are stored as numbers, so their order must not change.
+const (
+	// OutcomeUnknown means that no leader received a response from a pod.
+	OutcomeUnknown DeploymentOutcome = iota
+	// OutcomeRefused means that pods rejected the output and none acknowledged it.
+	OutcomeRefused
+	// OutcomeAcknowledged means that at least one pod acknowledged the output.
+	OutcomeAcknowledged
+	// OutcomeRetained means that a checkpoint of the output was promoted.
+	OutcomeRetained
+	// OutcomeRecovery marks an entry that describes a recovery rather than a rendered output: a
+	// period during which pods were started from a checkpoint.
+	OutcomeRecovery
+)
+
+// Output identifies an output to record as the intent, with the details kept in the history.
+type Output struct {
+	PlanID, Checksum string
+	// Position is the output's render sequence, with the epoch that the term sends to pods.
+	Position Position
+	// Routes is the number of map rows that name a backend. Backends is the number of backends.
+	Routes, Backends int32
+	// Inherits is true if the HAProxy check was skipped because the result for the previous output
+	// still applies.
+	Inherits bool
+	Time     time.Time
+	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
+	Outcomes map[string]DeploymentOutcome
+	// Inputs references the last known good inputs that the output was rendered from.
+	Inputs Inputs
+	// Delta is the output's server delta, or nil.
+	Delta *checkpoint.ServerDelta
+	// Canary is the canary to record with the output, or nil.
+	Canary *Canary
+}
+
+// HistoryEntry describes one recorded output, or a series of outputs that differ only in their
+// endpoints. For a series it identifies the last output and keeps the highest outcome.
+type HistoryEntry struct {
+	PlanID, Checksum string
+	// First and Last are the times at which the first and last output were recorded.
+	First, Last time.Time
+	// Epoch is the epoch of the term that recorded the last output.
+	Epoch            uint64
+	Routes, Backends int32
+	Outcome          DeploymentOutcome
+	// Cause is the render error that made a recovery necessary.
+	Cause string
+}
+
+// row returns the fields in their stored order. Entries are stored as JSON arrays without field
+// names to save space.
+func (e *HistoryEntry) row() []any {
+	return []any{&e.PlanID, &e.Checksum, &e.First, &e.Last, &e.Epoch, &e.Routes, &e.Backends, &e.Outcome, &e.Cause}
+}
+
+// MarshalJSON implements json.Marshaler.
+func (e HistoryEntry) MarshalJSON() ([]byte, error) {
+	row := e.row()
+	if e.Cause == "" {
+		row = row[:len(row)-1]
+	}
+	return json.Marshal(row)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (e *HistoryEntry) UnmarshalJSON(raw []byte) error {
+	row := e.row()
+	return json.Unmarshal(raw, &row)
+}
+
+// History lists the outputs that were deployed to the fleet, newest first.
+type History []HistoryEntry
+
+// UnmarshalJSON implements json.Unmarshaler. A malformed history decodes as empty, so that the
+// rest of the intent remains usable.
+func (h *History) UnmarshalJSON(raw []byte) error {
+	var entries []HistoryEntry
+	if json.Unmarshal(raw, &entries) != nil {
+		entries = nil
+	}
+	*h = entries
+	return nil
+}
+
+// withOutput returns the history after recording o in the given epoch. It does not modify h.
+func (h History) withOutput(o Output, epoch uint64) History {
+	if len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum {
+		return h // the same output was recorded again, possibly by the next term
+	}
+	now := o.Time.UTC().Truncate(time.Second)
+	next := HistoryEntry{
+		PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch, Routes: o.Routes, Backends: o.Backends,
+	}
+	earlier := slices.Clone(h)
+	for i := range earlier {
+		earlier[i].Outcome = max(earlier[i].Outcome, o.Outcomes[earlier[i].Checksum])
+	}
+	// Merge outputs that differ only in endpoints. Adding or removing a route or backend can skip
+	// the HAProxy check too, but it gets its own entry because operators look for such changes.
+	if len(earlier) > 0 && earlier[0].Outcome != OutcomeRecovery && o.Inherits && o.Routes == earlier[0].Routes && o.Backends == earlier[0].Backends {
+		next.First, next.Outcome = earlier[0].First, earlier[0].Outcome
+		earlier = earlier[1:]
+	}
+	return append(History{next}, earlier...).truncate()
+}
+
+// withRecovery returns the history after the active recovery changes from previous to current. It
+// ends the entry for previous and adds one for current. Either may be nil.
+func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, now time.Time) History {
+	if previous == current || previous != nil && current != nil && previous.Since.Equal(current.Since) {
+		return h
+	}
+	h = slices.Clone(h)
+	for i := range h {
+		if previous != nil && h[i].Outcome == OutcomeRecovery && h[i].First.Equal(previous.Since) {
+			h[i].Last = now.UTC().Truncate(time.Second)
+		}
+	}
+	if current == nil {
+		return h
+	}
+	next := HistoryEntry{Checksum: current.Checksum, First: current.Since, Last: current.Since, Epoch: epoch, Outcome: OutcomeRecovery, Cause: current.Cause}
+	if i := slices.IndexFunc(h, func(e HistoryEntry) bool { return e.Checksum == current.Checksum }); i >= 0 {
+		next.PlanID, next.Routes, next.Backends = h[i].PlanID, h[i].Routes, h[i].Backends
+		h[i].Outcome = max(h[i].Outcome, OutcomeRetained) // recovery only uses retained outputs
+	}
+	return append(History{next}, h...).truncate()
+}
+
+// truncate drops the oldest entries that exceed maxEntries or maxHistoryBytes.
+func (h History) truncate() History {
+	size := len("[]")
+	for i, e := range h {
+		raw, err := json.Marshal(e)
+		if size += len(raw) + len(","); err != nil || i == maxEntries || size > maxHistoryBytes {
+			return h[:i]
+		}
+	}
+	return h
+}

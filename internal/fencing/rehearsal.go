@@ -1,0 +1,99 @@
+package fencing
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// maxRehearsalBytes limits the size of an encoded rehearsal. Holdfast writes less than 12 KiB.
+const maxRehearsalBytes = 16 << 10
+
+// RehearsalResult is True, False or Unknown, like the status of a condition.
+type RehearsalResult string
+
+// The possible results of a rehearsal.
+const (
+	RehearsalTrue    RehearsalResult = "True"
+	RehearsalFalse   RehearsalResult = "False"
+	RehearsalUnknown RehearsalResult = "Unknown"
+)
+
+// Rehearsal is the result of the leader's dry run of recovery. It tells whether a replacement pod
+// would start if rendering failed now and another leader took over.
+type Rehearsal struct {
+	Answer RehearsalResult `json:"answer"`
+	// Reason and Message explain the result. If recovery would be refused, they are those of the
+	// refusal.
+	Reason  string `json:"reason"`
+	Message string `json:"message,omitempty"`
+	// Pods names up to ten pods that the result is about, such as those that block recovery.
+	Pods []string `json:"pods,omitempty"`
+	// Ignored lists up to ten pods that do not block recovery although they do not agree with the
+	// checkpoint, as "name (reason)", followed by the number of further ones.
+	Ignored []string `json:"ignored,omitempty"`
+	// Since is the time at which Answer, Reason or Pods last changed.
+	Since time.Time `json:"since"`
+	// Epoch identifies the term that ran the rehearsal, and Checksum the checkpoint that it tested:
+	// that of the intended output, or the base of its server delta.
+	Epoch    uint64 `json:"epoch"`
+	Checksum string `json:"checksum,omitempty"`
+	// Frozen is set while the leader cannot render, if it can compare the served addresses with
+	// the current endpoints.
+	Frozen FrozenEndpoints `json:"frozenEndpoints,omitzero"`
+}
+
+// FrozenEndpoints counts the distinct endpoint addresses that the proxies serve. The zero value
+// means that there is nothing to report.
+type FrozenEndpoints struct {
+	Served int `json:"served"`
+	// Stale is the number of served addresses that are no longer endpoints.
+	Stale int `json:"stale"`
+}
+
+// Differs reports whether Answer, Reason or Pods differ from the stored rehearsal.
+func (r *Rehearsal) Differs(stored *Rehearsal) bool {
+	return stored == nil || r.Answer != stored.Answer || r.Reason != stored.Reason || !slices.Equal(r.Pods, stored.Pods)
+}
+
+// Supersedes reports whether r must be written over the stored rehearsal: its result, its
+// ignored pods or its endpoint counts differ, or it tested another output or term. A change of the
+// message alone does not justify a write.
+func (r *Rehearsal) Supersedes(stored *Rehearsal) bool {
+	return r.Differs(stored) || !slices.Equal(r.Ignored, stored.Ignored) || r.Checksum != stored.Checksum || r.Epoch != stored.Epoch || r.Frozen != stored.Frozen
+}
+
+// WithSinceFrom returns a copy of r that keeps the stored rehearsal's Since, unless
+// r.Differs(stored).
+func (r Rehearsal) WithSinceFrom(stored *Rehearsal) *Rehearsal {
+	if !r.Differs(stored) {
+		r.Since = stored.Since
+	}
+	return &r
+}
+
+// Encode returns the annotation value.
+func (r *Rehearsal) Encode() string {
+	raw, err := json.Marshal(r)
+	if err != nil {
+		panic(fmt.Sprintf("encoding a rehearsal: %v", err)) // see Intent.Encode
+	}
+	return string(raw)
+}
+
+// ReadRehearsal parses an annotation value. It returns nil if the text is empty, malformed or
+// larger than 16 KiB. That is not an error, because the next rehearsal overwrites it.
+func ReadRehearsal(text string) *Rehearsal {
+	if len(text) > maxRehearsalBytes {
+		return nil
+	}
+	var r Rehearsal
+	if json.Unmarshal([]byte(text), &r) != nil {
+		return nil
+	}
+	if r.Reason == "" || !slices.Contains([]RehearsalResult{RehearsalTrue, RehearsalFalse, RehearsalUnknown}, r.Answer) {
+		return nil
+	}
+	return &r
+}

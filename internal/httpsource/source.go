@@ -1,0 +1,193 @@
+package httpsource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// firstRetry is the delay after the first failed fetch. It doubles up to maxRetry or the
+	// resource's interval, whichever is smaller.
+	firstRetry = time.Second
+	maxRetry   = time.Minute
+	// jitter keeps controllers from fetching in lockstep.
+	jitter = 0.1
+)
+
+// source polls one document. One goroutine runs the fetches, and others read its state.
+type source struct {
+	name string
+	// spec has its defaults filled in.
+	spec   v1alpha1.HTTPResource
+	config Config
+	cancel context.CancelFunc
+
+	mu sync.Mutex
+	fetchState
+}
+
+// fetchState is the cached content of a document and the result of the last fetch.
+type fetchState struct {
+	validators validators
+	// attempted is true once a fetch has finished, successfully or not.
+	attempted bool
+	latest    *Content // the last valid content; nil if there is none
+	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier
+	// leader term. It is the baseline for maxLossPercent.
+	acceptedSize int64
+	// hasAccepted is false on a replica that has never led. It validates nothing, so its baseline
+	// follows the fetched content.
+	hasAccepted bool
+	// restored is true while latest is the content that a previous leader stored.
+	restored bool
+	shrunk   shrunkDocument
+	// lastErr is the error of the last fetch, or nil if it succeeded.
+	lastErr error
+}
+
+// run polls until ctx is canceled. The first fetch starts immediately, because the first render
+// needs its result.
+func (s *source) run(ctx context.Context) {
+	ctx = klog.NewContext(ctx, klog.LoggerWithValues(klog.FromContext(ctx), "httpResource", s.name, "url", redactURL(s.spec.URL)))
+	interval := s.spec.Interval.Duration
+	retry := backoff.Exponential{Initial: firstRetry, Max: min(maxRetry, interval)}
+	for failures := 0; ; {
+		delay := wait.Jitter(interval, jitter)
+		err := s.fetch(ctx)
+		if err == nil {
+			failures = 0
+		} else {
+			failures++
+			delay = wait.Jitter(retry.Delay(failures), jitter)
+		}
+		if status, ok := errors.AsType[*statusError](err); ok {
+			delay = max(delay, min(time.Duration(status.retryAfterSeconds)*time.Second, interval))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+func (s *source) fetch(ctx context.Context) error {
+	content, newValidators, err := fetch(ctx, s.config.Transport, s.spec, s.state().validators)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	result, changed, err := s.recordFetch(content, newValidators, err)
+	s.config.Metrics.fetches.WithLabelValues(result).Inc()
+	logger := klog.FromContext(ctx)
+	switch {
+	case err != nil && changed:
+		logger.Error(err, "Fetching httpResource failed, will retry")
+	case result == outcomeChanged:
+		logger.V(2).Info("Fetched new content", "digest", content.Digest, "bytes", len(content.Text))
+	}
+	if changed {
+		s.config.Changed()
+	}
+	return err
+}
+
+// recordFetch stores the result of a fetch. It returns the metric label, and whether the content
+// or the error changed. Content that violates maxLossPercent counts as a failed fetch.
+func (s *source) recordFetch(content *Content, newValidators validators, err error) (result string, changed bool, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		err = s.checkLoss(s.spec, content, time.Now())
+	}
+	changed = !s.attempted || (s.lastErr == nil) != (err == nil) || err != nil && s.lastErr.Error() != err.Error()
+	s.attempted, s.lastErr = true, err
+	if err != nil {
+		return outcomeFailed, changed, err
+	}
+	s.validators = newValidators
+	changed, s.restored = changed || s.restored, false
+	if content != nil && !s.hasAccepted {
+		s.acceptedSize = int64(len(content.Text))
+	}
+	if content == nil || s.latest != nil && s.latest.Digest == content.Digest {
+		return outcomeUnchanged, changed, nil
+	}
+	s.latest = content
+	return outcomeChanged, true, nil
+}
+
+// restore makes stored the accepted content. See Sources.Restore.
+func (s *source) restore(stored *Content) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.acceptedSize, s.hasAccepted = int64(len(stored.Text)), true
+	// Content whose refresh is failing may be older than the stored content.
+	if s.latest != nil && s.lastErr == nil {
+		if s.lastErr = s.checkLoss(s.spec, s.latest, time.Now()); s.lastErr == nil {
+			return
+		}
+	}
+	s.latest, s.restored, s.validators = stored, true, validators{}
+}
+
+// validateDocument rejects content that is empty or smaller than minBytes, such as an error page.
+func validateDocument(spec v1alpha1.HTTPResource, text string) error {
+	size := int64(len(text))
+	switch {
+	case size < *spec.MinBytes:
+		return fmt.Errorf("the document has %d bytes, expected at least %d (minBytes)", size, *spec.MinBytes)
+	case !spec.AllowEmpty && strings.TrimSpace(text) == "":
+		return errors.New("the document is empty (set allowEmpty to accept this)")
+	}
+	return nil
+}
+
+// shrunkDocument is content that violates maxLossPercent, and the time since which it has been
+// unchanged. text excludes comments, which often contain a timestamp.
+type shrunkDocument struct {
+	text  string
+	since time.Time
+}
+
+func withoutComments(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		if line[0] != '#' && line[0] != ';' {
+			out.WriteString(line)
+		}
+	}
+	return out.String()
+}
+
+// checkLoss rejects content that is more than maxLossPercent smaller than the last accepted
+// content, until it has been unchanged for acceptAfter. Nil content means that the server
+// responded with 304 Not Modified.
+func (m *fetchState) checkLoss(spec v1alpha1.HTTPResource, content *Content, now time.Time) error {
+	maxLoss := int64(*spec.MaxLossPercent)
+	if content == nil || maxLoss == 0 || int64(len(content.Text))*100 >= m.acceptedSize*(100-maxLoss) {
+		m.shrunk = shrunkDocument{}
+		return nil
+	}
+	size := int64(len(content.Text))
+	if text := withoutComments(content.Text); m.shrunk.since.IsZero() || m.shrunk.text != text {
+		m.shrunk = shrunkDocument{text: text, since: now}
+	}
+	until := m.shrunk.since.Add(spec.AcceptAfter.Duration)
+	if !now.Before(until) {
+		// This content becomes the new baseline.
+		m.acceptedSize, m.shrunk = size, shrunkDocument{}
+		return nil
+	}
+	return fmt.Errorf("the document has %d bytes, down from %d, which exceeds maxLossPercent (%d%%); if it stays unchanged it will be accepted at %s",
+		size, m.acceptedSize, maxLoss, until.UTC().Format(time.RFC3339))
+}

@@ -1,0 +1,134 @@
+package ingress
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// maxListedKeys keeps a message within the size limit of an event.
+const maxListedKeys = 8
+
+// annotations is the classified annotations of one Ingress or Service. The lists are sorted.
+type annotations struct {
+	settings
+	// ignored has the keys that are safe to ignore or waived.
+	ignored     []string
+	unsupported []string
+	// invalid has a message for each implemented annotation with an invalid value.
+	invalid []string
+}
+
+// parseAnnotations classifies the annotations of the Ingress i, or of a Service if i is nil.
+func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotations) {
+	if len(all) == 0 {
+		return a
+	}
+	waived := sets.New(splitList(all[AnnotationWaiver])...)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		group, value := annotationsByKey[key], strings.TrimSpace(all[key])
+		switch {
+		case key == AnnotationWaiver, group == nil && !hasVendorPrefix(key):
+		case waived.Has(key):
+			a.ignored = append(a.ignored, key)
+		case group == nil, group.support == unsupported, group.restrictsAccess && i == nil, group.onlyIf != nil && !group.onlyIf(value, i):
+			a.unsupported = append(a.unsupported, key)
+		case group.support == ignorable, i == nil:
+			a.ignored = append(a.ignored, key)
+		default:
+			if err := group.parse(&a.settings, value); err != nil {
+				a.invalid = append(a.invalid, fmt.Sprintf("annotation %s is invalid: %v", key, err))
+			}
+		}
+	}
+	return a
+}
+
+// closes reports whether all requests must be denied.
+func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
+
+// protects reports whether some or all requests must be denied.
+func (a *annotations) protects() bool { return a.closes() || a.hasAccessRules() }
+
+// changesAccess reports whether a revision adds or changes an access rule, compared with an
+// earlier one. An unsupported annotation counts as an access rule.
+func (a *annotations) changesAccess(earlier *annotations) bool {
+	return a.closes() || a.hasAccessRules() && (!slices.Equal(a.allow, earlier.allow) || !slices.Equal(a.deny, earlier.deny))
+}
+
+// problems explains the annotations of source to the owner of subject. It quotes no values,
+// because snippets and URLs can contain credentials.
+func (a *annotations) problems(subject, source Object) (out []Problem) {
+	add := func(reason Reason, format string, args ...any) {
+		out = append(out, Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)})
+	}
+	if len(a.unsupported) > 0 {
+		add(ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
+			source, formatKeys(a.unsupported), AnnotationWaiver)
+	}
+	for _, message := range a.invalid {
+		add(ReasonAnnotationInvalid, "requests get 403 because %s", message)
+	}
+	if len(a.ignored) > 0 {
+		add(ReasonAnnotationIgnored, "these annotations of %s have no effect: %s", source, formatKeys(a.ignored))
+	}
+	return out
+}
+
+func formatKeys(keys []string) string {
+	text := strings.Join(keys[:min(len(keys), maxListedKeys)], ", ")
+	if more := len(keys) - maxListedKeys; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// splitList splits a value at commas and white space.
+func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
+
+// ClosingProblems returns a Problem for each annotation of an Ingress, or of one of its Services,
+// that makes requests get 403. It needs no template. It checks the Ingresses of the given class,
+// or all Ingresses if class is empty.
+func ClosingProblems(in *Input, class string) []Problem {
+	d := newDecision(in, &Options{Class: class})
+	var selected []*ingressInfo
+	for _, i := range in.Ingresses {
+		if class == "" || d.matchesClass(i) {
+			selected = append(selected, &ingressInfo{Ingress: i})
+		}
+	}
+	slices.SortFunc(selected, byAge)
+	for _, c := range selected {
+		d.applyAnnotations(c)
+		for _, b := range backendsOf(c.Ingress) {
+			if b.Service != nil {
+				d.serviceCloses(c.object(), Object{"Service", c.Namespace, b.Service.Name})
+			}
+		}
+	}
+	d.sortResult()
+	return slices.DeleteFunc(d.result.Problems, func(p Problem) bool { return p.Reason == ReasonAnnotationIgnored })
+}
+
+// serviceCloses reports whether the annotations of a Service close the routes to it, and explains
+// them to the owner of subject.
+func (d *decision) serviceCloses(subject, name Object) bool {
+	closes := func(s *corev1.Service) bool {
+		if s == nil {
+			return false
+		}
+		a, known := d.serviceAnnotations[s]
+		if !known {
+			a = parseAnnotations(s.Annotations, nil)
+			d.serviceAnnotations[s] = a
+		}
+		d.reportAll(a.problems(subject, name))
+		return a.closes()
+	}
+	return closes(d.services[name]) || closes(d.rejectedServices[name])
+}

@@ -1,0 +1,85 @@
+package ingress
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+var update = flag.Bool("update", false, "rewrite the tables in docs/annotations.md")
+
+func TestAnnotationTable_ListsEachKeyOnce(t *testing.T) {
+	for i := range annotationTable {
+		group := &annotationTable[i]
+		if (group.parse != nil) != (group.support == implemented) {
+			t.Errorf("%s: exactly the implemented annotations need a parse function", group.keys[0])
+		}
+		for _, key := range group.keys {
+			if annotationsByKey[key] != group {
+				t.Errorf("%s is in two groups", key)
+			}
+		}
+	}
+}
+
+func TestAnnotationTable_MatchesReferencePage(t *testing.T) {
+	const (
+		page   = "../../docs/annotations.md"
+		marker = "<!-- The rest of this page is generated: go test ./internal/ingress -run ReferencePage -update -->\n"
+	)
+	raw, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	introduction, _, _ := strings.Cut(string(raw), marker)
+	want := introduction + marker + referenceTables()
+	if *update {
+		if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	} else if diff := cmp.Diff(want, string(raw)); diff != "" {
+		t.Errorf("%s is out of date; run this test with -update (-want +got):\n%s", page, diff)
+	}
+}
+
+func referenceTables() string {
+	var out strings.Builder
+	for _, section := range []struct {
+		support support
+		heading string
+	}{
+		{implemented, "## Implemented\n\nThese are read from Ingresses. On a Service, the source lists are unsupported and the others are ignored."},
+		{ignorable, "## Safe to ignore\n\nThese have no effect. If a row has a condition, all other uses are unsupported."},
+		{unsupported, "## Unsupported\n\nThese are common examples. Every key with [a checked prefix](#checked-prefixes) that is not listed above is unsupported too."},
+	} {
+		fmt.Fprintf(&out, "\n%s\n\n| Annotations | Notes |\n|---|---|\n", section.heading)
+		for _, group := range annotationTable {
+			if group.support == section.support {
+				fmt.Fprintf(&out, "| %s | %s |\n", formatByPrefix(group.keys), group.description)
+			}
+		}
+	}
+	out.WriteString("\n## Checked prefixes\n\nEach prefix includes its subdomains.\n\n| Controller | Prefixes |\n|---|---|\n")
+	for _, v := range vendors {
+		fmt.Fprintf(&out, "| %s | `%s` |\n", v.name, strings.Join(v.prefixes, "`, `"))
+	}
+	return out.String()
+}
+
+// formatByPrefix prints one line for each run of keys with the same prefix.
+func formatByPrefix(keys []string) string {
+	var lines []string
+	last := ""
+	for _, key := range keys {
+		if prefix, name, _ := strings.Cut(key, "/"); prefix != last {
+			lines, last = append(lines, fmt.Sprintf("**%s/** `%s`", prefix, name)), prefix
+		} else {
+			lines[len(lines)-1] += ", `" + name + "`"
+		}
+	}
+	return strings.Join(lines, "<br>")
+}

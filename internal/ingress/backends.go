@@ -1,0 +1,243 @@
+package ingress
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// resolveBackend returns the backend for a Service in the namespace of subject, on which it
+// reports problems. A backend whose Service is missing has no servers, so its requests fail instead
+// of reaching another backend. The name is empty for a reference that can never be valid.
+func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend, s *settings) Backend {
+	if b.Service == nil {
+		d.report(subject, ReasonBackendUnsupported, "resource backends are not supported; use a Service")
+		return Backend{}
+	}
+	if !hasValidNames(b.Service) {
+		d.report(subject, ReasonBackendUnsupported, "invalid Service name %s or port %s", quoteTruncated(b.Service.Name), quoteTruncated(portName(b)))
+		return Backend{}
+	}
+	backend := Backend{Service: Object{"Service", subject.Namespace, b.Service.Name}, restricted: s.hasAccessRules()}
+	if d.serviceCloses(subject, backend.Service) {
+		return Backend{Name: Forbidden}
+	}
+	service, uid := d.services[backend.Service], ""
+	switch {
+	case service == nil:
+		d.report(subject, ReasonServiceNotFound, "%s does not exist", backend.Service)
+	case service.Spec.Type == corev1.ServiceTypeExternalName:
+		d.report(subject, ReasonBackendUnsupported, "%s is of type ExternalName, which is not supported; use a Service with endpoints", backend.Service)
+	default:
+		if backend.port = findPort(service, b.Service.Port); backend.port == nil {
+			d.report(subject, ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", backend.Service, portName(b), formatTCPPorts(service))
+			break
+		}
+		backend.undeclared, uid = len(service.Spec.Ports) == 0, string(service.UID)
+		backend.ServerOptions = protocolOptions[cmp.Or(s.protocol, protocolOf(backend.port))]
+	}
+	name := subject.Namespace + "_" + b.Service.Name + "_" + portName(b)
+	// Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
+	backend.Options = s.backendOptions(d.options.trustedProxies, func() string { return digest(name, uid) })
+	if len(backend.Options) > 0 || s.protocol != "" {
+		// Routes share a backend only if their settings are equal.
+		name += "_" + digest(append([]string{s.protocol}, backend.Options...)...)
+	}
+	if backend.Name = shorten(name); s.allowHTTP {
+		backend.Name += plainSuffix
+	}
+	return backend
+}
+
+// plainSuffix ends the names of the backends that the Ingress library does not redirect to HTTPS.
+// No other name contains a dot.
+const plainSuffix = ".plain"
+
+func digest(lines ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// addBackend adds a result of resolveBackend unless it exists, and returns its name.
+func (d *decision) addBackend(backend Backend) string {
+	if backend.Name == Forbidden {
+		return d.addForbidden()
+	}
+	if backend.Name != "" && !d.backends[backend.Name] {
+		d.backends[backend.Name] = true
+		d.result.Backends = append(d.result.Backends, backend)
+	}
+	return backend.Name
+}
+
+// updateServers recomputes the servers of the backends whose EndpointSlices changed.
+func (d *decision) updateServers() {
+	byService := make(map[Object][]*discoveryv1.EndpointSlice, len(d.in.EndpointSlices))
+	for _, s := range d.in.EndpointSlices {
+		service := Object{"Service", s.Namespace, s.Labels[discoveryv1.LabelServiceName]}
+		byService[service] = append(byService[service], s)
+	}
+	for i := range d.result.Backends {
+		b := &d.result.Backends[i]
+		list := &b.Servers
+		if b.restricted {
+			list = &b.RestrictedServers
+		}
+		if endpoints := byService[b.Service]; b.port != nil && (*list == nil || !slices.Equal(b.endpoints, endpoints)) {
+			b.endpoints, *list = endpoints, servers(endpoints, b.port, b.undeclared)
+		}
+	}
+}
+
+// hasValidNames reports whether the Service and port names are safe to print in a configuration.
+// The API server rejects invalid names too, but one that is already stored would block the changes
+// of all tenants.
+func hasValidNames(s *networkingv1.IngressServiceBackend) bool {
+	return len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
+}
+
+func portName(b *networkingv1.IngressBackend) string {
+	return cmp.Or(b.Service.Port.Name, strconv.Itoa(int(b.Service.Port.Number)))
+}
+
+// shorten limits a name to 100 bytes, so that it is a valid HAProxy and file name and stays
+// readable. A shortened name contains "__", so it cannot collide with a name built from Kubernetes
+// object names.
+func shorten(name string) string {
+	if len(name) <= 100 {
+		return name
+	}
+	return fmt.Sprintf("%s__%x", name[:60], sha256.Sum256([]byte(name)))[:93]
+}
+
+// findPort returns the Service's TCP port that matches want, or nil. A headless Service that
+// declares no ports matches any port number.
+func findPort(service *corev1.Service, want networkingv1.ServiceBackendPort) *corev1.ServicePort {
+	for i := range service.Spec.Ports {
+		p := &service.Spec.Ports[i]
+		if isTCP(p.Protocol) && (want.Name != "" && p.Name == want.Name || want.Name == "" && p.Port == want.Number) {
+			return p
+		}
+	}
+	if service.Spec.ClusterIP == corev1.ClusterIPNone && len(service.Spec.Ports) == 0 && want.Number > 0 {
+		return &corev1.ServicePort{Port: want.Number}
+	}
+	return nil
+}
+
+func formatTCPPorts(service *corev1.Service) string {
+	var out []string
+	for _, p := range service.Spec.Ports {
+		if isTCP(p.Protocol) {
+			out = append(out, strings.TrimPrefix(fmt.Sprintf("%s=%d", p.Name, p.Port), "="))
+		}
+	}
+	return "[" + strings.Join(out, " ") + "]"
+}
+
+func isTCP(p corev1.Protocol) bool { return p == "" || p == corev1.ProtocolTCP }
+
+// protocolOptions has the HAProxy server keywords for each value of backend-protocol. The Ingress
+// API provides no CA or server name with which to verify the pods.
+var protocolOptions = map[string][]string{
+	"HTTP":  nil,
+	"GRPC":  {"proto h2"},
+	"HTTPS": {"ssl", "verify none", "alpn h2,http/1.1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS": {"ssl", "verify none", "alpn h2", "sni req.hdr(host),field(1,:)"},
+}
+
+// protocolOf returns the key of protocolOptions for a port's appProtocol.
+func protocolOf(port *corev1.ServicePort) string {
+	switch strings.ToLower(ptr.Deref(port.AppProtocol, "")) {
+	case "kubernetes.io/h2c", "h2c", "grpc":
+		return "GRPC"
+	case "https", "kubernetes.io/wss":
+		return "HTTPS"
+	}
+	return "HTTP"
+}
+
+// dashes makes an IP address usable in a server name. Names stay unique because they always end
+// with the port.
+var dashes = strings.NewReplacer(".", "-", ":", "-")
+
+// servers returns the ready endpoints of a port, sorted by address and port. If none is ready, it
+// falls back to terminating endpoints that are still serving.
+func servers(endpoints []*discoveryv1.EndpointSlice, port *corev1.ServicePort, undeclared bool) []plan.Server {
+	var ready, serving []netip.AddrPort
+	for _, slice := range endpoints {
+		// The API server rejects loopback addresses in IPv4 and IPv6 slices. An FQDN slice can
+		// hold any address, because "127.0.0.1" is a valid DNS name.
+		if slice.AddressType == discoveryv1.AddressTypeFQDN {
+			continue
+		}
+		number := endpointPort(slice, port.Name)
+		if undeclared {
+			number = uint16(port.Port)
+		}
+		for i := range slice.Endpoints {
+			e := &slice.Endpoints[i]
+			if number == 0 || len(e.Addresses) == 0 {
+				continue
+			}
+			address, err := netip.ParseAddr(e.Addresses[0]) // the API defines no meaning for further addresses
+			if err != nil || !mayBeServer(address) {
+				continue
+			}
+			at := netip.AddrPortFrom(address.Unmap(), number)
+			if ptr.Deref(e.Conditions.Ready, true) {
+				ready = append(ready, at)
+			} else if ptr.Deref(e.Conditions.Serving, false) {
+				serving = append(serving, at)
+			}
+		}
+	}
+	if len(ready) == 0 {
+		ready = serving
+	}
+	slices.SortFunc(ready, netip.AddrPort.Compare)
+	ready = slices.Compact(ready)
+	out := make([]plan.Server, 0, len(ready))
+	for _, at := range ready {
+		out = append(out, plan.Server{
+			Name:    "srv-" + dashes.Replace(at.Addr().String()) + "-" + strconv.Itoa(int(at.Port())),
+			Address: at.Addr().String(), Port: int64(at.Port()),
+		})
+	}
+	return out
+}
+
+// awsMetadataIPv6 is a cloud metadata service that is not link-local.
+var awsMetadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
+
+// mayBeServer rejects the addresses of metadata services and disguised addresses of the proxy's
+// own pod. An IPv6 zone is local to a node, and can contain arbitrary text.
+func mayBeServer(address netip.Addr) bool {
+	if address.Zone() != "" || address == awsMetadataIPv6 {
+		return false
+	}
+	return address.Unmap().IsGlobalUnicast() || address.IsLoopback() && !address.Is4In6()
+}
+
+// endpointPort returns the slice's port number for the named Service port, or 0 if it has none.
+func endpointPort(slice *discoveryv1.EndpointSlice, name string) uint16 {
+	for _, p := range slice.Ports {
+		if ptr.Deref(p.Name, "") == name && p.Port != nil {
+			return uint16(*p.Port)
+		}
+	}
+	return 0
+}

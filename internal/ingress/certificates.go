@@ -1,0 +1,289 @@
+package ingress
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// KeyPair is a certificate with its chain and key.
+type KeyPair struct {
+	// PEM is re-encoded from the parsed blocks, so that HAProxy loads exactly what Go validated.
+	PEM  []byte
+	leaf *x509.Certificate
+}
+
+// ParseKeyPair parses PEM text that contains a certificate chain and the matching private key.
+// Errors contain no certificate or key data.
+func ParseKeyPair(text string) (*KeyPair, error) {
+	hasKey := false
+	encoded := []byte(reencodePEM(text, func(kind string) bool {
+		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
+		// would serve a certificate that was not validated.
+		isKey := strings.HasSuffix(kind, "PRIVATE KEY") && !hasKey
+		hasKey = hasKey || isKey
+		return isKey || kind == "CERTIFICATE"
+	}))
+	pair, err := tls.X509KeyPair(encoded, encoded)
+	if err != nil {
+		return nil, err
+	}
+	return &KeyPair{PEM: encoded, leaf: pair.Leaf}, nil
+}
+
+// NormalizePEM re-encodes the blocks of a PEM text, which drops any text between them and
+// normalizes line endings. If a block is malformed, it returns the text unchanged and leaves the
+// error to HAProxy.
+func NormalizePEM(text string) string {
+	return reencodePEM(text, func(string) bool { return true })
+}
+
+func reencodePEM(text string, keep func(kind string) bool) string {
+	var out strings.Builder
+	blocks := 0
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if blocks++; keep(block.Type) {
+			out.Write(pem.EncodeToMemory(block))
+		}
+	}
+	if blocks == 0 || blocks != strings.Count(text, "-----BEGIN ") {
+		return text
+	}
+	return out.String()
+}
+
+// covers reports whether the certificate is valid for host. It falls back to the common name if
+// there are no DNS names, as in many hand-made certificates.
+func (k *KeyPair) covers(host string) bool {
+	names := k.leaf.DNSNames
+	if len(names) == 0 {
+		names = []string{k.leaf.Subject.CommonName}
+	}
+	return slices.ContainsFunc(names, func(name string) bool {
+		name = strings.ToLower(name)
+		return name == host || name == wildcardOf(host)
+	})
+}
+
+// isBetter prefers a CA-signed certificate to a self-signed one, and then the one that expires
+// later.
+func (k *KeyPair) isBetter(than *KeyPair) bool {
+	signed := func(c *x509.Certificate) bool { return !bytes.Equal(c.RawIssuer, c.RawSubject) }
+	if is, was := signed(k.leaf), signed(than.leaf); is != was {
+		return is
+	}
+	return k.leaf.NotAfter.After(than.leaf.NotAfter)
+}
+
+// defaultFile is the file name of the default certificate. It cannot collide with a Secret's file,
+// because no namespace starts with an underscore.
+const defaultFile = "_default.pem"
+
+// Secret is a parsed TLS Secret. Parsing is expensive, so callers should cache the result until
+// the Secret changes.
+type Secret struct {
+	Object
+	pair *KeyPair
+	// invalidReason explains why pair is nil.
+	invalidReason string
+}
+
+// ParseSecret parses a TLS Secret. If the Secret is invalid, Decide reports a Problem on each
+// Ingress that references it.
+func ParseSecret(s *corev1.Secret) *Secret {
+	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}}
+	if s.Type != corev1.SecretTypeTLS {
+		out.invalidReason = fmt.Sprintf("is of type %q, expected %q", s.Type, corev1.SecretTypeTLS)
+		return out
+	}
+	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
+	if err != nil {
+		// Do not include err, which may quote the Secret's content.
+		out.invalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
+	}
+	out.pair = pair
+	return out
+}
+
+// assignCertificates chooses, for each TLS host, the best of the certificates that its owner
+// references (see isBetter). A host without a usable certificate is still listed in Result.Secure,
+// so that losing a Secret never exposes the host over plain HTTP.
+func (d *decision) assignCertificates(ingresses []*ingressInfo) {
+	secrets := make(map[Object]*Secret, len(d.in.Secrets))
+	for _, s := range d.in.Secrets {
+		secrets[s.Object] = s
+	}
+	// Earlier results share the previous map.
+	d.result.InvalidSecrets = map[Object]string{}
+	chosen, secure := map[string]*Secret{}, sets.New[string]()
+	var fallback *Secret
+	if name := d.options.DefaultCertificate; name.Name != "" {
+		if secret := d.usableSecret(name, name, "defaultCertificate: ", secrets); secret != nil {
+			fallback = &Secret{Object: secret.Object, pair: secret.pair}
+		}
+	}
+	for _, c := range ingresses {
+		for i := range c.Spec.TLS {
+			secret := fallback
+			if c.Spec.TLS[i].SecretName != "" {
+				if own := d.usableSecret(Object{"Secret", c.Namespace, c.Spec.TLS[i].SecretName}, c.object(), "", secrets); own != nil {
+					secret = own
+				}
+			} else if fallback == nil {
+				d.reportNoDefaultCertificate(c, i)
+			}
+			for _, host := range d.tlsHosts(c, i) {
+				secure.Insert(host)
+				switch before := chosen[host]; {
+				case secret == nil || secret == fallback && before != nil:
+				case secret != fallback && !secret.pair.covers(host):
+					d.report(c.object(), ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
+				case before == nil || before == fallback || secret.pair.isBetter(before.pair):
+					chosen[host] = secret
+				}
+			}
+		}
+	}
+	d.result.Secure, d.result.HasDefaultCertificate = sets.List(secure), fallback != nil
+	d.groupByCertificate(chosen, fallback)
+}
+
+func (d *decision) reportNoDefaultCertificate(c *ingressInfo, i int) {
+	cause := "no default certificate is configured"
+	if d.options.DefaultCertificate.Name != "" {
+		cause = "the default certificate is missing or invalid"
+	}
+	d.report(c.object(), ReasonSecretNotFound, "spec.tls[%d] has no secretName, and %s", i, cause)
+}
+
+// usableSecret returns the named Secret, or nil if it is missing or invalid. Problems are reported
+// on subject, with prefix before the message. A certificate outside its validity period is
+// reported but still returned.
+func (d *decision) usableSecret(name, subject Object, prefix string, secrets map[Object]*Secret) *Secret {
+	secret := secrets[name]
+	switch {
+	case secret == nil:
+		d.report(subject, ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
+		return nil
+	case secret.pair == nil:
+		d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
+		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
+		return nil
+	case d.in.Now.Before(secret.pair.leaf.NotBefore):
+		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.leaf.NotBefore.UTC().Format(time.RFC3339))
+	case d.in.Now.After(secret.pair.leaf.NotAfter):
+		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.pair.leaf.NotAfter.UTC().Format(time.RFC3339))
+	}
+	return secret
+}
+
+// tlsHosts returns the hosts whose certificate spec.tls[i] may choose: the hosts it lists and the
+// hosts matching its wildcards, provided that the Ingress's namespace owns them. An entry without
+// hosts applies to all hosts of the Ingress.
+func (d *decision) tlsHosts(c *ingressInfo, i int) (out []string) {
+	named := c.Spec.TLS[i].Hosts
+	if len(named) == 0 {
+		named = c.hosts
+	}
+	for _, given := range named {
+		host, err := canonicalHost(given)
+		if err != nil {
+			d.report(c.object(), ReasonHostInvalid, "spec.tls[%d].hosts: %v", i, err)
+		}
+		if host == "" {
+			if given == "" && slices.ContainsFunc(c.Spec.Rules, func(r networkingv1.IngressRule) bool { return r.Host == "" }) {
+				d.report(c.object(), ReasonHostMissing, "spec.tls[%d] has no host; a rule without a host can use only the default certificate", i)
+			}
+			continue
+		}
+		switch owner := d.owners.ownerOf(host); {
+		case owner == c.Namespace, owner == "" && d.options.allowsHostless(c.Namespace):
+			out = append(out, host)
+		case owner == "" && !strings.HasPrefix(host, "*."):
+			d.report(c.object(), ReasonHostMissing, "spec.tls[%d].hosts: host %s appears in no rule, so no certificate is served for it", i, host)
+		case owner != "" && d.options.isShared(host):
+			d.report(c.object(), ReasonHostTaken, "host %s is shared, but only namespace %s can set its certificate", host, owner)
+		case owner != "":
+			d.reportHostTaken(c, host, owner)
+		}
+		for _, below := range d.byWildcard[host] {
+			if d.owners.ownerOf(below) == c.Namespace {
+				out = append(out, below)
+			}
+		}
+	}
+	return out
+}
+
+// maxFilterBytes keeps a crt-list line within HAProxy's limits of 2,048 words and 16 KiB,
+// including the file name.
+const maxFilterBytes = 10000
+
+// addFilter appends an SNI filter to the last crt-list line if it fits, because HAProxy keeps a
+// copy of the certificate for each line.
+func (c *Certificate) addFilter(words string) {
+	last := len(c.Filters) - 1
+	if last < 0 || len(c.Filters[last])+len(words) > maxFilterBytes {
+		c.Filters = append(c.Filters, words)
+		return
+	}
+	c.Filters[last] += " " + words
+}
+
+// sniFilter returns host, followed by a negative filter for each matching host that another
+// namespace owns. HAProxy applies negative filters only within one line, so the result cannot be
+// split even if it exceeds maxFilterBytes.
+func (d *decision) sniFilter(host string) string {
+	var out strings.Builder
+	out.WriteString(host)
+	for _, below := range d.byWildcard[host] {
+		if d.owners.ownerOf(below) != d.owners.ownerOf(host) {
+			out.WriteString(" !" + below)
+		}
+	}
+	return out.String()
+}
+
+// groupByCertificate sets Result.Certificates. The default certificate comes first,
+// because HAProxy uses the first entry as its default. It may have no hosts.
+func (d *decision) groupByCertificate(chosen map[string]*Secret, fallback *Secret) {
+	bySecret := map[*Secret]*Certificate{}
+	if fallback != nil {
+		bySecret[fallback] = &Certificate{File: defaultFile, Secret: fallback.Object, KeyPair: fallback.pair}
+		// Without a filter, HAProxy would serve it for all names in the certificate.
+		bySecret[fallback].addFilter("default.invalid")
+	}
+	for _, host := range slices.Sorted(maps.Keys(chosen)) {
+		secret, filter := chosen[host], d.sniFilter(host)
+		if len(filter) > maxFilterBytes {
+			subject := secret.Object
+			if c := d.owners.oldest[host]; c != nil && c.Namespace == secret.Namespace {
+				subject = c.object()
+			}
+			d.report(subject, ReasonCertificateInvalid, "host %s has no certificate: too many matching hosts belong to other namespaces for HAProxy to exclude them", host)
+			continue
+		}
+		if bySecret[secret] == nil {
+			bySecret[secret] = &Certificate{File: shorten(secret.Namespace+"_"+secret.Name) + ".pem", Secret: secret.Object, KeyPair: secret.pair}
+		}
+		bySecret[secret].Hosts = append(bySecret[secret].Hosts, host)
+		bySecret[secret].addFilter(filter)
+	}
+	d.result.Certificates = make([]Certificate, 0, len(bySecret))
+	for _, c := range bySecret {
+		d.result.Certificates = append(d.result.Certificates, *c)
+	}
+	sortKey := func(c Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
+	slices.SortFunc(d.result.Certificates, func(a, b Certificate) int { return cmp.Compare(sortKey(a), sortKey(b)) })
+}

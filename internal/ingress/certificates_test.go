@@ -1,0 +1,241 @@
+package ingress
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+// keyPair returns a key and a certificate for hosts that expires at the start of the given year.
+// Without hosts, the certificate has only a common name.
+func keyPair(t *testing.T, year int, name string, hosts ...string) (certificate, key []byte) {
+	t.Helper()
+	return certificates.NewAuthority(t, "authority").Issue(name, func(c *x509.Certificate) {
+		c.DNSNames, c.NotBefore, c.NotAfter = hosts, time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+	})
+}
+
+func secretOf(t *testing.T, name string, year int, hosts ...string) *Secret {
+	t.Helper()
+	certificate, key := keyPair(t, year, "x", hosts...)
+	namespace, name, _ := strings.Cut(name, "/")
+	return ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS,
+		Data: map[string][]byte{corev1.TLSCertKey: certificate, corev1.TLSPrivateKeyKey: key}})
+}
+
+func notBefore(s *Secret, year int) *Secret {
+	s.pair.leaf.NotBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+	return s
+}
+
+func selfSigned(s *Secret) *Secret {
+	s.pair.leaf.RawIssuer = s.pair.leaf.RawSubject
+	return s
+}
+
+func TestDecide_CertificateSelection(t *testing.T) {
+	tests := []struct {
+		name, ingresses string
+		secrets         []*Secret
+		options         Options
+		want            string
+	}{
+		{name: "the certificate referenced by the host's owner", ingresses: "1 a/one x.example tls:s:x.example; 2 b/two y.example tls:s:x.example",
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example"), secretOf(t, "b/s", 2030, "x.example")},
+			want:    "certificate a_s.pem for x.example; HostTaken b/two"},
+		{name: "a valid certificate wins over an expired one", ingresses: "1 a/one x.example tls:old:x.example; 2 a/two x.example tls:new:x.example",
+			secrets: []*Secret{secretOf(t, "a/old", 2025, "x.example"), secretOf(t, "a/new", 2027, "x.example")},
+			want:    "certificate a_new.pem for x.example; CertificateInvalid a/one"},
+		{name: "an expired certificate is used if there is no other", ingresses: "1 a/one x.example tls:old:x.example",
+			secrets: []*Secret{secretOf(t, "a/old", 2025, "x.example")}, want: "certificate a_old.pem for x.example; CertificateInvalid a/one"},
+		{name: "a certificate that is not yet valid is used and reported", ingresses: "1 a/one x.example tls:s:x.example",
+			secrets: []*Secret{notBefore(secretOf(t, "a/s", 2027, "x.example"), 2027)}, want: "certificate a_s.pem for x.example; CertificateInvalid a/one"},
+		{name: "a CA-signed certificate wins over a longer-lived self-signed one", ingresses: "1 a/one x.example tls:self:x.example; 2 a/two x.example tls:s:x.example",
+			secrets: []*Secret{selfSigned(secretOf(t, "a/self", 2036, "x.example")), secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
+		{name: "the default certificate if the Secret is missing", ingresses: "1 a/one x.example tls:gone:x.example",
+			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			want: "certificate _default.pem for default.invalid x.example; SecretNotFound a/one"},
+		{name: "a certificate for other hosts is not used", ingresses: "1 a/one x.example tls:s:x.example",
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "y.example")}, want: "CertificateInvalid a/one"},
+		{name: "a certificate without DNS names matches by common name", ingresses: "1 a/one x/ tls:s:x",
+			secrets: []*Secret{secretOf(t, "a/s", 2027)}, want: "x/ a_web_80; certificate a_s.pem for x"},
+		{name: "a wildcard certificate excludes other namespaces' hosts", ingresses: "1 b/one b.x.example; 2 a/two *.x.example a.x.example tls:s:*.x.example",
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}, want: "certificate a_s.pem for *.x.example !b.x.example a.x.example"},
+		{name: "a TLS entry without hosts applies to all rules", ingresses: "1 a/one x.example tls:s",
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
+		{name: "a TLS host without a rule gets no certificate", ingresses: "1 a/one x.example tls:s:x.example,y.example",
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}, want: "certificate a_s.pem for x.example; HostMissing a/one"},
+		{name: "the default certificate if secretName is empty", ingresses: "1 a/one x.example tls::x.example",
+			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			want: "certificate _default.pem for default.invalid x.example"},
+		{name: "a referenced certificate wins over the default certificate", ingresses: "1 a/one x.example tls:s:x.example; 2 a/two x.example tls::x.example",
+			secrets: []*Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			want: "certificate _default.pem for default.invalid; certificate a_s.pem for x.example"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, tc.ingresses)
+			in.Secrets = tc.secrets
+			if diff := cmp.Diff(tc.want, summary(decide(t, in, tc.options))); diff != "" {
+				t.Errorf("Decide() (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+// The message must not quote the Secret's content.
+func TestDecide_ReportsInvalidSecret(t *testing.T) {
+	certificate, key := keyPair(t, 2027, "x.example", "x.example")
+	_, otherKey := keyPair(t, 2027, "x.example", "x.example")
+	const wrong = "Secret a/s does not contain a valid certificate in tls.crt and a matching key in tls.key"
+	tests := []struct {
+		name             string
+		kind             corev1.SecretType
+		certificate, key []byte
+		want             string
+	}{
+		{"wrong type", corev1.SecretTypeOpaque, certificate, key, `Secret a/s is of type "Opaque", expected "kubernetes.io/tls"`},
+		{"wrong key", corev1.SecretTypeTLS, certificate, otherKey, wrong},
+		{"no key", corev1.SecretTypeTLS, certificate, nil, wrong},
+		{"no PEM", corev1.SecretTypeTLS, []byte("certificate"), key, wrong},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, "1 a/one x.example tls:s:x.example")
+			in.Secrets = []*Secret{ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Type: tc.kind,
+				Data: map[string][]byte{corev1.TLSCertKey: tc.certificate, corev1.TLSPrivateKeyKey: tc.key}})}
+			want := []Problem{{Object: Object{"Ingress", "a", "one"}, Reason: ReasonCertificateInvalid, Message: tc.want}}
+			if diff := cmp.Diff(want, decide(t, in, Options{}).Problems); diff != "" {
+				t.Errorf("problems (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestDecide_ListsReferencedInvalidSecrets(t *testing.T) {
+	invalid := func(namespace, name string) *Secret {
+		return ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS})
+	}
+	in := inputOf(t, "1 a/one x.example tls:bad tls:gone tls:expired tls:other; held 2 a/two y.example tls:held")
+	in.Secrets = []*Secret{
+		invalid("a", "bad"), invalid("a", "held"), invalid("a", "later"), invalid("edge", "d"),
+		secretOf(t, "a/expired", 2025, "x.example"), secretOf(t, "a/other", 2027, "y.example"),
+	}
+	decider := Decider{Options: Options{Class: "holdfast", DefaultCertificate: Object{"Secret", "edge", "d"}}}
+	first := decider.Decide(in)
+	next := *in
+	next.Ingresses = append(next.Ingresses, parseIngress(t, "3 a/three z.example tls:later"))
+	second := decider.Decide(&next)
+
+	const reason = " does not contain a valid certificate in tls.crt and a matching key in tls.key"
+	want := map[Object]string{{"Secret", "a", "bad"}: "Secret a/bad" + reason, {"Secret", "edge", "d"}: "Secret edge/d" + reason}
+	if diff := cmp.Diff(want, first.InvalidSecrets); diff != "" {
+		t.Errorf("first result (-want +got):\n%s", diff)
+	}
+	want[Object{"Secret", "a", "later"}] = "Secret a/later" + reason
+	if diff := cmp.Diff(want, second.InvalidSecrets); diff != "" {
+		t.Errorf("after a new Ingress (-want +got):\n%s", diff)
+	}
+}
+
+// Regression test for kubernetes/ingress-nginx #2204.
+func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
+	in := inputOf(t, "1 a/one x.example tls:s; 2 b/two y.example tls:")
+	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}
+	name := Object{"Secret", "edge", "d"}
+	want := []Problem{
+		{Object: Object{"Ingress", "b", "two"}, Reason: ReasonSecretNotFound, Message: "spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
+		{Object: name, Reason: ReasonSecretNotFound, Message: "defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
+	}
+	if diff := cmp.Diff(want, decide(t, in, Options{DefaultCertificate: name}).Problems); diff != "" {
+		t.Errorf("problems (-want +got):\n%s", diff)
+	}
+}
+
+func TestNormalizePEM(t *testing.T) {
+	certificate, key := keyPair(t, 2027, "a.example.org")
+	block, _ := pem.Decode(certificate)
+	wide := "-----BEGIN CERTIFICATE-----\r\n" + strings.ReplaceAll(strings.Join(strings.Split(string(certificate), "\n")[1:], "\r\n"), "\r\n\r\n", "\r\n")
+	good := string(certificate) + string(key)
+	tests := []struct{ name, text, want string }{
+		{"already normalized", good, good},
+		{"text between blocks", "subject=a\n" + string(certificate) + "\n\nBag Attributes\n" + string(key) + "end", good},
+		{"CRLF line endings", wide + string(key), good},
+		{"truncated block", string(certificate[:200]) + "\n" + good, string(certificate[:200]) + "\n" + good},
+		{"no block", "text", "text"},
+		{"headers", string(pem.EncodeToMemory(&pem.Block{Type: "X", Headers: map[string]string{"A": "b"}, Bytes: block.Bytes})),
+			string(pem.EncodeToMemory(&pem.Block{Type: "X", Headers: map[string]string{"A": "b"}, Bytes: block.Bytes}))},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			if diff := cmp.Diff(tc.want, NormalizePEM(tc.text)); diff != "" {
+				t.Errorf("EncodeBlocks() (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+// If HAProxy loaded a block that Go skips, its certificate would differ from the expected one
+// after every reload.
+func TestParseKeyPair_DropsUnvalidatedBlocks(t *testing.T) {
+	certificate, key := keyPair(t, 2027, "a.example.org")
+	other, otherKey := keyPair(t, 2027, "b.example.org")
+	foreign := strings.ReplaceAll(string(other), "CERTIFICATE", "TRUSTED CERTIFICATE")
+	pair, err := ParseKeyPair(foreign + string(certificate) + string(key) + string(otherKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(certificate)+string(key), string(pair.PEM)); diff != "" {
+		t.Errorf("PEM (-want +got):\n%s", diff)
+	}
+}
+
+// If the negative filters were in another crt-list line, HAProxy would serve the wildcard
+// certificate for other namespaces' hosts.
+func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
+	for _, tc := range []struct {
+		name, other         string
+		hosts, rows, served int
+	}{
+		{"some hosts of another namespace", "b", 300, 1, 1},
+		{"too many exclusions leave the wildcard without a certificate", "b", 1000, 0, 0},
+		{"the owner's hosts can span several lines", "a", 1000, 2, 1001},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			lines := "2 a/one *.x.example tls:s:*.x.example"
+			for i := range tc.hosts {
+				lines += fmt.Sprintf("; 1 %s/i%d host-%d.x.example", tc.other, i, i)
+			}
+			in := inputOf(t, lines)
+			in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}
+			out := decide(t, in, Options{})
+			var rows []string
+			served := 0
+			for _, c := range out.Certificates {
+				rows, served = append(rows, c.Filters...), served+len(c.Hosts)
+			}
+			if len(rows) != tc.rows || served != tc.served || (served == 0) != (len(out.Problems) > 0) {
+				t.Errorf("got %d lines for %d hosts, want %d for %d; problems: %v", len(rows), served, tc.rows, tc.served, out.Problems)
+			}
+			for _, p := range out.Problems {
+				if p.Object != (Object{"Ingress", "a", "one"}) {
+					t.Errorf("problem is not reported on the wildcard's Ingress: %s", p)
+				}
+			}
+			for _, row := range rows {
+				if len(row) > maxFilterBytes+1 {
+					t.Errorf("crt-list line is too long: %d bytes", len(row))
+				}
+			}
+		})
+	}
+}

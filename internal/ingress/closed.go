@@ -1,0 +1,283 @@
+package ingress
+
+import (
+	"fmt"
+	"math"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+)
+
+// Forbidden is the backend of closed routes. It responds with 403, and is in Result.Backends only
+// if a route needs it.
+const Forbidden = "closed_route"
+
+// maxRejectedBytes bounds the routes that the rejected Ingresses of one namespace may close. They
+// may have been rejected for their size, and must not make the output too large again.
+const maxRejectedBytes = 256 << 10
+
+// maxNamespaceNetworks bounds the source lists of one namespace. A list is repeated in the backend
+// of each path, so a small Ingress could otherwise produce a huge configuration.
+const maxNamespaceNetworks = 50000
+
+// addForbidden adds the Forbidden backend unless it exists, and returns its name.
+func (d *decision) addForbidden() string {
+	if !d.backends[Forbidden] {
+		d.backends[Forbidden] = true
+		d.result.Backends = append(d.result.Backends, Backend{Name: Forbidden, Options: []string{
+			`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
+		}})
+	}
+	return Forbidden
+}
+
+// applyAnnotations parses the annotations of a served Ingress, and decides whether it is closed.
+func (d *decision) applyAnnotations(c *ingressInfo) {
+	c.parsed = parseAnnotations(c.Annotations, c.Ingress)
+	if c.parsed.hasAccessRules() && d.options.trustedProxiesErr != nil {
+		c.parsed.invalid = append(c.parsed.invalid, "source lists need the client's address, and the template's trustedProxies is invalid: "+d.options.trustedProxiesErr.Error())
+	}
+	if networks := len(c.parsed.allow) + len(c.parsed.deny); c.parsed.hasAccessRules() && !c.parsed.closes() {
+		if total := d.networks[c.Namespace] + networks*len(backendsOf(c.Ingress)); total > maxNamespaceNetworks {
+			c.parsed.invalid = append(c.parsed.invalid, fmt.Sprintf("the source lists of this namespace have more than %d entries, counted once for each path", maxNamespaceNetworks))
+		} else {
+			d.networks[c.Namespace] = total
+		}
+	}
+	d.reportAll(c.parsed.problems(c.object(), c.object()))
+	c.closed, c.hasTLS = c.parsed.closes(), tlsMatcher(c.Ingress)
+	if rejected := d.rejectedIngresses[c.object()]; rejected != nil {
+		if newest := parseAnnotations(rejected.Annotations, rejected); newest.changesAccess(&c.parsed) {
+			c.closed = true
+			d.report(c.object(), ReasonAccessRuleRejected, "requests get 403 because the newest revision is quarantined and adds or changes an access rule; see the InputRejected event")
+		}
+	}
+}
+
+// backendsOf returns the backend of each path, and the default backend once for each rule.
+func backendsOf(i *networkingv1.Ingress) (out []*networkingv1.IngressBackend) {
+	if i.Spec.DefaultBackend != nil {
+		out = slices.Repeat([]*networkingv1.IngressBackend{i.Spec.DefaultBackend}, max(1, len(i.Spec.Rules)))
+	}
+	for _, rule := range i.Spec.Rules {
+		for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
+			out = append(out, &rule.HTTP.Paths[at].Backend)
+		}
+	}
+	return out
+}
+
+// closeBypasses closes the requests that an Ingress protects but that its routes do not match, so
+// that a shorter prefix or a default backend does not serve them without the protection.
+func (d *decision) closeBypasses(c *ingressInfo) {
+	if !c.heldBack {
+		d.closeRevision(c.Ingress, &c.parsed, c.closed || c.parsed.protects(), false)
+	}
+	rejected := d.rejectedIngresses[c.object()]
+	if c.heldBack {
+		rejected = c.Ingress
+	}
+	if rejected != nil {
+		newest := parseAnnotations(rejected.Annotations, rejected)
+		d.closeRevision(rejected, &newest, newest.protects(), true)
+	}
+}
+
+// closeRevision implements closeBypasses for one revision. Unless the revision itself is
+// protected, it handles only the paths whose Service is.
+func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protected, rejected bool) {
+	subject := Object{"Ingress", i.Namespace, i.Name}
+	if protected {
+		for _, b := range backendsOf(i) {
+			if b.Service != nil {
+				d.protectedServices[Object{"Service", i.Namespace, b.Service.Name}] = true
+			}
+		}
+	}
+	closePath := func(host, path string, exact bool) {
+		if rejected {
+			if d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden); d.rejectedBytes[i.Namespace] > maxRejectedBytes {
+				d.report(subject, ReasonAccessRuleRejected, "the quarantined Ingresses of this namespace have too many paths to close them all")
+				return
+			}
+		}
+		key, routes := d.routeKey(host+path, exact)
+		if _, taken := d.routes[key]; !taken && !d.isReserved(i.Namespace, host, path) {
+			d.routes[key] = Route{Match: host + path, Backend: d.addForbidden(), Ingress: subject}
+			*routes = append(*routes, d.routes[key])
+		}
+	}
+	hostWide := slices.ContainsFunc(a.unsupported, appliesToHost)
+	for _, rule := range i.Spec.Rules {
+		if hostWide {
+			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
+				d.addShadow(host, shadow{subject, "/", math.MaxInt})
+				// Only the owner of a host can have a default backend on it.
+				if host != AnyHost && d.owners.ownerOf(host) == i.Namespace {
+					closePath(host, "/", false)
+				}
+			}
+		}
+		for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
+			p := &rule.HTTP.Paths[at]
+			if !protected && (p.Backend.Service == nil || !d.serviceCloses(subject, Object{"Service", i.Namespace, p.Backend.Service.Name})) {
+				continue
+			}
+			host, ok := d.usableHost(i.Namespace, rule.Host)
+			if !ok {
+				continue
+			}
+			path, exact, err := canonicalPath(p)
+			if err != nil {
+				path = literalPrefix(p.Path)
+				d.addShadow(host, shadow{subject, path, len(p.Path)})
+				d.report(subject, ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", host, quoteTruncated(p.Path))
+			} else if !exact && path != "/" && ptr.Deref(p.PathType, "") != networkingv1.PathTypePrefix && !strings.HasSuffix(strings.TrimSuffix(p.Path, "*"), "/") {
+				// Other controllers match an ImplementationSpecific /admin against /admin.php too.
+				closePath(host, strings.TrimSuffix(path, "/"), false)
+			}
+			closePath(host, path, exact)
+			for _, prefix := range respelledPrefixes(path) {
+				closePath(host, prefix, false)
+			}
+		}
+	}
+}
+
+// maxRespellings bounds the routes that respelledPrefixes adds for one path.
+const maxRespellings = 4
+
+// reservedCharacter matches the characters that routing distinguishes from their escapes, although
+// most applications do not.
+var reservedCharacter = regexp.MustCompile(`[!$&'()*+,:=@\[\]^|]|%(2[146789ABC]|3[AD]|40|5[BDE]|7C)`)
+
+// respelledPrefixes returns prefixes that match every other spelling of the reserved characters
+// in a canonical path, such as /%40 for /@me.
+func respelledPrefixes(path string) (out []string) {
+	for _, at := range reservedCharacter.FindAllStringIndex(path, maxRespellings) {
+		before, spelling := path[:at[0]], path[at[0]:at[1]]
+		other, _ := url.PathUnescape(spelling) // the pattern matches only valid escapes
+		switch {
+		case len(out) == maxRespellings-1:
+			other = ""
+		case other == spelling:
+			other = fmt.Sprintf("%%%02X", spelling[0])
+		}
+		out = append(out, before+other)
+	}
+	return out
+}
+
+// shadow describes the routes of other Ingresses in the same namespace that an Ingress protects:
+// those below prefix whose path is shorter than length. ingress-nginx tries longer paths first.
+type shadow struct {
+	ingress Object
+	prefix  string
+	length  int
+}
+
+// namespaceHost identifies the routes of one namespace on one host.
+type namespaceHost struct{ namespace, host string }
+
+// maxShadows bounds the shadows that are tested against a route. The last one covers the host.
+const maxShadows = 64
+
+func (d *decision) addShadow(host string, s shadow) {
+	key := namespaceHost{s.ingress.Namespace, host}
+	switch count := len(d.shadows[key]); {
+	case count == maxShadows:
+		return
+	case count == maxShadows-1:
+		s.prefix, s.length = "/", math.MaxInt
+	}
+	d.shadows[key] = append(d.shadows[key], s)
+}
+
+// closeShadowed returns the routes with the shadowed ones closed. It does not modify the list,
+// which earlier results share. ACME challenges stay open, so that certificates are renewed.
+func (d *decision) closeShadowed(routes []Route) []Route {
+	if len(d.shadows) == 0 {
+		return routes
+	}
+	routes = slices.Clone(routes)
+	for i, route := range routes {
+		slash := strings.Index(route.Match, "/")
+		host, path := route.Match[:slash], route.Match[slash:]
+		if route.Backend == Forbidden || strings.HasPrefix(path, acmePath+"/") {
+			continue
+		}
+		for _, s := range d.shadows[namespaceHost{route.Ingress.Namespace, host}] {
+			if s.ingress != route.Ingress && strings.HasPrefix(path, s.prefix) && len(path) <= s.length {
+				routes[i].Backend = d.addForbidden()
+				d.report(route.Ingress, ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
+					host, quoteTruncated(path), s.ingress)
+				break
+			}
+		}
+	}
+	return routes
+}
+
+// denyAmbiguousPaths rejects paths with a ".." segment or a backslash. Applications disagree on
+// their meaning, so /admin/;/../x could reach /admin through the open route for /x.
+const denyAmbiguousPaths = `http-request deny deny_status 400 if { path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)|\\' }`
+
+// guardProtectedServices adds denyAmbiguousPaths to all backends of the Services that have a
+// protected route.
+func (d *decision) guardProtectedServices() {
+	for i := range d.result.Backends {
+		if b := &d.result.Backends[i]; d.protectedServices[b.Service] && !slices.Contains(b.Options, denyAmbiguousPaths) {
+			b.Options = append(slices.Clip(b.Options), denyAmbiguousPaths)
+		}
+	}
+}
+
+// usableHost returns the canonical host of a rule, if the host is served and the namespace may
+// have paths on it.
+func (d *decision) usableHost(namespace, given string) (host string, ok bool) {
+	if given == "" {
+		return AnyHost, d.options.allowsHostless(namespace)
+	}
+	host, err := canonicalHost(given)
+	return host, err == nil && d.hosts[host] != nil && (d.owners.ownerOf(host) == namespace || d.options.isShared(host))
+}
+
+// literalPrefix returns a canonical prefix of all paths that a regular expression can match. It
+// does not end with a slash if the expression can continue its last segment.
+func literalPrefix(expression string) string {
+	expression = strings.TrimPrefix(expression, "^")
+	depth := 0
+	for i := 0; i < len(expression); i++ {
+		switch expression[i] {
+		case '\\':
+			i++
+		case '(':
+			depth++
+		case ')':
+			depth--
+		case '|':
+			if depth <= 0 {
+				return "/"
+			}
+		}
+	}
+	end := strings.IndexAny(expression, `()[]{}|^$*+?\#`)
+	if end < 0 {
+		end = len(expression)
+	}
+	literal, rest := expression[:end], expression[end:]
+	switch {
+	case strings.HasPrefix(rest, "(/|$)"), strings.HasPrefix(rest, "($|/)"), rest == "$":
+		literal += "/"
+	case rest != "" && literal != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, ".")):
+		literal = literal[:len(literal)-1] // the last character is optional or a wildcard
+	}
+	if literal = escape(literal); !strings.HasPrefix(literal, "/") || len(literal) > maxPathBytes {
+		return "/"
+	}
+	return normalizePath(literal)
+}

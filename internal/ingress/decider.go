@@ -1,0 +1,120 @@
+package ingress
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+const (
+	// maxDecisionAge is how long a decision is updated incrementally before it is recomputed. It
+	// limits how late a certificate is noticed to have expired or become valid.
+	maxDecisionAge = time.Minute
+	// maxChanged is the number of changed Ingresses above which a full recomputation is faster.
+	maxChanged = 32
+)
+
+// Decider computes a Result for each of a series of inputs. It is not safe for concurrent use.
+//
+// If only endpoints changed or Ingresses were created, it updates its previous decision
+// incrementally. That is correct because a full computation also adds Ingresses oldest first.
+// Objects are compared by pointer, so a caller must replace a changed object rather than modify
+// it.
+type Decider struct {
+	// Options must have been passed through Complete and must not change afterwards.
+	Options Options
+	last    *decision
+}
+
+// Decide computes the routes, backends and certificates of all Ingresses. Errors in tenants'
+// objects are returned as Problems, and so is an unusable default certificate. Decide does not
+// modify earlier results.
+func (dec *Decider) Decide(in *Input) *Result {
+	d := dec.last
+	dec.last = nil
+	created, incremental := d.tryIncremental(in)
+	if !incremental {
+		// 1. Apply the operator's options, which take precedence over Ingresses.
+		d = newDecision(in, &dec.Options)
+		created = d.selectIngresses(in.Ingresses, in.HeldBack)
+	}
+	if !incremental || len(created) > 0 {
+		// 2. Assign each host to a namespace. Held-back Ingresses count too, unless their namespace
+		//    is being deleted.
+		d.claimHosts(created)
+		// 3. Add paths and their backends. The older Ingress wins a conflict.
+		for _, c := range created {
+			if c.isServed() {
+				d.addRoutes(c)
+			}
+			if !c.terminating {
+				d.closeBypasses(c)
+			}
+		}
+		d.result.Exact, d.result.Prefixes = d.closeShadowed(d.result.Exact), d.closeShadowed(d.result.Prefixes)
+		d.guardProtectedServices()
+		// 4. Choose certificates for the hosts that now have an owner. A newer Ingress can resolve
+		//    a certificate problem, so those are not carried over to the next call.
+		routeProblems := maps.Clone(d.problems)
+		d.assignCertificates(d.served())
+		d.sortResult()
+		d.problems = routeProblems
+	}
+	// 5. Update the servers. No other step depends on them.
+	d.updateServers()
+	d.result.Served, d.result.Unserved = nil, nil
+	for _, c := range d.ingresses {
+		if c.isServed() {
+			d.result.Served = append(d.result.Served, c.Ingress)
+		}
+		if !c.hasHost {
+			d.result.Unserved = append(d.result.Unserved, c.Ingress)
+		}
+	}
+	dec.last = d
+	return d.result
+}
+
+// tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds
+// only if they are newer than all known Ingresses and everything else, except for EndpointSlices,
+// is unchanged. After a failure, d must be discarded.
+func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
+	if d == nil || in.Now.Sub(d.createdAt) >= maxDecisionAge || !sameElements(d.in.Classes, in.Classes) ||
+		!sameElements(d.in.HeldBack, in.HeldBack) || !sameElements(d.in.Services, in.Services) || !sameElements(d.in.Secrets, in.Secrets) ||
+		!sameElements(d.in.RejectedIngresses, in.RejectedIngresses) || !sameElements(d.in.RejectedServices, in.RejectedServices) ||
+		!sameElements(d.in.Namespaces, in.Namespaces) {
+		return nil, false
+	}
+	was, is := sets.New(d.in.Ingresses...), sets.New(in.Ingresses...)
+	removed, added := was.Difference(is), is.Difference(was).UnsortedList()
+	if len(added) > maxChanged {
+		return nil, false
+	}
+	for _, c := range d.ingresses {
+		if removed.Has(c.Ingress) { // for example, after a status update
+			at := slices.IndexFunc(added, c.sameRouting)
+			if at < 0 {
+				return nil, false
+			}
+			c.Ingress = added[at]
+			added = slices.Delete(added, at, at+1)
+		}
+	}
+	next := *d.result
+	next.Backends = slices.Clone(next.Backends)
+	d.in, d.result = in, &next
+	created = d.selectIngresses(added, nil)
+	return created, len(created) == 0 || len(d.ingresses) == 0 || byAge(d.ingresses[len(d.ingresses)-1], created[0]) < 0
+}
+
+func (c *ingressInfo) sameRouting(other *networkingv1.Ingress) bool {
+	return byAge(c, &ingressInfo{Ingress: other}) == 0 && maps.Equal(c.Annotations, other.Annotations) && reflect.DeepEqual(c.Spec, other.Spec)
+}
+
+func sameElements[T comparable](a, b []T) bool {
+	return len(a) == len(b) && sets.New(a...).HasAll(b...)
+}

@@ -1,0 +1,95 @@
+package ingress
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+)
+
+func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
+	text := func(r *Result) string {
+		raw, err := json.MarshalIndent(r, "", " ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(raw)
+	}
+	base, continued := inputOf(t, "1 a/first; 1 b/first"), 0
+	base.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example", "*.x.example"), secretOf(t, "b/s", 2027, "*.x.example")}
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		x := Decider{Options: Options{
+			Class: "holdfast", SharedHosts: []string{"b.x.example"}, HostOwners: map[string]string{"c.x.example": "b"}, HostlessNamespaces: []string{"a"},
+		}}
+		in, earlier, earlierText := base, &Result{}, text(&Result{})
+		for step := range 20 {
+			in = randomChange(t, *in, random, step)
+			before := x.last
+			got := x.Decide(in)
+			if x.last == before {
+				continued++
+			}
+			if diff := cmp.Diff(text(decide(t, in, x.Options)), text(got)); diff != "" {
+				t.Fatalf("seed %d, step %d (-full +incremental):\n%s", seed, step, diff)
+			}
+			if text(earlier) != earlierText {
+				t.Fatalf("seed %d, step %d modified the previous result", seed, step)
+			}
+			earlier, earlierText = got, text(got)
+		}
+	}
+	if continued < 500 {
+		t.Errorf("%d of 2000 decisions were incremental, want at least 500", continued)
+	}
+}
+
+// randomChange returns a copy of the input with one random change.
+func randomChange(t *testing.T, in Input, random *rand.Rand, step int) *Input {
+	oneOf := func(words ...string) string { return words[random.IntN(len(words))] }
+	host := func() string {
+		return oneOf("", "x.example", "*.x.example", "a.x.example", "b.x.example", "c.x.example", "no_host")
+	}
+	namespace := oneOf("a", "b")
+	created := parseIngress(t, fmt.Sprintf("%d %s/i%d %s%s/%s %s", 4+step-random.IntN(3), namespace, step,
+		oneOf("", "="), host(), oneOf("", "api"), oneOf("", "default", "tls:s", "tls:s:"+host())))
+	if random.IntN(3) == 0 {
+		created.Annotations = annotationsOf(oneOf("auth-url=x", "allowlist-source-range=10.0.0.0/8", "affinity=cookie"))
+		created.Spec.Rules = append(created.Spec.Rules, parseIngress(t, "1 a/a ~"+host()+"/(a|b)").Spec.Rules...)
+	}
+	if random.IntN(2) == 0 || len(in.Ingresses) == 0 {
+		in.Ingresses = append(slices.Clone(in.Ingresses), created)
+		return &in
+	}
+	in.Ingresses = slices.Clone(in.Ingresses)
+	at := random.IntN(len(in.Ingresses))
+	one := in.Ingresses[at].DeepCopy()
+	one.ResourceVersion, in.Ingresses[at] = fmt.Sprint(step), one
+	switch random.IntN(9) {
+	case 0:
+		one.Spec = created.Spec
+	case 1:
+		one.Annotations = map[string]string{"kubernetes.io/ingress.class": oneOf("holdfast", "other")}
+	case 2:
+		in.Ingresses = slices.Delete(in.Ingresses, at, at+1)
+	case 3:
+		in.HeldBack = append(slices.Clone(in.HeldBack), created)
+	case 4:
+		in.Services = in.Services[min(1, len(in.Services)):]
+	case 5:
+		in.Secrets = in.Secrets[min(1, len(in.Secrets)):]
+	case 6, 7:
+		in.EndpointSlices = []*discoveryv1.EndpointSlice{{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Labels: map[string]string{discoveryv1.LabelServiceName: "web"}},
+			Ports:      []discoveryv1.EndpointPort{{Port: ptr.To[int32](8080)}},
+			Endpoints:  []discoveryv1.Endpoint{{Addresses: []string{fmt.Sprint("10.0.0.", step+1)}}},
+		}}
+	}
+	return &in
+}

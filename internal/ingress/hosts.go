@@ -1,0 +1,102 @@
+package ingress
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/idna"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// canonicalHost returns host in lower-case ASCII (Punycode) without a trailing dot. An empty host
+// is valid and stays empty.
+func canonicalHost(host string) (string, error) {
+	name := strings.ToLower(strings.TrimSuffix(host, "."))
+	name, err := idna.ToASCII(name)
+	if err != nil {
+		return "", fmt.Errorf("%q is not a valid DNS name", host)
+	}
+	errs := validation.IsDNS1123Subdomain(strings.TrimPrefix(name, "*."))
+	if host != "" && len(errs) > 0 {
+		return "", fmt.Errorf("%q is not a valid DNS name; expected a name such as shop.example.org or *.example.org", host)
+	}
+	return name, nil
+}
+
+// wildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
+// wildcard or a single label is returned unchanged.
+func wildcardOf(host string) string {
+	if _, domain, ok := strings.Cut(host, "."); ok {
+		return "*." + domain
+	}
+	return host
+}
+
+// hostOwners maps hosts to namespaces. A host belongs to the namespace of the oldest Ingress that
+// has a rule for it or for its wildcard, unless Options.HostOwners overrides that.
+type hostOwners struct {
+	pinned map[string]string
+	// oldest is the oldest Ingress with a rule for each host.
+	oldest map[string]*ingressInfo
+}
+
+// ownerOf returns the namespace that owns host, or "" if there is none.
+func (o *hostOwners) ownerOf(host string) string {
+	wildcard := wildcardOf(host)
+	for _, name := range []string{host, wildcard} {
+		if namespace, ok := o.pinned[name]; ok {
+			return namespace
+		}
+	}
+	own, above := o.oldest[host], o.oldest[wildcard]
+	if own == nil || above != nil && above.rank < own.rank {
+		own = above
+	}
+	if own == nil {
+		return ""
+	}
+	return own.Namespace
+}
+
+// claimHosts registers the hosts of new Ingresses, which must be sorted oldest first and be newer
+// than all known ones. A host is added to the result once its owner has a rule for it, or any
+// namespace if it is shared. The first Ingress to name a host is not always its owner, because an
+// older wildcard takes precedence.
+func (d *decision) claimHosts(created []*ingressInfo) {
+	for _, c := range created {
+		c.rank = len(d.ingresses)
+		d.ingresses = append(d.ingresses, c)
+		if c.terminating {
+			continue
+		}
+		for i := range c.Spec.Rules {
+			host, err := canonicalHost(c.Spec.Rules[i].Host)
+			if err != nil && !c.heldBack {
+				d.report(c.object(), ReasonHostInvalid, "spec.rules[%d].host: %v", i, err)
+			}
+			if c.hosts = append(c.hosts, host); host == "" {
+				continue
+			}
+			if d.owners.oldest[host] == nil {
+				d.owners.oldest[host] = c
+			}
+			if d.owners.ownerOf(host) == c.Namespace || d.options.isShared(host) {
+				d.addHost(host)
+			}
+		}
+	}
+	for _, hosts := range d.byWildcard {
+		slices.Sort(hosts)
+	}
+}
+
+func (d *decision) addHost(host string) {
+	if d.hosts[host] != nil {
+		return
+	}
+	d.hosts[host] = &Host{Name: host}
+	if wildcard := wildcardOf(host); wildcard != host {
+		d.byWildcard[wildcard] = append(d.byWildcard[wildcard], host)
+	}
+}

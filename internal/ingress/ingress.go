@@ -1,0 +1,339 @@
+package ingress
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+)
+
+// Input holds the objects from which routes are computed. Decide does not modify it.
+type Input struct {
+	Classes   []*networkingv1.IngressClass
+	Ingresses []*networkingv1.Ingress
+	// HeldBack are Ingresses that must not be served. They still own their hosts, and the paths
+	// that they protect are closed.
+	HeldBack []*networkingv1.Ingress
+	// RejectedIngresses and RejectedServices are the quarantined newest revisions of objects that
+	// Ingresses and Services have an earlier revision of. They can only close routes.
+	RejectedIngresses []*networkingv1.Ingress
+	RejectedServices  []*corev1.Service
+	// Namespaces needs to have only the namespaces that are being deleted.
+	Namespaces     []*corev1.Namespace
+	Services       []*corev1.Service
+	EndpointSlices []*discoveryv1.EndpointSlice
+	Secrets        []*Secret
+	// Now is used to report certificates outside their validity period. It does not affect routes.
+	Now time.Time
+}
+
+// decision is the working state from which a Result is built.
+type decision struct {
+	in        *Input
+	options   *Options
+	owners    *hostOwners
+	result    *Result
+	createdAt time.Time
+	// ingresses are all Ingresses of the served class seen so far, oldest first.
+	ingresses []*ingressInfo
+
+	hosts map[string]*Host
+	// byWildcard maps a wildcard to the sorted exact hosts that match it and have an owner.
+	byWildcard map[string][]string
+	routes     map[string]Route
+	backends   map[string]bool
+	services   map[Object]*corev1.Service
+	problems   map[Problem]bool
+
+	serviceAnnotations map[*corev1.Service]annotations
+	rejectedIngresses  map[Object]*networkingv1.Ingress
+	rejectedServices   map[Object]*corev1.Service
+	// rejectedBytes and networks count toward maxRejectedBytes and maxNamespaceNetworks, by namespace.
+	rejectedBytes, networks map[string]int
+	shadows                 map[namespaceHost][]shadow
+	// protectedServices are the Services that a protected Ingress routes to.
+	protectedServices map[Object]bool
+	// terminating has the names of the namespaces that are being deleted.
+	terminating map[string]bool
+}
+
+// ingressInfo is an Ingress of the served class. hosts has the canonical host of each rule, or ""
+// if the rule's host is absent or invalid.
+type ingressInfo struct {
+	*networkingv1.Ingress
+	hosts    []string
+	heldBack bool
+	// terminating is true if the namespace is being deleted. The Ingress then has no effect.
+	terminating bool
+	parsed      annotations
+	// closed is true if all requests for the Ingress get 403.
+	closed bool
+	// hasTLS reports whether spec.tls covers a host.
+	hasTLS func(host string) bool
+	// hasHost is true if the Ingress is served for at least one host.
+	hasHost bool
+	// rank is the index in decision.ingresses. Lower means older.
+	rank int
+}
+
+func (c *ingressInfo) object() Object { return Object{"Ingress", c.Namespace, c.Name} }
+
+// newDecision returns a decision with the operator's options applied and no Ingresses yet.
+func newDecision(in *Input, options *Options) *decision {
+	size := len(in.Ingresses)
+	d := &decision{
+		in: in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
+		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
+		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
+		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size)}, createdAt: in.Now,
+		serviceAnnotations: map[*corev1.Service]annotations{}, rejectedBytes: map[string]int{}, networks: map[string]int{}, terminating: map[string]bool{},
+		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{},
+		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{},
+	}
+	for _, i := range in.RejectedIngresses {
+		d.rejectedIngresses[Object{"Ingress", i.Namespace, i.Name}] = i
+	}
+	for _, s := range in.RejectedServices {
+		d.rejectedServices[Object{"Service", s.Namespace, s.Name}] = s
+	}
+	for _, n := range in.Namespaces {
+		d.terminating[n.Name] = n.DeletionTimestamp != nil
+	}
+	for _, s := range in.Services {
+		d.services[Object{"Service", s.Namespace, s.Name}] = s
+	}
+	d.addHost(AnyHost)
+	for host := range options.HostOwners {
+		d.addHost(host)
+	}
+	if to := options.DefaultBackend; to.Service != "" {
+		d.hosts[AnyHost].Backend = d.addBackend(d.resolveBackend(Object{"Service", to.Namespace, to.Service}, to.backend(), &settings{}))
+	}
+	d.result.Addresses = d.addresses()
+	return d
+}
+
+// selectIngresses returns the Ingresses of the served class, oldest first.
+func (d *decision) selectIngresses(accepted, heldBack []*networkingv1.Ingress) (out []*ingressInfo) {
+	for at, i := range slices.Concat(accepted, heldBack) {
+		if d.matchesClass(i) {
+			out = append(out, &ingressInfo{Ingress: i, heldBack: at >= len(accepted), terminating: d.terminating[i.Namespace]})
+		}
+	}
+	slices.SortFunc(out, byAge)
+	return out
+}
+
+func byAge(a, b *ingressInfo) int {
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+}
+
+func (c *ingressInfo) isServed() bool { return !c.heldBack && !c.terminating }
+
+// served returns the Ingresses that are neither held back nor in a terminating namespace.
+func (d *decision) served() []*ingressInfo {
+	return slices.DeleteFunc(slices.Clone(d.ingresses), func(c *ingressInfo) bool { return !c.isServed() })
+}
+
+// classAnnotation is the deprecated way to set the class of an Ingress.
+const classAnnotation = "kubernetes.io/ingress.class"
+
+// SameClass reports whether two revisions of an Ingress request their class in the same way.
+func SameClass(a, b *networkingv1.Ingress) bool {
+	return a.Annotations[classAnnotation] == b.Annotations[classAnnotation] && ptr.Equal(a.Spec.IngressClassName, b.Spec.IngressClassName)
+}
+
+// matchesClass reports whether an Ingress has the served class. The deprecated annotation takes
+// precedence over spec.ingressClassName, as the Ingress API recommends. An Ingress without a class
+// matches if the served class is the cluster's default.
+func (d *decision) matchesClass(i *networkingv1.Ingress) bool {
+	if class, ok := i.Annotations[classAnnotation]; ok {
+		return class == d.options.Class
+	}
+	if i.Spec.IngressClassName != nil {
+		return *i.Spec.IngressClassName == d.options.Class
+	}
+	return slices.ContainsFunc(d.in.Classes, func(c *networkingv1.IngressClass) bool {
+		return c.Name == d.options.Class && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+	})
+}
+
+// addRoutes adds the paths and the default backend of one Ingress.
+func (d *decision) addRoutes(c *ingressInfo) {
+	d.applyAnnotations(c)
+	for i := range c.Spec.Rules {
+		rule := &c.Spec.Rules[i]
+		host := c.hosts[i]
+		if host == "" && rule.Host == "" && d.mayServeAnyHost(c) {
+			host = AnyHost
+		}
+		if host == "" || !d.mayServe(c, host) {
+			continue
+		}
+		c.hasHost = true
+		if rule.HTTP != nil {
+			for at := range rule.HTTP.Paths {
+				d.addPath(c, host, &rule.HTTP.Paths[at])
+			}
+		} else if c.Spec.DefaultBackend == nil {
+			d.report(c.object(), ReasonPathUnsupported, "host %s: the rule has no paths and the Ingress has no defaultBackend", host)
+		}
+		d.setDefaultBackend(c, host)
+	}
+	if len(c.Spec.Rules) == 0 && c.Spec.DefaultBackend != nil && d.mayServeAnyHost(c) {
+		c.hasHost = true
+		d.setDefaultBackend(c, AnyHost)
+	}
+}
+
+func (d *decision) mayServeAnyHost(c *ingressInfo) bool {
+	if d.options.allowsHostless(c.Namespace) {
+		return true
+	}
+	d.report(c.object(), ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to hostlessNamespaces", c.Namespace)
+	return false
+}
+
+func (d *decision) mayServe(c *ingressInfo, host string) bool {
+	owner := d.owners.ownerOf(host)
+	if host == AnyHost || owner == c.Namespace || d.options.isShared(host) {
+		return true
+	}
+	d.reportHostTaken(c, host, owner)
+	return false
+}
+
+func (d *decision) reportHostTaken(c *ingressInfo, host, owner string) {
+	message := fmt.Sprintf("host %s belongs to namespace %s, so this Ingress is ignored for that host", host, owner)
+	d.problems[Problem{Object: c.object(), Reason: ReasonHostTaken, Message: message, Host: host}] = true
+}
+
+func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngressPath) {
+	path, exact, err := canonicalPath(p)
+	if err != nil {
+		d.report(c.object(), ReasonPathUnsupported, "host %s, path %s: %v", host, quoteTruncated(p.Path), err)
+		return
+	}
+	if d.isReserved(c.Namespace, host, path) {
+		d.report(c.object(), ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for namespace %s, which owns the shared host", host, quoteTruncated(p.Path), d.owners.ownerOf(host))
+		return
+	}
+	key, routes := d.routeKey(host+path, exact)
+	backend := d.routeBackend(c, host, path, &p.Backend)
+	if first, ok := d.routes[key]; ok {
+		if first.Backend != backend.Name || first.Backend == Forbidden && first.Ingress != c.object() {
+			d.report(c.object(), ReasonPathTaken, "host %s, path %s: already used by %s", host, quoteTruncated(p.Path), first.Ingress)
+		}
+		return
+	}
+	if route := (Route{Match: host + path, Backend: d.addBackend(backend), Ingress: c.object()}); route.Backend != "" {
+		d.routes[key] = route
+		*routes = append(*routes, route)
+	}
+}
+
+const acmePath = "/.well-known/acme-challenge"
+
+// isReserved reports whether only the owner of a shared host may use a path. Whoever controls the
+// ACME path can obtain a public certificate for the host.
+func (d *decision) isReserved(namespace, host, path string) bool {
+	return host != AnyHost && d.owners.ownerOf(host) != namespace && strings.HasPrefix(path, acmePath)
+}
+
+// routeKey returns the key of a route in d.routes, and the list of the result that it belongs to.
+func (d *decision) routeKey(match string, exact bool) (string, *[]Route) {
+	if exact {
+		return "exact " + match, &d.result.Exact
+	}
+	return "prefix " + match, &d.result.Prefixes
+}
+
+// routeBackend returns the backend for one path of an Ingress.
+func (d *decision) routeBackend(c *ingressInfo, host, path string, b *networkingv1.IngressBackend) Backend {
+	if c.closed {
+		d.resolveBackend(c.object(), b, &settings{}) // only to report its problems
+		return Backend{Name: Forbidden}
+	}
+	backend := d.resolveBackend(c.object(), b, c.parsed.forRoute(path, c.hasTLS(host)))
+	if backend.Name == "" && c.parsed.protects() {
+		return Backend{Name: Forbidden}
+	}
+	return backend
+}
+
+// setDefaultBackend makes the Ingress's default backend serve the requests for host that match no
+// path, if its namespace owns the host and no older Ingress has set one.
+func (d *decision) setDefaultBackend(c *ingressInfo, host string) {
+	if c.Spec.DefaultBackend == nil {
+		return
+	}
+	at, isOwn := d.hosts[host], host == AnyHost || d.owners.ownerOf(host) == c.Namespace
+	backend := d.routeBackend(c, host, "/", c.Spec.DefaultBackend)
+	if isOwn && at.Backend == "" {
+		at.Backend = d.addBackend(backend)
+	} else if !isOwn || at.Backend != backend.Name {
+		d.report(c.object(), ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", host)
+	}
+}
+
+func (d *decision) reportAll(problems []Problem) {
+	for _, p := range problems {
+		d.problems[p] = true
+	}
+}
+
+func (d *decision) report(subject Object, reason Reason, format string, args ...any) {
+	d.problems[Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)}] = true
+}
+
+func (d *decision) sortResult() {
+	r := d.result
+	r.Hosts = make([]Host, 0, len(d.hosts))
+	for _, host := range slices.Sorted(maps.Keys(d.hosts)) {
+		r.Hosts = append(r.Hosts, *d.hosts[host])
+	}
+	slices.SortFunc(r.Backends, func(a, b Backend) int { return cmp.Compare(a.Name, b.Name) })
+	r.Problems = slices.SortedFunc(maps.Keys(d.problems), func(a, b Problem) int {
+		return cmp.Or(a.compare(b.Object), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Message, b.Message))
+	})
+}
+
+// addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise
+// those of publishService. A Service without a load balancer or external IPs yields its cluster
+// IPs.
+func (d *decision) addresses() (out []networkingv1.IngressLoadBalancerIngress) {
+	found := d.options.PublishAddresses
+	if name := d.options.PublishService; name.Name != "" && len(found) == 0 {
+		service := d.services[name]
+		if service == nil {
+			d.report(name, ReasonServiceNotFound, "publishService: %s does not exist, so Ingresses get no address", name)
+			return nil
+		}
+		for _, at := range service.Status.LoadBalancer.Ingress {
+			out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
+		}
+		found = service.Spec.ExternalIPs
+		if len(found) == 0 && service.Spec.Type != corev1.ServiceTypeLoadBalancer && service.Spec.ClusterIP != corev1.ClusterIPNone {
+			found = service.Spec.ClusterIPs
+		}
+	}
+	for _, given := range found {
+		out = append(out, addressOf(given))
+	}
+	return out
+}
+
+func addressOf(given string) networkingv1.IngressLoadBalancerIngress {
+	if _, err := netip.ParseAddr(given); err != nil {
+		return networkingv1.IngressLoadBalancerIngress{Hostname: given}
+	}
+	return networkingv1.IngressLoadBalancerIngress{IP: given}
+}

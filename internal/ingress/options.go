@@ -1,0 +1,93 @@
+package ingress
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// Options are the operator's settings, from templatingSettings.extraContext.ingress.
+type Options struct {
+	// Class names the IngressClass that is served.
+	Class string `json:"class"`
+	// HostOwners assigns hosts to namespaces, regardless of the age of their Ingresses.
+	HostOwners map[string]string `json:"hostOwners"`
+	// SharedHosts are hosts on which every namespace may add paths.
+	SharedHosts []string `json:"sharedHosts"`
+	// HostlessNamespaces may have rules without a host. Such rules serve all hosts that have no
+	// owner. "*" stands for all namespaces.
+	HostlessNamespaces []string `json:"hostlessNamespaces"`
+	// DefaultBackend serves requests for hosts that have no owner.
+	DefaultBackend ServicePort `json:"defaultBackend"`
+	// DefaultCertificate is the Secret that is served when a client's SNI matches no other
+	// certificate.
+	DefaultCertificate Object `json:"defaultCertificate"`
+	// PublishService is the Service through which clients reach the proxies. Its addresses are
+	// written to the status of all served Ingresses.
+	PublishService Object `json:"publishService"`
+	// PublishAddresses are IP addresses and host names to publish instead of those of
+	// PublishService.
+	PublishAddresses []string `json:"publishAddresses"`
+
+	trustedProxies    []netip.Prefix
+	trustedProxiesErr error
+}
+
+// SetTrustedProxies sets the IP addresses and CIDRs whose X-Forwarded-For header names the client
+// for source lists. An invalid entry closes the routes that have a source list.
+func (o *Options) SetTrustedProxies(entries []string) {
+	o.trustedProxies, o.trustedProxiesErr = parseNetworks(entries)
+}
+
+// ServicePort names a port of a Service, by its number or its name.
+type ServicePort struct {
+	Namespace string             `json:"namespace"`
+	Service   string             `json:"service"`
+	Port      intstr.IntOrString `json:"port"`
+}
+
+func (p ServicePort) backend() *networkingv1.IngressBackend {
+	return &networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{
+		Name: p.Service, Port: networkingv1.ServiceBackendPort{Name: p.Port.StrVal, Number: p.Port.IntVal},
+	}}
+}
+
+// Complete validates the options, converts their hosts to canonical form, and fills in the kinds
+// of the object references.
+func (o *Options) Complete() error {
+	pinned := make(map[string]string, len(o.HostOwners))
+	for given, namespace := range o.HostOwners {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" || namespace == "" {
+			return fmt.Errorf("hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
+		}
+		pinned[host] = namespace
+	}
+	o.HostOwners = pinned
+	for i, given := range o.SharedHosts {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" {
+			return fmt.Errorf("sharedHosts: %q: expected a valid host", given)
+		}
+		o.SharedHosts[i] = host
+	}
+	for _, given := range o.PublishAddresses {
+		if address := addressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {
+			return fmt.Errorf("publishAddresses: %q: expected an IP address or a host name", given)
+		}
+	}
+	o.PublishService.Kind, o.DefaultCertificate.Kind = "Service", "Secret"
+	return nil
+}
+
+func (o *Options) isShared(host string) bool {
+	return slices.Contains(o.SharedHosts, host) || slices.Contains(o.SharedHosts, wildcardOf(host))
+}
+
+func (o *Options) allowsHostless(namespace string) bool {
+	return slices.Contains(o.HostlessNamespaces, namespace) || slices.Contains(o.HostlessNamespaces, "*")
+}

@@ -1,0 +1,202 @@
+package ingress
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// CertificateDir is the directory of an output's certificate files.
+const CertificateDir = "ssl/"
+
+// AnyHost is the name of the Host that stands for all hosts without an owner.
+const AnyHost = "*"
+
+// Result holds the routing for all Ingresses. Lists are sorted by name unless stated otherwise.
+// Templates read these fields, so their names are part of the API.
+type Result struct {
+	// Hosts are all hosts that have an owner, plus AnyHost. A request is served by the most
+	// specific match: the exact name, then its wildcard, then AnyHost.
+	Hosts []Host
+	// Exact and Prefixes are the paths of those hosts. An exact match wins, then the longest
+	// prefix. Both lists are sorted by Ingress age, so a new Ingress appends to the map file,
+	// which HAProxy can apply without replacing the whole map.
+	Exact, Prefixes []Route
+	Backends        []Backend
+	Certificates    []Certificate
+	// HasDefaultCertificate is true if the first of Certificates is the default certificate.
+	// Otherwise a template must set strict-sni, or HAProxy would present a tenant's certificate
+	// for unknown hosts.
+	HasDefaultCertificate bool
+	// Secure are the hosts whose owner asks for TLS, whether or not they have a usable certificate.
+	Secure []string
+	Report
+}
+
+// Report is the information that the controller publishes as Ingress events and status.
+type Report struct {
+	Problems []Problem
+	// Served are the Ingresses of the served class that are neither held back nor in a terminating
+	// namespace, oldest first.
+	Served []*networkingv1.Ingress
+	// Unserved are the Ingresses of the served class that must not have an address: those that are
+	// not in Served, and those in Served that may use none of their hosts.
+	Unserved []*networkingv1.Ingress `json:"-"`
+	// Addresses are the addresses for status.loadBalancer. The list is empty until they are known.
+	Addresses []networkingv1.IngressLoadBalancerIngress
+	// InvalidSecrets are the existing Secrets that have no usable certificate and key, and that a
+	// served Ingress or the default certificate references. Each has a message that never quotes
+	// its data. Certificates that have expired or are for other hosts are not listed.
+	InvalidSecrets map[Object]string `json:"-"`
+}
+
+// Host is a host name or a single-label wildcard. Backend serves the requests that match none of
+// its paths, and may be empty.
+type Host struct{ Name, Backend string }
+
+// NoRoute is the backend for hosts without a default backend. The template must define it.
+const NoRoute = "no_route"
+
+// String returns the map entry from the host to its default backend.
+func (h Host) String() string { return h.Name + " " + cmp.Or(h.Backend, NoRoute) }
+
+// Route maps requests to a backend. Match is the canonical host followed by the canonical path.
+// For a prefix route it ends with a slash, unless it is closed.
+type Route struct {
+	Match, Backend string
+	// Ingress is the Ingress that declares the route.
+	Ingress Object
+}
+
+// String returns the route as a map entry.
+func (r Route) String() string { return r.Match + " " + r.Backend }
+
+// Backend is an HAProxy backend for one port of a Service and one set of annotations, or Forbidden.
+type Backend struct {
+	Name    string
+	Service Object
+	// Options are the lines of the backend section that implement annotations.
+	Options []string
+	// Servers is empty if Options has access rules. The servers are then in RestrictedServers, so
+	// that a template that does not know about Options cannot serve them unprotected.
+	Servers, RestrictedServers []plan.Server
+	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
+	ServerOptions []string
+	// port is the Service port, or nil if it was not found. undeclared is true if a headless
+	// Service does not declare the port. endpoints are the slices from which Servers was computed.
+	port       *corev1.ServicePort
+	undeclared bool
+	restricted bool
+	endpoints  []*discoveryv1.EndpointSlice
+}
+
+// Certificate is a TLS Secret together with the hosts that it is served for.
+type Certificate struct {
+	File   string
+	Secret Object
+	*KeyPair
+	// Hosts are the hosts that the certificate is served for.
+	Hosts []string
+	// Filters has the SNI filters for each of the certificate's crt-list lines: Hosts, plus
+	// "!host" for each host that matches one of its wildcards but belongs to another namespace.
+	Filters []string
+}
+
+// String returns the certificate's crt-list lines.
+func (c Certificate) String() string {
+	file := CertificateDir + c.File + " "
+	return file + strings.Join(c.Filters, "\n"+file)
+}
+
+// Object identifies a Kubernetes object.
+type Object struct{ Kind, Namespace, Name string }
+
+func (o Object) String() string {
+	if o.Namespace == "" {
+		return o.Kind + " " + o.Name
+	}
+	return o.Kind + " " + o.Namespace + "/" + o.Name
+}
+
+func (o Object) compare(other Object) int {
+	return cmp.Or(cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Namespace, other.Namespace), cmp.Compare(o.Name, other.Name))
+}
+
+// Reason classifies a Problem. Only the values below are used, so it is safe as a metric label.
+type Reason string
+
+const (
+	// ReasonHostInvalid means that a host is not a valid DNS name.
+	ReasonHostInvalid Reason = "HostInvalid"
+	// ReasonHostTaken means that a host belongs to another namespace.
+	ReasonHostTaken Reason = "HostTaken"
+	// ReasonHostMissing means that a rule has no host and the namespace is not in
+	// hostlessNamespaces, or that a TLS entry matches no rule's host.
+	ReasonHostMissing Reason = "HostMissing"
+	// ReasonPathTaken means that an older Ingress has the same host and path.
+	ReasonPathTaken Reason = "PathTaken"
+	// ReasonPathUnsupported means that a path is a regular expression or is invalid.
+	ReasonPathUnsupported Reason = "PathUnsupported"
+	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
+	// an ExternalName Service.
+	ReasonBackendUnsupported Reason = "BackendUnsupported"
+	// ReasonServiceNotFound means that a Service or its port does not exist.
+	ReasonServiceNotFound Reason = "ServiceNotFound"
+	// ReasonSecretNotFound means that a TLS Secret does not exist.
+	ReasonSecretNotFound Reason = "SecretNotFound"
+	// ReasonCertificateInvalid means that a Secret has no valid key pair, or that its certificate
+	// does not match the host or is outside its validity period.
+	ReasonCertificateInvalid Reason = "CertificateInvalid"
+	// ReasonAnnotationIgnored means that annotations are safe to ignore or were waived.
+	ReasonAnnotationIgnored Reason = "AnnotationIgnored"
+	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
+	// has an unsupported annotation.
+	ReasonAnnotationUnsupported Reason = "AnnotationUnsupported"
+	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
+	// invalid value.
+	ReasonAnnotationInvalid Reason = "AnnotationInvalid"
+	// ReasonAccessRuleRejected means that routes are closed because a quarantined revision adds or
+	// changes an access rule.
+	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
+)
+
+// Problem describes one error in an object. Each cause is reported once per object.
+type Problem struct {
+	Object
+	Reason Reason
+	// Message names the field, the value found and the value expected. It never quotes a Secret's
+	// data.
+	Message string
+	// Host is the contested host if the Ingress is not served there because another namespace owns
+	// it.
+	Host string
+}
+
+func (p Problem) String() string { return p.Object.String() + ": " + p.Message }
+
+// Origins returns the objects that produced a part of an output. word is the key of a map entry,
+// the name of a certificate file, or the name of a backend.
+func (r *Result) Origins(word string) (out []Object) {
+	for _, route := range slices.Concat(r.Exact, r.Prefixes) {
+		if route.Match == word {
+			out = append(out, route.Ingress)
+		}
+	}
+	for i := range r.Backends {
+		if r.Backends[i].Name == word && word != Forbidden {
+			out = append(out, r.Backends[i].Service)
+		}
+	}
+	for i := range r.Certificates {
+		if r.Certificates[i].File == word {
+			out = append(out, r.Certificates[i].Secret)
+		}
+	}
+	return out
+}

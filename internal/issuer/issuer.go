@@ -1,0 +1,128 @@
+package issuer
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
+
+	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
+	"github.com/holdfast-project/holdfast/internal/util/probes"
+)
+
+const (
+	// syncInterval is the polling interval. It bounds the delay until the APIService is created or
+	// an emptied Secret is filled.
+	syncInterval = 3 * time.Second
+	// syncTimeout limits one reconcile.
+	syncTimeout = 30 * time.Second
+)
+
+// Run reconciles the certificates and serves health probes and metrics until ctx is done.
+func Run(ctx context.Context, options Options, registry *prometheus.Registry) error {
+	if err := options.Validate(); err != nil {
+		return err
+	}
+	r, err := newRegistrar(options.ClusterOptions)
+	if err != nil {
+		return err
+	}
+	certificates, _ := options.certificates() // Validate already checked for errors
+	k := &reconciler{
+		secrets: r.kube.CoreV1().Secrets(options.Namespace), caSecret: options.CASecret,
+		certificates: certificates, clock: clock.RealClock{}, metrics: newMetrics(registry),
+	}
+	if options.APIService {
+		k.registrar = r
+	}
+	stopped, err := probes.Serve(ctx, options.HealthAddress, k.metrics.handler(registry))
+	if err != nil {
+		return err
+	}
+	wait.UntilWithContext(ctx, k.reconcileAndReport, syncInterval)
+	return stopped()
+}
+
+// reconcileAndReport reconciles once and updates readiness. Consecutive identical errors are
+// logged only once.
+func (r *reconciler) reconcileAndReport(ctx context.Context) {
+	syncCtx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	problem := ""
+	if err := r.reconcile(syncCtx); err != nil && ctx.Err() == nil {
+		problem = err.Error()
+	}
+	if before := r.metrics.problem.Swap(problem); problem != "" && problem != before {
+		klog.FromContext(ctx).Error(nil, "Failed to reconcile, will retry", "problem", problem)
+	}
+}
+
+func newRegistrar(cluster ClusterOptions) (*registrar, error) {
+	config, err := kubeconfig.Load(cluster.Kubeconfig)
+	if err != nil {
+		return nil, fmt.Errorf("loading kubeconfig: %w", err)
+	}
+	config.UserAgent = fieldManager
+	kube, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("creating Kubernetes client: %w", err)
+	}
+	untyped, err := dynamic.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("creating dynamic client: %w", err)
+	}
+	return &registrar{kube: kube, apiServices: untyped.Resource(apiServices), namespace: cluster.Namespace}, nil
+}
+
+// metrics holds the issuer's Prometheus metrics and readiness state.
+type metrics struct {
+	expiry  *prometheus.GaugeVec
+	success prometheus.Gauge
+	// problem is the last reconcile error as a string. /readyz succeeds if it is empty.
+	problem atomic.Value
+}
+
+func newMetrics(registry prometheus.Registerer) *metrics {
+	auto := promauto.With(registry)
+	m := &metrics{
+		expiry: auto.NewGaugeVec(prometheus.GaugeOpts{
+			Namespace: "holdfast", Subsystem: "issuer", Name: "certificate_expiry_timestamp_seconds",
+			Help: "Expiry time of the certificate in each Secret, including the CA, in seconds since the Unix epoch.",
+		}, []string{"secret"}),
+		success: auto.NewGauge(prometheus.GaugeOpts{
+			Namespace: "holdfast", Subsystem: "issuer", Name: "last_success_timestamp_seconds",
+			Help: "Time of the last successful reconcile, in seconds since the Unix epoch.",
+		}),
+	}
+	m.problem.Store("first reconcile has not completed")
+	return m
+}
+
+func (m *metrics) setExpiry(secret string, at time.Time) {
+	m.expiry.WithLabelValues(secret).Set(float64(at.Unix()))
+}
+
+// handler serves liveness, readiness and metrics.
+func (m *metrics) handler(registry prometheus.Gatherer) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if problem := m.problem.Load().(string); problem != "" {
+			http.Error(w, problem, http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	return mux
+}

@@ -1,0 +1,71 @@
+package plan
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// DifferOnlyInServers reports whether two plans describe the same output, except for the names,
+// literal addresses, ports, weights, states and order of the servers in their backends. Servers
+// may be added or removed. It is symmetric, and true for equal plans.
+//
+// Every other difference makes it false, including a changed host name, a server keyword that only
+// one of the two backends has, and a server line that was not generated from a backend record.
+func DifferOnlyInServers(a, b *Plan) bool {
+	if a == nil || b == nil || a.SchemaVersion != SchemaVersion || b.SchemaVersion != SchemaVersion {
+		return false
+	}
+	sameSection := func(x, y Section) bool {
+		// A backend section that does not match its record may have settings that the record lacks.
+		return x == y || x.Kind == SectionBackend && y.Kind == SectionBackend && x.Name == y.Name && x.TextDigest != y.TextDigest &&
+			x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
+	}
+	sameFile := func(x, y File) bool {
+		return x == y || x.Path == ConfigPath && y.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
+	}
+	sameMap := func(x, y Map) bool {
+		return x.Path == y.Path && x.Ordered == y.Ordered && slices.Equal(x.Entries, y.Entries)
+	}
+	return slices.EqualFunc(a.Sections, b.Sections, sameSection) && slices.EqualFunc(a.Files, b.Files, sameFile) &&
+		maps.Equal(a.Profiles, b.Profiles) && maps.EqualFunc(a.Maps, b.Maps, sameMap) && maps.EqualFunc(a.CRTLists, b.CRTLists, sameCRTList) &&
+		maps.EqualFunc(a.Backends, b.Backends, sameExceptForServers)
+}
+
+// sameExceptForServers is DifferOnlyInServers for two records of one backend.
+func sameExceptForServers(a, b Backend) bool {
+	if a.TextDigest == b.TextDigest {
+		return true
+	}
+	return a.CommentsDigest == b.CommentsDigest && onlyServersDiffer(a, b) && hasCounterparts(a.Servers, b.Servers) && hasCounterparts(b.Servers, a.Servers)
+}
+
+// hasCounterparts reports whether others has the fixed settings of every server. If others has a
+// server of the same name, that one must have them.
+func hasCounterparts(servers, others []Server) bool {
+	named := byName(others)
+	for _, s := range servers {
+		fixed := fixedSettings(s)
+		matches := func(other Server) bool { return reflect.DeepEqual(fixed, fixedSettings(other)) }
+		if other, exists := named[s.Name]; exists {
+			if !matches(other) {
+				return false
+			}
+		} else if !matches(Server{}) && !slices.ContainsFunc(others, matches) {
+			return false
+		}
+	}
+	return true
+}
+
+// fixedSettings returns s without the fields that DifferOnlyInServers allows to differ.
+func fixedSettings(s Server) Server {
+	if isAddress(s) {
+		s.Address = ""
+	}
+	if len(s.Extra) == 0 {
+		s.Extra = nil
+	}
+	s.Name, s.Port, s.Weight, s.Disabled = "", 0, nil, false
+	return s
+}

@@ -1,0 +1,51 @@
+package plan
+
+import "fmt"
+
+// Limits of one plan. No agent could have applied a plan that exceeds them.
+const (
+	// MaxSections is the maximum number of sections that an agent accepts.
+	MaxSections = 65536
+	// MaxFiles is the maximum number of files that an agent accepts.
+	MaxFiles = 4096
+	// MaxJSON is the maximum size of plan JSON in bytes.
+	MaxJSON = 64 << 20
+	// MaxValues limits the number of values in a JSON document, counting each object as three.
+	// Short JSON can decode into large structs, so a size limit alone does not bound memory. Any
+	// plan that an agent accepts has fewer values.
+	MaxValues = 1_300_000
+	// maxAgentPlanBytes is the size of the largest plan that an agent accepts.
+	maxAgentPlanBytes = 8 << 20
+	// maxFieldNameBytes limits field names in documents larger than maxAgentPlanBytes. It also
+	// limits the reported path of an unknown field.
+	maxFieldNameBytes = 256
+	// maxDepth is the maximum nesting depth of JSON.
+	maxDepth = 10000
+)
+
+// SchemaError means that a plan has an unsupported schema version. This does not imply damage,
+// because a newer release may have written the plan.
+type SchemaError struct {
+	Version int
+}
+
+func (e *SchemaError) Error() string {
+	return fmt.Sprintf("schema version is %d, but only %d is supported", e.Version, SchemaVersion)
+}
+
+// Values of LimitError.What that callers can test for.
+const (
+	LimitSections = "sections"
+	LimitFiles    = "files"
+)
+
+// LimitError means that a plan or JSON document exceeds a limit.
+type LimitError struct {
+	// What names the quantity: LimitSections, LimitFiles, or a phrase such as "bytes of JSON".
+	What  string
+	Limit int64
+}
+
+func (e *LimitError) Error() string {
+	return fmt.Sprintf("more than %d %s", e.Limit, e.What)
+}

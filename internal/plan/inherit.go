@@ -1,0 +1,253 @@
+package plan
+
+import (
+	"bytes"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// InheritsValidation reports whether HAProxy is certain to accept the next output, given that it
+// accepted an earlier one. False only means that the next output must be validated with HAProxy.
+//
+// The outputs may differ only in:
+//   - Servers with literal IP addresses. They may be added or removed, or change their address,
+//     port, weight or state. Their other keywords must already occur in an accepted backend with
+//     the same settings.
+//   - Whole backends. A new backend must have the same settings and the same preceding defaults as
+//     an accepted one.
+//   - Entries of maps that are only looked up as text. HAProxy does not parse those.
+//   - Blank lines and comments.
+//
+// Nothing else in the configuration, such as default_backend, may refer to an added or removed
+// backend or to the changed servers. All other files must be identical, because HAProxy parses
+// certificates, crt-lists and the remaining maps.
+//
+// acceptedText and nextText are the configurations that the plans describe. The function compares
+// this text instead of the backend records, because the text is what HAProxy reads. See
+// DiffOperations for the separate question of whether a change needs a reload.
+func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextText []byte) bool {
+	before, ok := newLayout(accepted, acceptedText)
+	if !ok {
+		return false
+	}
+	after, ok := newLayout(next, nextText)
+	return ok && bytes.Equal(before.core, after.core) && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
+}
+
+// inheritsFiles reports whether the auxiliary files are identical, except for maps that are only
+// looked up as text. It relies on equal sets of files being listed in the same order.
+func inheritsFiles(accepted, next []File, text []byte) bool {
+	return slices.EqualFunc(accepted, next, func(before, after File) bool {
+		switch {
+		case before.Path != after.Path || before.Kind != after.Kind:
+			return false
+		case after.Kind == FileConfig:
+			return true
+		case before.Digest == after.Digest && before.Size == after.Size && after.Digest != "":
+			return true // secret files have no digest and always count as changed
+		}
+		return after.Kind == FileMap && isTextMap(text, after.Path)
+	})
+}
+
+// textConverters are the HAProxy map converters that treat both keys and values as text. The
+// others parse keys or values and can reject a file.
+var textConverters = []string{"map", "map_str", "map_beg", "map_sub", "map_dir", "map_dom", "map_end"}
+
+// isTextMap reports whether the configuration uses a map file, and only as the argument of a text
+// converter. Any other mention, for example in an ACL, makes it return false.
+func isTextMap(text []byte, file string) bool {
+	dir, base := path.Split(file)
+	used := false
+	for from := 0; ; {
+		at := bytes.Index(text[from:], []byte(base))
+		if at < 0 {
+			return used
+		}
+		at += from
+		from = at + len(base)
+		line := text[bytes.LastIndexByte(text[:at], '\n')+1 : at]
+		if bytes.HasPrefix(trim(line), comment) {
+			continue
+		}
+		before, ok := bytes.CutSuffix(line, []byte("("+dir))
+		converter := before[bytes.LastIndexFunc(before, func(r rune) bool { return !isNameRune(r) })+1:]
+		if !ok || !slices.Contains(textConverters, string(converter)) || from == len(text) || text[from] != ')' && text[from] != ',' {
+			return false
+		}
+		used = true
+	}
+}
+
+// inheritsBackends compares the backends of two configurations whose remaining text is equal.
+func inheritsBackends(before, after *layout) bool {
+	accepted := acceptedBackends{layout: before, unparsed: slices.Collect(maps.Keys(before.backends)), keywords: map[settingsKey]map[string]bool{}}
+	changed := changedBackends{}
+	for name, b := range after.backends {
+		old, sameSettings := before.backends[name]
+		sameSettings = sameSettings && old.core == b.core
+		if sameSettings && bytes.Equal(old.text, b.text) {
+			continue
+		}
+		next, ok := parseBackend(name, b.text)
+		if !ok {
+			return false
+		}
+		if sameSettings {
+			previous, ok := parseBackend(name, old.text)
+			sameSettings = ok && previous.settings == next.settings
+			if sameSettings && slices.EqualFunc(previous.servers, next.servers, sameServer) {
+				continue
+			}
+		}
+		if !next.reusable || !accepted.covers(b.core, next) {
+			return false
+		}
+		changed[name] = sameSettings
+	}
+	for name := range before.backends {
+		if _, exists := after.backends[name]; !exists {
+			changed[name] = false
+		}
+	}
+	return len(changed) == 0 || !changed.referencedBy(after)
+}
+
+// sameServer reports whether two servers differ at most in address, port, weight and state.
+func sameServer(before, after parsedServer) bool {
+	return before.name == after.name && isAccepted(after.keywords, func(keywords string) bool { return keywords == before.keywords })
+}
+
+// disabled is the keyword that sets a server's state. It is only recognized as the last keyword.
+const disabled = "disabled"
+
+// isAccepted reports whether HAProxy has accepted these server keywords before, ignoring a
+// trailing "disabled". The reverse does not hold for non-empty keywords: in an accepted "cookie
+// disabled" the last word is an argument, so "cookie" alone is invalid.
+func isAccepted(keywords string, accepted func(string) bool) bool {
+	return accepted(keywords) || keywords == "" && accepted(disabled) ||
+		accepted(strings.TrimPrefix(strings.TrimSuffix(" "+keywords, " "+disabled), " "))
+}
+
+// acceptedBackends indexes the accepted backends by their settings and records the server keywords
+// seen with each. Backends are parsed lazily.
+type acceptedBackends struct {
+	layout   *layout
+	unparsed []string
+	keywords map[settingsKey]map[string]bool
+}
+
+type settingsKey struct {
+	core     int
+	settings string
+}
+
+// covers reports whether HAProxy accepted a backend with the same settings at the same position,
+// and the keywords of each of b's servers in such a backend. Server names must be unique.
+func (a *acceptedBackends) covers(core int, b parsedBackend) bool {
+	names := make(map[string]bool, len(b.servers))
+	for _, s := range b.servers {
+		names[s.name] = true
+	}
+	if len(names) < len(b.servers) {
+		return false
+	}
+	key := settingsKey{core: core, settings: b.settings}
+	for {
+		keywords, ok := a.keywords[key]
+		if ok && !slices.ContainsFunc(b.servers, func(s parsedServer) bool {
+			return !isAccepted(s.keywords, func(k string) bool { return keywords[k] })
+		}) {
+			return true
+		}
+		if len(a.unparsed) == 0 {
+			return false
+		}
+		a.parse(a.unparsed[0])
+		a.unparsed = a.unparsed[1:]
+	}
+}
+
+func (a *acceptedBackends) parse(name string) {
+	p := a.layout.backends[name]
+	b, ok := parseBackend(name, p.text)
+	if !ok || !b.reusable {
+		return
+	}
+	key := settingsKey{core: p.core, settings: b.settings}
+	if a.keywords[key] == nil {
+		a.keywords[key] = map[string]bool{}
+	}
+	for _, s := range b.servers {
+		a.keywords[key][s.keywords] = true
+	}
+}
+
+// changedBackends holds the names of the backends that changed. The value is true if only the
+// servers changed, and false if the backend was added, removed or has different settings.
+type changedBackends map[string]bool
+
+// referencedBy reports whether the configuration may refer to a changed backend ("default_backend
+// web", "table web") or to one of its servers ("srv_is_up(web/a)"). If only the servers of a
+// backend changed, references to the backend itself are harmless.
+func (c changedBackends) referencedBy(l *layout) bool {
+	if usesTrack(l.core) || c.foundIn(l.core) {
+		return true
+	}
+	seen := map[string]bool{} // most backends have the same settings
+	for _, b := range l.backends {
+		if usesTrack(b.text) {
+			return true
+		}
+		_, settings, _ := bytes.Cut(b.text, []byte("\n"))
+		for line := range bytes.Lines(settings) {
+			line = trim(line)
+			if word, _ := cutWord(line); string(word) == "server" {
+				break
+			}
+			if seen[string(line)] || bytes.HasPrefix(line, comment) {
+				continue
+			}
+			seen[string(line)] = true
+			if c.foundIn(line) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// foundIn reports whether text contains a reference to a changed backend or its servers.
+func (c changedBackends) foundIn(text []byte) bool {
+	for len(text) > 0 {
+		end := bytes.IndexFunc(text, func(r rune) bool { return !isNameRune(r) })
+		if end < 0 {
+			end = len(text)
+		}
+		serversOnly, ok := c[string(text[:end])]
+		if ok && (!serversOnly || end < len(text) && text[end] == '/') {
+			return true
+		}
+		text = text[min(end+1, len(text)):]
+	}
+	return false
+}
+
+// usesTrack reports whether text may use the track keyword. A tracked server must exist and have
+// health checks enabled.
+func usesTrack(text []byte) bool {
+	const keyword = "track"
+	for {
+		at := bytes.Index(text, []byte(keyword))
+		if at < 0 {
+			return false
+		}
+		end := at + len(keyword)
+		if at > 0 && end < len(text) && strings.IndexByte(" \t\"'", text[at-1]) >= 0 && strings.IndexByte(" \t\"'", text[end]) >= 0 {
+			return true
+		}
+		text = text[end:]
+	}
+}

@@ -1,0 +1,175 @@
+package plan
+
+import (
+	"bytes"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// layout is a configuration split into its backends and the remaining text.
+type layout struct {
+	// core is all text outside of backends, without blank lines and comments.
+	core     []byte
+	backends map[string]backendSection
+}
+
+// backendSection is the text of a backend and its position. core is the number of bytes of
+// layout.core that precede it, which determines the defaults section that applies.
+type backendSection struct {
+	core int
+	text []byte
+}
+
+var comment = []byte("#")
+
+// newLayout splits text along the plan's sections. It fails if the sections do not cover the text
+// in whole lines. It also fails on NUL bytes, which HAProxy rejects even in comments.
+func newLayout(p *Plan, text []byte) (*layout, bool) {
+	if p == nil || p.SchemaVersion != SchemaVersion || bytes.IndexByte(text, 0) >= 0 {
+		return nil, false
+	}
+	l := &layout{backends: make(map[string]backendSection, len(p.Backends))}
+	for _, s := range p.Sections {
+		if s.Length < 0 || s.Length > int64(len(text)) {
+			return nil, false
+		}
+		piece := text[:s.Length]
+		text = text[s.Length:]
+		if len(piece) > 0 && piece[len(piece)-1] != '\n' {
+			return nil, false
+		}
+		if s.Kind == SectionBackend {
+			if _, twice := l.backends[s.Name]; twice {
+				return nil, false
+			}
+			l.backends[s.Name] = backendSection{core: len(l.core), text: piece}
+			continue
+		}
+		for line := range bytes.Lines(piece) {
+			if line = trim(line); len(line) > 0 && !bytes.HasPrefix(line, comment) {
+				l.core = append(append(l.core, line...), '\n')
+			}
+		}
+	}
+	return l, len(text) == 0
+}
+
+// trim removes the whitespace that HAProxy ignores around a line.
+func trim(line []byte) []byte { return bytes.Trim(line, " \t\n") }
+
+// parsedBackend is a backend section parsed into settings and servers.
+type parsedBackend struct {
+	// settings is the text of the backend without its name and its server lines.
+	settings string
+	servers  []parsedServer
+	// reusable is true if the settings are valid for any backend name and any servers.
+	reusable bool
+}
+
+// parsedServer is a server line without its address and weight.
+type parsedServer struct{ name, keywords string }
+
+// reusableKeywords start lines that neither refer to a server nor have to be unique. Any other
+// line is assumed to do so.
+var reusableKeywords = []string{
+	"acl", "balance", "compression", "cookie", "default-server", "description", "errorfile", "errorfiles", "errorloc",
+	"errorloc302", "errorloc303", "fullconn", "hash-balance-factor", "hash-type", "http-after-response", "http-check",
+	"http-request", "http-response", "http-reuse", "http-send-name-header", "log", "max-keep-alive-queue", "mode", "no",
+	"option", "redirect", "retries", "retry-on", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout",
+}
+
+// parseBackend parses a backend section. It requires the backend line, then the settings, then the
+// servers, all of which must have literal IP addresses.
+func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
+	var settings strings.Builder
+	b.reusable = true
+	sawHeader := false
+	for line := range bytes.Lines(text) {
+		line = trim(line)
+		if len(line) == 0 || bytes.HasPrefix(line, comment) {
+			continue
+		}
+		word, rest := cutWord(line)
+		switch {
+		case !sawHeader:
+			found, rest := cutWord(rest)
+			if string(word) != "backend" || string(found) != name || !isName(name) {
+				return b, false
+			}
+			sawHeader = true
+			settings.Write(rest)
+		case string(word) == "server":
+			server, ok := parseServer(rest)
+			if !ok {
+				return b, false
+			}
+			b.servers = append(b.servers, server)
+			b.reusable = b.reusable && !hasUniqueKeyword(server.keywords)
+		case len(b.servers) > 0:
+			return b, false
+		default:
+			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !bytes.Contains(rest, []byte("srv_"))
+			settings.Write(line)
+		}
+		if len(b.servers) == 0 {
+			settings.WriteByte('\n')
+		}
+	}
+	b.settings = settings.String()
+	return b, sawHeader
+}
+
+// maxWeight is the highest server weight that HAProxy accepts.
+const maxWeight = 256
+
+func parseServer(line []byte) (s parsedServer, ok bool) {
+	name, line := cutWord(line)
+	address, line := cutWord(line)
+	endpoint, err := netip.ParseAddrPort(string(address))
+	if err != nil || endpoint.Port() == 0 || !isHost(endpoint.Addr()) || !isName(string(name)) {
+		return s, false
+	}
+	if word, rest := cutWord(line); string(word) == "weight" {
+		number, rest := cutWord(rest)
+		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > maxWeight {
+			return s, false
+		}
+		line = rest
+	}
+	return parsedServer{name: string(name), keywords: string(line)}, true
+}
+
+// hasUniqueKeyword reports whether the keywords include one whose value must be unique among
+// servers.
+func hasUniqueKeyword(keywords string) bool {
+	return slices.ContainsFunc(strings.Fields(keywords), func(word string) bool {
+		word = strings.Trim(word, `"'`)
+		return word == "id" || word == "guid"
+	})
+}
+
+// isHost reports whether a is a plain unicast address. HAProxy treats other addresses specially.
+func isHost(a netip.Addr) bool {
+	return a.Zone() == "" && !a.IsUnspecified() && !a.IsMulticast() && a != netip.AddrFrom4([4]byte{255, 255, 255, 255})
+}
+
+func cutWord(line []byte) (word, rest []byte) {
+	if at := bytes.IndexAny(line, " \t"); at >= 0 {
+		return line[:at], bytes.TrimLeft(line[at:], " \t")
+	}
+	return line, nil
+}
+
+// maxNameBytes limits backend and server names. It is far below HAProxy's own limit.
+const maxNameBytes = 128
+
+func isName(name string) bool {
+	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, func(r rune) bool { return !isNameRune(r) })
+}
+
+// isNameRune reports whether r is valid in a backend or server name.
+func isNameRune(r rune) bool {
+	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_-.:", r)
+}

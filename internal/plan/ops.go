@@ -1,0 +1,198 @@
+package plan
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// OperationKind is the type of an Operation.
+type OperationKind string
+
+// The kinds of runtime operations.
+const (
+	// OpServerAddress changes a server's address and port.
+	OpServerAddress OperationKind = "server_address"
+	// OpServerWeight changes a server's weight.
+	OpServerWeight OperationKind = "server_weight"
+	// OpServerState puts a server into maintenance or takes it out of maintenance.
+	OpServerState OperationKind = "server_state"
+	// OpServerAdd adds a server to an existing backend.
+	OpServerAdd OperationKind = "server_add"
+	// OpServerDelete removes a server.
+	OpServerDelete OperationKind = "server_delete"
+	// OpBackendAdd creates an empty backend from a named defaults section.
+	OpBackendAdd OperationKind = "backend_add"
+	// OpBackendDelete removes an empty backend.
+	OpBackendDelete OperationKind = "backend_delete"
+	// OpMapSet changes the value of all map entries with a key, keeping their position.
+	OpMapSet OperationKind = "map_set"
+	// OpMapAdd appends an entry to a map.
+	OpMapAdd OperationKind = "map_add"
+	// OpMapDelete removes all map entries with a key.
+	OpMapDelete OperationKind = "map_delete"
+	// OpMapReplace replaces all entries of a map with those in its new file.
+	OpMapReplace OperationKind = "map_replace"
+	// OpCertReplace replaces a certificate with its new file.
+	OpCertReplace OperationKind = "cert_replace"
+)
+
+// OperationKinds returns all operation kinds in declaration order.
+func OperationKinds() []OperationKind {
+	return []OperationKind{
+		OpServerAddress, OpServerWeight, OpServerState, OpServerAdd, OpServerDelete, OpBackendAdd, OpBackendDelete,
+		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpCertReplace,
+	}
+}
+
+// MaxOperations limits the operations for one change. Larger changes use a reload.
+const MaxOperations = 1000
+
+// Operation is one change to a running HAProxy worker, made through the runtime API. It never
+// contains a whole file. The agent already has the new files, and this keeps private keys out of
+// operations.
+type Operation struct {
+	Kind OperationKind `json:"kind"`
+
+	// Fields for backend and server operations.
+	Backend  string `json:"backend,omitempty"`
+	Profile  string `json:"profile,omitempty"`
+	Server   string `json:"server,omitempty"`
+	Address  string `json:"address,omitempty"`
+	Port     int64  `json:"port,omitempty"`
+	Weight   *int64 `json:"weight,omitempty"`
+	Disabled bool   `json:"disabled,omitempty"`
+
+	// Fields for map and certificate operations. Key and Value describe a map entry.
+	Path  string `json:"path,omitempty"`
+	Key   string `json:"key,omitempty"`
+	Value string `json:"value,omitempty"`
+}
+
+// DiffOperations returns the runtime operations that take an HAProxy worker from one plan to
+// another, in the order they must be applied. The result is deterministic and may be empty. It
+// returns false if the change needs a reload, because operations cannot express it or more than
+// MaxOperations would be needed.
+func DiffOperations(from, to *Plan) ([]Operation, bool) {
+	d := differ{from: from, to: to}
+	switch {
+	case from == nil || to == nil,
+		from.SchemaVersion != SchemaVersion || to.SchemaVersion != SchemaVersion,
+		!d.onlyBackendsDiffer(), !d.diffBackends(), !d.diffFiles(), !d.removeBackends():
+		return nil, false
+	}
+	return d.ops, true
+}
+
+// differ collects the operations for DiffOperations. Its methods return false if the change needs
+// a reload.
+type differ struct {
+	from, to *Plan
+	ops      []Operation
+}
+
+// add appends operations. It returns false if they would exceed MaxOperations.
+func (d *differ) add(ops ...Operation) bool {
+	if len(d.ops)+len(ops) > MaxOperations {
+		return false
+	}
+	d.ops = append(d.ops, ops...)
+	return true
+}
+
+// onlyBackendsDiffer reports whether the configurations differ at most in backend sections that
+// were generated from records. Changing any other text requires a reload.
+func (d *differ) onlyBackendsDiffer() bool {
+	before, ok := sharedSections(d.from, d.to)
+	after, alike := sharedSections(d.to, d.from)
+	return ok && alike && maps.Equal(d.from.Profiles, d.to.Profiles) && maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) &&
+		slices.EqualFunc(before, after, func(before, after Section) bool {
+			return before.Kind == after.Kind && before.Name == after.Name && (before.Kind == SectionBackend || before == after)
+		})
+}
+
+// blankLine is a separator between sections that has no effect.
+var blankLine = Section{Kind: SectionCore, TextDigest: DigestString("\n"), Length: 1}
+
+// sharedSections returns the sections of p, except for blank lines and backends that other does
+// not have. It returns false if a backend section does not match its record, because the section
+// may then contain settings that the record does not describe.
+func sharedSections(p, other *Plan) (sections []Section, ok bool) {
+	sections = make([]Section, 0, len(p.Sections))
+	for _, s := range p.Sections {
+		if s.Kind == SectionBackend {
+			if p.Backends[s.Name].TextDigest != s.TextDigest {
+				return nil, false
+			}
+			if _, exists := other.Backends[s.Name]; !exists {
+				continue
+			}
+		}
+		if s != blankLine {
+			sections = append(sections, s)
+		}
+	}
+	return sections, true
+}
+
+func sameCRTList(before, after CRTList) bool { return reflect.DeepEqual(before, after) }
+
+// diffFiles adds the operations for all files except the configuration.
+func (d *differ) diffFiles() bool {
+	before, after := byPath(d.from.Files), byPath(d.to.Files)
+	if len(before) != len(d.from.Files) || len(after) != len(d.to.Files) {
+		return false
+	}
+	if !sectionsCoverConfig(d.from, before[ConfigPath]) || !sectionsCoverConfig(d.to, after[ConfigPath]) {
+		return false
+	}
+	for path, file := range before {
+		if _, exists := after[path]; !exists && loadedByWorker(file) {
+			return false
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(after)) {
+		if path != ConfigPath && !d.diffFile(before[path], after[path]) {
+			return false
+		}
+	}
+	return true
+}
+
+// diffFile adds the operations for one file. before is the zero File if the file is new.
+func (d *differ) diffFile(before, after File) bool {
+	switch {
+	case before == after:
+		return true
+	case !loadedByWorker(after):
+		return before == File{} || !loadedByWorker(before)
+	case before.Kind != after.Kind || before.ReloadOnChange || after.ReloadOnChange:
+		return false
+	case after.Kind == FileMap:
+		return d.diffMap(after.Path)
+	case after.Kind == FileCert:
+		return d.add(Operation{Kind: OpCertReplace, Path: after.Path})
+	}
+	return false
+}
+
+// loadedByWorker reports whether a worker keeps the file's content in memory from the time it was
+// loaded.
+func loadedByWorker(file File) bool { return file.Kind != FileGeneral || file.ReloadOnChange }
+
+func byPath(files []File) map[string]File {
+	found := make(map[string]File, len(files))
+	for _, f := range files {
+		found[f.Path] = f
+	}
+	return found
+}
+
+// sectionsCoverConfig reports whether the section lengths add up to the size of the configuration.
+func sectionsCoverConfig(p *Plan, config File) bool {
+	var length int64
+	for _, s := range p.Sections {
+		length += s.Length
+	}
+	return config.Kind == FileConfig && length == config.Size
+}

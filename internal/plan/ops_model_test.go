@@ -1,0 +1,231 @@
+package plan
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeWorker models the state of an HAProxy worker that operations can change.
+type fakeWorker struct {
+	Servers map[string]map[string]Server
+	Maps    map[string][]MapEntry
+	Certs   map[string]string
+	CAs     map[string]string
+	Lists   map[string][]CRTListEntry
+}
+
+// newFakeWorker returns a worker that has loaded the plan.
+func newFakeWorker(p *Plan) fakeWorker {
+	w := fakeWorker{Servers: map[string]map[string]Server{}, Maps: map[string][]MapEntry{}, Certs: map[string]string{},
+		CAs: map[string]string{}, Lists: map[string][]CRTListEntry{}}
+	for name, b := range p.Backends {
+		w.Servers[name] = map[string]Server{}
+		for _, s := range b.Servers {
+			if s.Weight == nil {
+				s.Weight = new(int64(1))
+			}
+			w.Servers[name][s.Name] = s
+		}
+	}
+	for path, m := range p.Maps {
+		w.Maps[path] = slices.Clone(m.Entries)
+	}
+	for _, f := range p.Files {
+		switch f.Kind {
+		case FileCert:
+			w.Certs[f.Path] = f.Digest
+		case FileCA:
+			w.CAs[f.Path] = f.Digest
+		}
+	}
+	for path, list := range p.CRTLists {
+		w.Lists[path] = slices.Clone(list.Entries)
+	}
+	return w
+}
+
+// apply executes one operation as HAProxy would. It fails the test if HAProxy would reject the
+// operation.
+func (w fakeWorker) apply(t *testing.T, op Operation, to *Plan) {
+	t.Helper()
+	reject := func(why string) { t.Fatalf("%+v: %s", op, why) }
+	server, exists := w.Servers[op.Backend][op.Server]
+	if strings.HasPrefix(string(op.Kind), "server_") && exists == (op.Kind == OpServerAdd) {
+		reject("server to add already exists, or server to change does not exist")
+	}
+	if strings.HasPrefix(string(op.Kind), "backend_") {
+		if servers, exists := w.Servers[op.Backend]; exists == (op.Kind == OpBackendAdd) || len(servers) > 0 {
+			reject("backend to add already exists, or backend to delete is missing or not empty")
+		}
+		if delete(w.Servers, op.Backend); op.Kind == OpBackendAdd {
+			w.Servers[op.Backend] = map[string]Server{}
+		}
+		return
+	}
+	rows := w.Maps[op.Path]
+	has := slices.ContainsFunc(rows, func(r MapEntry) bool { return r.Key == op.Key })
+	switch op.Kind {
+	case OpServerAdd:
+		server = Server{Name: op.Server, Address: op.Address, Port: op.Port, Weight: op.Weight, Disabled: op.Disabled}
+		if server.Weight == nil {
+			server.Weight = new(int64(1))
+		}
+	case OpServerAddress:
+		server.Address, server.Port = op.Address, op.Port
+	case OpServerWeight:
+		server.Weight = op.Weight
+	case OpServerState:
+		server.Disabled = op.Disabled
+	case OpServerDelete:
+		delete(w.Servers[op.Backend], op.Server)
+		return
+	case OpMapAdd:
+		w.Maps[op.Path] = append(rows, MapEntry{Key: op.Key, Value: op.Value})
+		return
+	case OpMapSet:
+		if !has || op.Value == "" {
+			reject("no such map entry, or empty value")
+		}
+		for i := range rows {
+			if rows[i].Key == op.Key {
+				rows[i].Value = op.Value
+			}
+		}
+		return
+	case OpMapDelete:
+		if !has {
+			reject("no such map entry")
+		}
+		w.Maps[op.Path] = slices.DeleteFunc(rows, func(r MapEntry) bool { return r.Key == op.Key })
+		return
+	case OpMapReplace:
+		w.Maps[op.Path] = slices.Clone(to.Maps[op.Path].Entries)
+		return
+	case OpCertReplace:
+		if _, stored := w.Certs[op.Path]; !stored {
+			reject("no such certificate")
+		}
+		w.Certs[op.Path] = byPath(to.Files)[op.Path].Digest
+		return
+	default:
+		reject("unknown kind")
+	}
+	w.Servers[op.Backend][op.Server] = server
+}
+
+// planSpec is the input from which these tests build a plan.
+type planSpec struct {
+	core     string
+	backends map[string]Backend // BodyDigest holds the body text itself
+	maps     map[string][]MapEntry
+	files    map[string]File // Digest holds the content itself
+	lists    map[string][]CRTListEntry
+}
+
+// plan builds the plan and computes its digests, as the renderer would.
+func (s planSpec) plan(t *testing.T) *Plan {
+	t.Helper()
+	p := &Plan{SchemaVersion: SchemaVersion, Backends: map[string]Backend{}, Profiles: map[string]Profile{}, Maps: map[string]Map{}}
+	var size int64
+	section := func(kind, name, text string) {
+		p.Sections = append(p.Sections, Section{Kind: kind, Name: name, TextDigest: DigestString(text), Length: int64(len(text))})
+		size += int64(len(text))
+	}
+	section(SectionCore, "", s.core)
+	section(SectionProfile, "services", "defaults services\n")
+	p.Profiles["services"] = Profile{Name: "services"}
+	for _, name := range slices.Sorted(maps.Keys(s.backends)) {
+		b := s.backends[name]
+		b.Name = name
+		raw, err := json.Marshal(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.TextDigest = DigestString(string(raw))
+		p.Backends[name] = b
+		section(SectionBackend, name, string(raw))
+		section(SectionCore, "", "\n")
+	}
+	p.Files = append(p.Files, File{Path: ConfigPath, Kind: FileConfig, Size: size, Digest: p.Sections[0].TextDigest})
+	for _, path := range slices.Sorted(maps.Keys(s.files)) {
+		f := s.files[path]
+		f.Path, f.Size, f.Digest = path, int64(len(f.Digest)), DigestString(f.Digest)
+		p.Files = append(p.Files, f)
+	}
+	for _, path := range slices.Sorted(maps.Keys(s.maps)) {
+		text := fmt.Sprint(s.maps[path])
+		p.Maps[path] = Map{Path: path, Ordered: true, Entries: s.maps[path]}
+		p.Files = append(p.Files, File{Path: path, Kind: FileMap, Digest: DigestString(text), Size: int64(len(text))})
+	}
+	for _, path := range slices.Sorted(maps.Keys(s.lists)) {
+		text := fmt.Sprint(s.lists[path])
+		if p.CRTLists == nil {
+			p.CRTLists = map[string]CRTList{}
+		}
+		p.CRTLists[path] = CRTList{Path: path, Entries: s.lists[path]}
+		p.Files = append(p.Files, File{Path: path, Kind: FileCRTList, Digest: DigestString(text), Size: int64(len(text))})
+	}
+	id, err := p.ComputeID()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.ID = id
+	return p
+}
+
+// editRows returns a copy of rows with up to two entries added, changed or deleted.
+func editRows(r *rand.Rand, rows []MapEntry) []MapEntry {
+	rows = slices.Clone(rows)
+	for range r.IntN(3) {
+		value := []string{"", "v", "other"}[r.IntN(3)]
+		if len(rows) == 0 || r.IntN(3) == 0 {
+			rows = append(rows, MapEntry{Key: fmt.Sprint("k", r.IntN(8)), Value: value})
+			continue
+		}
+		if i := r.IntN(len(rows)); r.IntN(2) == 0 {
+			rows[i].Value = value
+		} else {
+			rows = slices.Delete(rows, i, i+1)
+		}
+	}
+	return rows
+}
+
+// randomSpec returns a random planSpec. It uses few names, so that two specs mostly overlap.
+func randomSpec(r *rand.Rand) planSpec {
+	s := planSpec{
+		core: "global\n", backends: map[string]Backend{}, maps: map[string][]MapEntry{},
+		files: map[string]File{"c.pem": {Kind: FileCert, Digest: fmt.Sprint(r.IntN(3))}, "n.txt": {Kind: FileGeneral, Digest: fmt.Sprint(r.IntN(3))},
+			"ca.pem": {Kind: FileCA}},
+		lists: map[string][]CRTListEntry{"certs.txt": {{Cert: "c.pem"}}},
+	}
+	for _, name := range []string{"a", "b"} {
+		backend := Backend{Shape: ShapeDynamic, Balance: "roundrobin", BodyDigest: "body"}
+		for i := range 4 {
+			if r.IntN(3) == 0 {
+				continue
+			}
+			server := Server{Name: fmt.Sprint("s", i), Address: fmt.Sprintf("10.0.0.%d", r.IntN(3)), Port: 80 + r.Int64N(2), Disabled: r.IntN(4) == 0}
+			if r.IntN(2) == 0 {
+				server.Weight = new(r.Int64N(3))
+			}
+			backend.Servers = append(backend.Servers, server)
+		}
+		s.backends[name] = backend
+	}
+	if r.IntN(2) == 0 {
+		s.backends["app"] = profileOnlyBackend()
+	}
+	for _, path := range []string{"m.map", "n.map"} {
+		s.maps[path] = nil
+		for range r.IntN(6) {
+			s.maps[path] = append(s.maps[path], MapEntry{Key: fmt.Sprint("k", r.IntN(8)), Value: []string{"", "v", "w x", "z\x01"}[r.IntN(4)]})
+		}
+	}
+	return s
+}

@@ -1,0 +1,211 @@
+package plan
+
+import (
+	"cmp"
+	"net/netip"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// diffBackends adds the operations for new and changed backends. It runs before diffFiles, so that
+// a backend exists before a map routes traffic to it.
+func (d *differ) diffBackends() bool {
+	for _, name := range differingBackends(d.to, d.from) {
+		before, ok := d.from.Backends[name]
+		after := d.to.Backends[name]
+		if !ok {
+			if before = after; !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
+				return false
+			}
+			if before.Servers = nil; !d.diffServers(before, after) {
+				return false
+			}
+			continue
+		}
+		if !onlyServersDiffer(before, after) || !d.diffServers(before, after) {
+			return false
+		}
+	}
+	return true
+}
+
+// differingBackends returns the sorted names of the backends in p that are missing from other or
+// have different text there. These are usually a few out of thousands.
+func differingBackends(p, other *Plan) (names []string) {
+	for name, b := range p.Backends {
+		if o, ok := other.Backends[name]; !ok || o.TextDigest != b.TextDigest {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// removeBackends adds the operations for removed backends. It runs last, after the map entries
+// that route to them are gone.
+func (d *differ) removeBackends() bool {
+	for _, name := range differingBackends(d.from, d.to) {
+		if _, exists := d.to.Backends[name]; exists {
+			continue
+		}
+		before := d.from.Backends[name]
+		after := before
+		if after.Servers = nil; !d.isProfileOnly(before) || !d.diffServers(before, after) || !d.add(Operation{Kind: OpBackendDelete, Backend: name}) {
+			return false
+		}
+	}
+	return true
+}
+
+// isProfileOnly reports whether a backend consists only of servers and a profile. Only such
+// backends can be created at runtime.
+func (d *differ) isProfileOnly(b Backend) bool {
+	profile, ok := d.to.Profiles[b.Profile]
+	return ok && !profile.HasRules && b.Shape == ShapeDynamic && b.BodyDigest == LinesDigest(nil) &&
+		b.Mode == "" && b.GUID == "" && b.Balance == "" && b.HashType == "" && len(b.DefaultServer) == 0
+}
+
+// onlyServersDiffer reports whether two records of a backend whose text changed differ only in
+// servers and comments.
+func onlyServersDiffer(before, after Backend) bool {
+	if before.Name != after.Name || before.Profile != after.Profile || before.Mode != after.Mode || before.GUID != after.GUID ||
+		before.Balance != after.Balance || before.HashType != after.HashType || before.BodyDigest != after.BodyDigest ||
+		!sameKeywords(before.DefaultServer, after.DefaultServer) {
+		return false
+	}
+	// If the text changed but the record did not, the text has settings that the record does not
+	// describe.
+	return before.CommentsDigest != after.CommentsDigest || !reflect.DeepEqual(before.Servers, after.Servers)
+}
+
+func sameKeywords(a, b []Keyword) bool {
+	return slices.EqualFunc(a, b, func(a, b Keyword) bool { return a.Name == b.Name && slices.Equal(a.Args, b.Args) })
+}
+
+// diffServers adds the operations for the servers of one backend. Additions come first and
+// deletions last, so that capacity does not drop in between.
+func (d *differ) diffServers(before, after Backend) bool {
+	beforeByName, afterByName := byName(before.Servers), byName(after.Servers)
+	if len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers) || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
+		return false
+	}
+	dynamic := before.Shape == ShapeDynamic && after.Shape == ShapeDynamic && len(after.DefaultServer) == 0
+	var adds, changes, deletes []Operation
+	for _, s := range after.Servers {
+		old, exists := beforeByName[s.Name]
+		switch {
+		case exists:
+			ops, ok := changeServer(after, old, s)
+			if !ok {
+				return false
+			}
+			changes = append(changes, ops...)
+		case !dynamic || len(s.Extra) > 0 || s.GUID != "" || s.Template != 0 || !isAddress(s):
+			return false
+		default:
+			adds = append(adds, Operation{
+				Kind: OpServerAdd, Backend: after.Name, Server: s.Name,
+				Address: s.Address, Port: s.Port, Weight: s.Weight, Disabled: s.Disabled,
+			})
+		}
+	}
+	for _, s := range before.Servers {
+		if _, exists := afterByName[s.Name]; exists {
+			continue
+		}
+		if !dynamic {
+			return false
+		}
+		deletes = append(deletes, Operation{Kind: OpServerDelete, Backend: after.Name, Server: s.Name})
+	}
+	return d.add(adds...) && d.add(changes...) && d.add(deletes...)
+}
+
+func byName(servers []Server) map[string]Server {
+	found := make(map[string]Server, len(servers))
+	for _, s := range servers {
+		found[s.Name] = s
+	}
+	return found
+}
+
+// sameOrder reports whether the servers that are in both lists have the same relative order. The
+// order matters for balancing algorithms such as first and hashing.
+func sameOrder(before, after []Server, beforeByName, afterByName map[string]Server) bool {
+	kept := func(servers []Server, others map[string]Server) (names []string) {
+		for _, s := range servers {
+			if _, ok := others[s.Name]; ok {
+				names = append(names, s.Name)
+			}
+		}
+		return names
+	}
+	return slices.Equal(kept(before, afterByName), kept(after, beforeByName))
+}
+
+// changeServer returns the operations that update an existing server, or false if it needs a
+// reload.
+func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
+	if before.GUID != after.GUID || before.Template != after.Template || !sameKeywords(before.Extra, after.Extra) {
+		return nil, false
+	}
+	var ops []Operation
+	if before.Address != after.Address || before.Port != after.Port {
+		if !isAddress(before) || !isAddress(after) {
+			return nil, false
+		}
+		ops = append(ops, Operation{Kind: OpServerAddress, Backend: backend.Name, Server: after.Name, Address: after.Address, Port: after.Port})
+	}
+	if !reflect.DeepEqual(before.Weight, after.Weight) {
+		if !isDynamicBalance(backend.Balance) || after.Weight == nil && len(backend.DefaultServer) > 0 {
+			return nil, false
+		}
+		weight := cmp.Or(after.Weight, new(int64(1))) // HAProxy's default weight
+		ops = append(ops, Operation{Kind: OpServerWeight, Backend: backend.Name, Server: after.Name, Weight: weight})
+	}
+	if before.Disabled != after.Disabled {
+		ops = append(ops, Operation{Kind: OpServerState, Backend: backend.Name, Server: after.Name, Disabled: after.Disabled})
+	}
+	if len(ops) > 0 && !(areRuntimeSafe(after.Extra) && areRuntimeSafe(backend.DefaultServer)) {
+		return nil, false
+	}
+	return ops, true
+}
+
+func isAddress(s Server) bool {
+	address, err := netip.ParseAddr(s.Address)
+	return err == nil && address.Zone() == "" && s.Port > 0 && s.Port <= 65535
+}
+
+// isDynamicBalance reports whether the balancing algorithm allows weight changes at runtime. An
+// empty value may inherit a static algorithm from a defaults section, in which case HAProxy
+// rejects the operation.
+func isDynamicBalance(balance string) bool {
+	algorithm, _, _ := strings.Cut(balance, " ")
+	return slices.Contains([]string{"", "roundrobin", "leastconn", "random"}, algorithm) || strings.HasPrefix(algorithm, "random(")
+}
+
+// runtimeSafeKeywords are the server keywords that do not prevent changing a server at runtime.
+var runtimeSafeKeywords = []string{"check", "inter", "fastinter", "downinter", "fall", "rise", "maxconn", "maxqueue"}
+
+var numberPattern = regexp.MustCompile(`^[0-9]+(us|ms|s|m|h|d)?$`)
+
+func areRuntimeSafe(keywords []Keyword) bool {
+	for _, k := range keywords {
+		for _, word := range append([]string{k.Name}, k.Args...) {
+			if !IsRuntimeSafeKeyword(word) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// IsRuntimeSafeKeyword reports whether a keyword or numeric argument on a server line is
+// compatible with runtime changes. Such a word neither depends on nor affects the server's
+// address, weight or state. Health checks count as safe because they follow the address.
+func IsRuntimeSafeKeyword(word string) bool {
+	return slices.Contains(runtimeSafeKeywords, word) || numberPattern.MatchString(word)
+}

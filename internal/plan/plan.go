@@ -1,0 +1,141 @@
+package plan
+
+// SchemaVersion is the only plan format that this package reads and writes. Plans with another
+// version are rejected, never partially decoded.
+const SchemaVersion = 1
+
+// ConfigPath is the runtime path of the configuration in every plan.
+const ConfigPath = "haproxy.cfg"
+
+// Values of Section.Kind. A core section is any text that is neither a profile nor a backend.
+const (
+	SectionCore    = "core"
+	SectionProfile = "profile"
+	SectionBackend = "backend"
+)
+
+// Values of Backend.Shape. A dynamic backend can be created and given servers through HAProxy's
+// runtime API. A structural backend needs a reload.
+const (
+	ShapeDynamic    = "dynamic"
+	ShapeStructural = "structural"
+)
+
+// Values of File.Kind.
+const (
+	FileConfig  = "config"
+	FileMap     = "map"
+	FileCert    = "cert"
+	FileCA      = "ca"
+	FileCRTList = "crtlist"
+	FileGeneral = "general"
+)
+
+// Plan describes the structure of one output. The field order and JSON tags are part of the stored
+// format, because the ID is a digest of the encoding. For the same reason, nil and empty
+// collections are not interchangeable.
+type Plan struct {
+	SchemaVersion int                `json:"schemaVersion"`
+	ID            string             `json:"id"`
+	Sections      []Section          `json:"sections"`
+	Backends      map[string]Backend `json:"backends"`
+	Profiles      map[string]Profile `json:"profiles"`
+	Maps          map[string]Map     `json:"maps"`
+	CRTLists      map[string]CRTList `json:"crtLists,omitempty"`
+	Files         []File             `json:"files"`
+}
+
+// Section describes a contiguous part of the configuration. Concatenating all sections in order
+// gives the whole configuration. Length is in bytes.
+type Section struct {
+	Kind       string `json:"kind"`
+	Name       string `json:"name"`
+	TextDigest string `json:"textDigest"`
+	Length     int64  `json:"length"`
+}
+
+// Backend is the record from which a backend section was generated.
+type Backend struct {
+	Name          string    `json:"name"`
+	Profile       string    `json:"profile,omitempty"`
+	Mode          string    `json:"mode,omitempty"`
+	GUID          string    `json:"guid,omitempty"`
+	Balance       string    `json:"balance,omitempty"`
+	HashType      string    `json:"hashType,omitempty"`
+	Shape         string    `json:"shape"`
+	ShapeReason   string    `json:"shapeReason,omitempty"`
+	Servers       []Server  `json:"servers,omitempty"`
+	DefaultServer []Keyword `json:"defaultServer,omitempty"`
+
+	BodyDigest     string `json:"bodyDigest"`
+	CommentsDigest string `json:"commentsDigest"`
+	RecordDigest   string `json:"recordDigest"`
+	TextDigest     string `json:"textDigest"`
+}
+
+// Server describes one server line.
+type Server struct {
+	Name    string `json:"name"`
+	Address string `json:"address"`
+	Port    int64  `json:"port"`
+	// Weight is nil if the line has no weight. Zero is a valid weight.
+	Weight   *int64    `json:"weight,omitempty"`
+	Disabled bool      `json:"disabled,omitempty"`
+	GUID     string    `json:"guid,omitempty"`
+	Comment  string    `json:"comment,omitempty"`
+	Extra    []Keyword `json:"extra,omitempty"`
+	// Template is the number of slots of a server-template line, or 0 for a server line.
+	Template int64 `json:"template,omitempty"`
+}
+
+// Keyword is an HAProxy keyword with its arguments.
+type Keyword struct {
+	Name string   `json:"name"`
+	Args []string `json:"args,omitempty"`
+}
+
+// Profile is a named defaults section that backends share.
+type Profile struct {
+	Name       string `json:"name"`
+	BodyDigest string `json:"bodyDigest"`
+	HasRules   bool   `json:"hasRules,omitempty"`
+}
+
+// Map holds the entries of one map file.
+type Map struct {
+	Path    string     `json:"path"`
+	Ordered bool       `json:"ordered"`
+	Entries []MapEntry `json:"entries,omitempty"`
+}
+
+// MapEntry is one line of a map file: the key and the rest of the line.
+type MapEntry struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+}
+
+// CRTList holds the entries of one crt-list file.
+type CRTList struct {
+	Path    string         `json:"path"`
+	Entries []CRTListEntry `json:"entries,omitempty"`
+}
+
+// CRTListEntry is one line of a crt-list.
+type CRTListEntry struct {
+	Cert       string    `json:"cert"`
+	Options    []Keyword `json:"options,omitempty"`
+	SNIFilters []string  `json:"sniFilters,omitempty"`
+}
+
+// File describes one file of the output, which may be the configuration itself. Path is the
+// runtime path, relative to the directory that holds all files. Size is in bytes.
+type File struct {
+	Path           string `json:"path"`
+	Kind           string `json:"kind"`
+	ReloadOnChange bool   `json:"reloadOnChange"`
+	// Digest is empty if Seal is set.
+	Digest string `json:"digest"`
+	Size   int64  `json:"size"`
+	// Seal is the HMAC of a secret file. Only the writer has the key to compute it.
+	Seal string `json:"seal,omitempty"`
+}

@@ -1,0 +1,285 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// backendSection is a rendered backend: its configuration text, its record in the plan, and the
+// option and comment lines, which the record holds only as digests.
+type backendSection struct {
+	record plan.Backend
+	lines  checkpoint.BackendText
+	text   string
+	// service, options and serverOptions are set for backends from package ingress. They tell whether
+	// the section can be reused in the next render.
+	service                ingress.Object
+	options, serverOptions []string
+}
+
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
+
+// newBackend builds a backend section from the dict that a template passed to the "backend"
+// function. Both the text and the plan record are generated from the same data, so they cannot
+// disagree.
+func newBackend(data map[string]any) (*backendSection, error) {
+	f := newDictReader(data, "name", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers")
+	e := &backendSection{
+		record: plan.Backend{
+			Name:          f.name("name"),
+			Mode:          f.text("mode"),
+			Balance:       f.text("balance"),
+			HashType:      f.text("hashType"),
+			DefaultServer: parseKeywords(f.lines("defaultServer")),
+		},
+		lines: checkpoint.BackendText{Body: f.lines("options"), Comments: f.lines("comments")},
+	}
+	var servers []any
+	if planServers, ok := data["servers"].([]plan.Server); ok {
+		e.record.Servers = planServers
+	} else {
+		servers = f.list("servers")
+	}
+	if f.err != nil {
+		return nil, f.err
+	}
+	if mode := e.record.Mode; !slices.Contains([]string{"", "http", "tcp"}, mode) {
+		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", e.record.Name, mode)
+	}
+	for i, data := range servers {
+		server, err := newServer(data)
+		if err != nil {
+			return nil, fmt.Errorf("backend %q: servers[%d]: %w", e.record.Name, i, err)
+		}
+		if slices.ContainsFunc(e.record.Servers, func(s plan.Server) bool { return s.Name == server.Name }) {
+			return nil, fmt.Errorf("backend %q: duplicate server name %q", e.record.Name, server.Name)
+		}
+		e.record.Servers = append(e.record.Servers, server)
+	}
+	if err := validateOptions(e.lines); err != nil {
+		return nil, fmt.Errorf("backend %q: %w", e.record.Name, err)
+	}
+	e.generateText()
+	return e, nil
+}
+
+// ingressBackend builds the section for a backend from package ingress, which has already
+// validated it. Most backends are unchanged since the previous render and are reused. Comparing
+// server names is enough, because a name encodes address and port.
+func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
+	servers := b.Servers
+	if len(b.RestrictedServers) > 0 {
+		servers = b.RestrictedServers
+	}
+	if e := r.lastBackends[b.Name]; e != nil && e.service == b.Service && slices.Equal(e.serverOptions, b.ServerOptions) && slices.Equal(e.options, b.Options) &&
+		slices.EqualFunc(e.record.Servers, servers, func(a, b plan.Server) bool { return a.Name == b.Name }) {
+		reused := *e // copy, so that the previous output is not modified
+		return &reused
+	}
+	e := &backendSection{
+		service: b.Service, options: b.Options, serverOptions: b.ServerOptions,
+		record: plan.Backend{Name: b.Name, Servers: servers, DefaultServer: parseKeywords(b.ServerOptions)},
+		lines:  checkpoint.BackendText{Body: b.Options},
+	}
+	if b.Name != ingress.Forbidden {
+		e.lines.Comments = []string{b.Service.String()}
+	}
+	if slices.Contains(b.ServerOptions, "ssl") {
+		// The connect timeout includes the TLS handshake, which can be slow.
+		e.lines.Body = append(slices.Clip(b.Options), "timeout connect 5s")
+	}
+	e.generateText()
+	return e
+}
+
+// finalize completes the plan record with the backend's profile (the named defaults section above
+// it) and its digests.
+func (e *backendSection) finalize(profile string) error {
+	r := &e.record
+	if r.RecordDigest != "" && r.Profile == profile {
+		return nil // reused from the previous render
+	}
+	r.Profile, r.BodyDigest, r.CommentsDigest = profile, plan.LinesDigest(e.lines.Body), plan.LinesDigest(e.lines.Comments)
+	r.TextDigest = plan.DigestString(e.text)
+	var err error
+	r.RecordDigest, err = r.ComputeRecordDigest()
+	return err
+}
+
+// generateText generates the section's text and sets the record's shape.
+func (e *backendSection) generateText() {
+	r := &e.record
+	r.Shape, r.ShapeReason = r.ComputeShape()
+	var b strings.Builder
+	b.WriteString("backend " + r.Name + "\n")
+	for _, line := range e.lines.Comments {
+		b.WriteString("    # " + line + "\n")
+	}
+	for _, setting := range [][2]string{{"mode", r.Mode}, {"balance", r.Balance}, {"hash-type", r.HashType}} {
+		if setting[1] != "" {
+			b.WriteString("    " + setting[0] + " " + setting[1] + "\n")
+		}
+	}
+	for _, line := range e.lines.Body {
+		b.WriteString("    " + line + "\n")
+	}
+	if len(r.DefaultServer) > 0 {
+		b.WriteString("    default-server" + plan.FormatKeywords(r.DefaultServer) + "\n")
+	}
+	for _, s := range r.Servers {
+		b.WriteString(s.Line())
+	}
+	e.text = b.String()
+}
+
+func newServer(data any) (plan.Server, error) {
+	f := newDictReader(data, "name", "address", "port", "weight", "disabled", "extra")
+	s := plan.Server{
+		Name: f.name("name"), Address: f.text("address"), Port: f.number("port", 1, 65535),
+		Disabled: f.flag("disabled"), Extra: parseKeywords(f.lines("extra")),
+	}
+	if _, ok := f.data["weight"]; ok {
+		weight := f.number("weight", 0, api.MaxWeight)
+		s.Weight = &weight
+	}
+	if _, err := netip.ParseAddr(s.Address); err != nil && !hostNamePattern.MatchString(s.Address) {
+		f.fail("address %q is neither an IP address nor a host name", s.Address)
+	}
+	return s, f.err
+}
+
+func parseKeywords(lines []string) (out []plan.Keyword) {
+	for _, line := range lines {
+		words := strings.Fields(line)
+		out = append(out, plan.Keyword{Name: words[0], Args: words[1:]})
+	}
+	return out
+}
+
+// validateOptions rejects option lines that would start another section, or that declare servers
+// or settings which the plan record would then lack.
+func validateOptions(lines checkpoint.BackendText) error {
+	for _, line := range lines.Body {
+		switch word := strings.Fields(line)[0]; {
+		case slices.Contains(sectionKeywords, word):
+			return fmt.Errorf("option %q would start another section", line)
+		case slices.Contains([]string{"server", "server-template", "default-server", "mode", "balance", "hash-type"}, word):
+			return fmt.Errorf("option %q must be set through its own dict key, not in options", line)
+		}
+	}
+	return nil
+}
+
+// dictReader reads typed values from a dict built by a template. It keeps the first error, so that
+// a caller can read all keys and check err once.
+type dictReader struct {
+	data map[string]any
+	err  error
+}
+
+// newDictReader rejects unknown keys, because a misspelled key would otherwise be ignored
+// silently.
+func newDictReader(data any, known ...string) *dictReader {
+	dict, ok := data.(map[string]any)
+	f := &dictReader{data: dict}
+	if !ok {
+		f.fail("must be a dict, got %T", data)
+	}
+	for _, key := range keys(dict) {
+		if !slices.Contains(known, key) {
+			f.fail("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
+		}
+	}
+	return f
+}
+
+func (f *dictReader) fail(format string, args ...any) {
+	if f.err == nil {
+		f.err = fmt.Errorf(format, args...)
+	}
+}
+
+// name reads a required HAProxy identifier.
+func (f *dictReader) name(key string) string {
+	text := f.text(key)
+	if !api.NamePattern.MatchString(text) {
+		f.fail("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, text)
+	}
+	return text
+}
+
+// text reads a single-line string. It returns "" if the key is absent.
+func (f *dictReader) text(key string) string { return f.line(key, f.data[key]) }
+
+func (f *dictReader) line(key string, value any) string {
+	text, ok := value.(string)
+	if !ok && value != nil {
+		f.fail("%s must be a string, got %T", key, value)
+	}
+	text = strings.TrimSpace(text)
+	if strings.ContainsFunc(text, isControl) {
+		f.fail("%s must be one line without control characters", key)
+	}
+	return text
+}
+
+func isControl(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
+
+func (f *dictReader) flag(key string) bool {
+	flag, ok := f.data[key].(bool)
+	if !ok && f.data[key] != nil {
+		f.fail("%s must be true or false, got %T", key, f.data[key])
+	}
+	return flag
+}
+
+// number reads a required integer between low and high, inclusive. The value can have any type
+// that JSON, YAML or a template produces for a number.
+func (f *dictReader) number(key string, low, high int64) int64 {
+	n, err := strconv.ParseInt(fmt.Sprint(f.data[key]), 10, 64)
+	if err != nil || n < low || n > high {
+		f.fail("%s %v must be an integer between %d and %d", key, f.data[key], low, high)
+	}
+	return n
+}
+
+// list reads a list. A string is treated as the list of its lines.
+func (f *dictReader) list(key string) []any {
+	var texts []string
+	switch value := f.data[key].(type) {
+	case nil:
+	case []any:
+		return value
+	case []string:
+		texts = value
+	case string:
+		texts = strings.Split(value, "\n")
+	default:
+		f.fail("%s must be a list, got %T", key, value)
+	}
+	out := make([]any, 0, len(texts))
+	for _, text := range texts {
+		out = append(out, text)
+	}
+	return out
+}
+
+// lines reads a list of single-line strings and drops the blank ones.
+func (f *dictReader) lines(key string) []string {
+	var out []string
+	for i, value := range f.list(key) {
+		if line := f.line(fmt.Sprintf("%s[%d]", key, i), value); line != "" {
+			out = append(out, line)
+		}
+	}
+	return out
+}

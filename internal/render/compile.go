@@ -1,0 +1,231 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+	"text/template/parse"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/client-go/util/jsonpath"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Directories of an output's files, relative to the configuration file.
+const (
+	mapsDir  = "maps/"
+	filesDir = "files/"
+	certsDir = ingress.CertificateDir
+)
+
+// configTemplate is the name of the main template, as it appears in errors.
+const configTemplate = "haproxyConfig"
+
+// reservedValue is the only top-level template value that extraContext cannot set.
+const reservedValue = "template"
+
+// Renderer is a compiled HAProxyTemplateConfig. It is not safe for concurrent use. It caches data
+// between renders, but its output depends only on the snapshot.
+type Renderer struct {
+	templates *template.Template
+	values    map[string]any
+	// files are the declared files, keyed by path. The path is also the name of the file's
+	// template.
+	files map[string]checkpoint.Family
+	// sources are the template texts by template name, used to compute line numbers.
+	sources map[string]string
+	spec    v1alpha1.HAProxyTemplateConfigSpec
+	// indexPaths are the parsed indexBy expressions, keyed by watched resource.
+	indexPaths map[string][]*jsonpath.JSONPath
+	// ingress backs the "ingress" template function, and typedObjects caches its inputs after
+	// conversion from unstructured objects.
+	ingress      ingress.Decider
+	typedObjects map[*unstructured.Unstructured]any
+	// lastBackends are the backends of the previous output, keyed by name.
+	lastBackends map[string]*backendSection
+}
+
+// Compile validates the spec and parses all of its templates. An error is an *Error that only a
+// change to the HAProxyTemplateConfig can fix.
+func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
+	spec := &template.Spec
+	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec}
+	var err error
+	if r.values, err = topLevelValues(template); err != nil {
+		return nil, err
+	}
+	if r.ingress.Options, err = ingressOptions(r.values); err != nil {
+		return nil, err
+	}
+	if r.indexPaths, err = validateResources(spec.WatchedResources); err != nil {
+		return nil, err
+	}
+	r.sources = map[string]string{configTemplate: spec.HAProxyConfig.Template}
+	for _, group := range []struct {
+		dir       string
+		family    checkpoint.Family
+		templates map[string]v1alpha1.Template
+	}{
+		{mapsDir, checkpoint.Map, spec.Maps},
+		{filesDir, checkpoint.General, spec.Files},
+		{certsDir, checkpoint.Certificate, spec.SSLCertificates},
+	} {
+		for _, name := range slices.Sorted(maps.Keys(group.templates)) {
+			path := group.dir + name
+			if err := validateFileName(path, name); err != nil {
+				return nil, templateInvalid(path, "%w", err)
+			}
+			r.sources[path] = group.templates[name].Template
+			r.files[path] = group.family
+		}
+	}
+	if len(r.files) >= api.MaxFiles {
+		return nil, tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
+	}
+	for name, snippet := range spec.TemplateSnippets {
+		if _, taken := r.sources[name]; taken {
+			return nil, templateInvalid(name, "the snippet name conflicts with the name of a file's template")
+		}
+		r.sources[name] = snippet.Template
+	}
+	return r, r.parse()
+}
+
+// parse parses each source separately in order to reject duplicate template names. text/template
+// would silently use the later definition.
+func (r *Renderer) parse() error {
+	declarations := staticFunctions()
+	maps.Copy(declarations, (&renderState{}).functions())
+	r.templates = template.New("").Option("missingkey=error").Funcs(declarations)
+	definedIn := make(map[string]string)
+	for _, name := range slices.Sorted(maps.Keys(r.sources)) {
+		if strings.ContainsAny(name, ": \t\n\"") {
+			return templateInvalid("", "the snippet name %q must not contain whitespace, colons or quotes", name)
+		}
+		parsed, err := template.New(name).Funcs(mentionedIn(r.sources[name], declarations)).Parse(r.sources[name])
+		if err != nil {
+			return templateError(ReasonTemplateInvalid, name, err)
+		}
+		for _, t := range parsed.Templates() {
+			if other, ok := definedIn[t.Name()]; ok {
+				return templateInvalid(name, "%q is defined here and in %s", t.Name(), other)
+			}
+			if _, isSource := r.sources[t.Name()]; isSource && t.Name() != name {
+				return templateInvalid(name, "define %q would replace the template of that name", t.Name())
+			}
+			definedIn[t.Name()] = name
+			instrumentTree(t.Tree)
+			template.Must(r.templates.AddParseTree(t.Name(), t.Tree))
+		}
+	}
+	return nil
+}
+
+// mentionedIn returns the functions whose names occur in a source. Registering all functions for
+// every snippet would take longer than parsing it.
+func mentionedIn(source string, functions template.FuncMap) template.FuncMap {
+	mentioned := template.FuncMap{}
+	for name, function := range functions {
+		if strings.Contains(source, name) {
+			mentioned[name] = function
+		}
+	}
+	return mentioned
+}
+
+// topLevelValues returns the data that templates see as ".".
+func topLevelValues(t *v1alpha1.HAProxyTemplateConfig) (map[string]any, error) {
+	values := map[string]any{}
+	if extra := t.Spec.TemplatingSettings.ExtraContext; extra != nil && len(extra.Raw) > 0 {
+		if err := utiljson.Unmarshal(extra.Raw, &values); err != nil {
+			return nil, templateInvalid("", "templatingSettings.extraContext: %w", err)
+		}
+	}
+	if _, taken := values[reservedValue]; taken {
+		return nil, templateInvalid("", "templatingSettings.extraContext: %q is reserved and set by the controller", reservedValue)
+	}
+	if values == nil { // extraContext was null
+		values = map[string]any{}
+	}
+	values[reservedValue] = map[string]any{"name": t.Name, "namespace": t.Namespace}
+	return values, nil
+}
+
+// validateFileName checks that a name is a single path element, is valid on every system that
+// stores the file, and needs no quoting in HAProxy's configuration.
+func validateFileName(path, name string) error {
+	if err := api.ValidatePath(path); err != nil {
+		return fmt.Errorf("file name %w", err)
+	}
+	if strings.ContainsAny(name, "/ \t\"'#$,;:()[]{}<>|*?&`") {
+		return fmt.Errorf("file name %q may contain only letters, digits and . _ - + = @", name)
+	}
+	return nil
+}
+
+// rewriteNodes replaces each node in l and in its nested lists with the nodes that replace returns
+// for it.
+func rewriteNodes(l *parse.ListNode, replace func(parse.Node) []parse.Node) {
+	if l == nil {
+		return
+	}
+	var nodes []parse.Node
+	for _, node := range l.Nodes {
+		if b := branchOf(node); b != nil {
+			rewriteNodes(b.List, replace)
+			rewriteNodes(b.ElseList, replace)
+		}
+		nodes = append(nodes, replace(node)...)
+	}
+	l.Nodes = nodes
+}
+
+func branchOf(node parse.Node) *parse.BranchNode {
+	switch n := node.(type) {
+	case *parse.IfNode:
+		return &n.BranchNode
+	case *parse.RangeNode:
+		return &n.BranchNode
+	case *parse.WithNode:
+		return &n.BranchNode
+	}
+	return nil
+}
+
+// instrumentTree inserts calls that record the current value of every range and with action, so
+// that an error can name the watched object being processed. It also inserts calls that count the
+// nesting depth of template actions. The calls print nothing.
+func instrumentTree(tree *parse.Tree) {
+	marks := 0
+	rewriteNodes(tree.Root, func(node parse.Node) []parse.Node {
+		if n, ok := node.(*parse.TemplateNode); ok {
+			return []parse.Node{newCallNode(tree, n.Pos, n.Line, descendFunction), n, newCallNode(tree, n.Pos, n.Line, ascendFunction)}
+		}
+		b := branchOf(node)
+		if b == nil || b.NodeType == parse.NodeIf {
+			return []parse.Node{node}
+		}
+		marks++
+		name := fmt.Sprintf("%s#%d", tree.Name, marks)
+		mark := &parse.StringNode{NodeType: parse.NodeString, Pos: b.Pos, Quoted: strconv.Quote(name), Text: name}
+		enter := newCallNode(tree, b.Pos, b.Line, enterFunction, mark, &parse.DotNode{NodeType: parse.NodeDot, Pos: b.Pos})
+		b.List.Nodes = slices.Insert(b.List.Nodes, 0, enter)
+		return []parse.Node{node, newCallNode(tree, b.Pos, b.Line, leaveFunction, mark)}
+	})
+}
+
+// newCallNode returns a node that calls a template function at the given source position.
+func newCallNode(tree *parse.Tree, at parse.Pos, line int, function string, args ...parse.Node) parse.Node {
+	args = append([]parse.Node{parse.NewIdentifier(function).SetTree(tree).SetPos(at)}, args...)
+	command := &parse.CommandNode{NodeType: parse.NodeCommand, Pos: at, Args: args}
+	pipe := &parse.PipeNode{NodeType: parse.NodePipe, Pos: at, Line: line, Cmds: []*parse.CommandNode{command}}
+	return &parse.ActionNode{NodeType: parse.NodeAction, Pos: at, Line: line, Pipe: pipe}
+}

@@ -1,0 +1,78 @@
+package render
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// demoTemplate returns the Ingress library with the demo's patch applied. It is a JSON merge
+// patch, which is how kustomize patches custom resources.
+func demoTemplate(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	read := func(path string) []byte {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		raw, err := yaml.YAMLToJSONStrict(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return raw
+	}
+	merged, err := jsonpatch.MergePatch(read(ingressTemplate), read(filepath.Join(demoManifests, "fleet/library.yaml")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := &v1alpha1.HAProxyTemplateConfig{}
+	if err := json.Unmarshal(merged, out); err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+const demoManifests = "../../manifests/overlays/demo"
+
+// TestDemo_PassesHAProxyCheck renders the demo's Ingresses, with the Services and endpoints that a
+// cluster would have for them.
+func TestDemo_PassesHAProxyCheck(t *testing.T) {
+	template := demoTemplate(t)
+	text, err := os.ReadFile(filepath.Join(demoManifests, "web/ingresses.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	snapshot := readObjects(t, text, template)
+	for _, ingress := range snapshot["ingresses"].Objects {
+		ingress.SetNamespace("web") // as the demo's kustomization does
+	}
+	for name, kind := range smallSnapshot(t) {
+		if name != "certificates" {
+			snapshot[name] = kind
+		}
+	}
+	certificate, key := keyPair(t, "shop.example")
+	kind := snapshot["certificates"]
+	kind.Objects = append(kind.Objects, tlsSecret("web", "web-tls", certificate, key))
+	snapshot["certificates"] = kind
+	out, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"\n    http-request deny if { src,map_ip(maps/denied.map) -m found }\n", "\n    bind \"${POD_IP}:8080\" v6only\n",
+		"server srv-10-244-0-5-8000 10.244.0.5:8000", "server srv-10-244-0-6-8000 10.244.0.6:8000",
+	} {
+		if !strings.Contains(string(out.Configuration), want) {
+			t.Errorf("the configuration lacks %q:\n%s", want, out.Configuration)
+		}
+	}
+	checkWithHAProxy(t, out)
+}

@@ -1,0 +1,20 @@
+// Package render turns an HAProxyTemplateConfig and the objects it watches into an output: the
+// HAProxy configuration, its auxiliary files, and the plan that describes both. See
+// docs/templating.md for the template functions.
+//
+// Rendering is deterministic. Templates are Go templates with the sprig functions that use no
+// clock, environment, network or randomness. Object lists are sorted, and maps are iterated in key
+// order.
+//
+// Nothing is rendered from incomplete input: if a watched resource has not synced, taking a
+// snapshot fails with an error that names the resource. Documents (the content of httpResources)
+// are part of the snapshot, so a render never waits for the network.
+//
+// Package ingress computes the routes for Ingresses. Templates only print the result.
+//
+// An error names the template, line and expression, and the watched objects and documents that may
+// have caused it. It never quotes a watched Secret or a document.
+//
+// Limitations: except for certificates, file names are fixed by the HAProxyTemplateConfig. A
+// render fails if it takes longer than Timeout or if its output is larger than the agents accept.
+package render

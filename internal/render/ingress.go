@@ -1,0 +1,194 @@
+package render
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// ingressValue is the key in extraContext that holds the options of the "ingress" function.
+const ingressValue = "ingress"
+
+// ingressOptions decodes and validates the options. It rejects unknown fields, because a
+// misspelled option would silently change how hosts are served.
+func ingressOptions(context map[string]any) (options ingress.Options, err error) {
+	raw, err := json.Marshal(context[ingressValue])
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(raw))
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(&options)
+	}
+	if err == nil {
+		err = options.Complete()
+	}
+	if err != nil {
+		return options, templateInvalid("", "templatingSettings.extraContext.%s: %w", ingressValue, err)
+	}
+	options.SetTrustedProxies(trustedProxies(context))
+	return options, nil
+}
+
+// trustedProxies returns the entries of the Ingress library's setting of that name. The library
+// prints them as the lines of a pattern file, which can have comments.
+func trustedProxies(context map[string]any) (entries []string) {
+	value := context["trustedProxies"]
+	list, isList := value.([]any)
+	if !isList && value != nil {
+		list = []any{value}
+	}
+	for _, item := range list {
+		for line := range strings.Lines(fmt.Sprint(item)) {
+			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+				entries = append(entries, line)
+			}
+		}
+	}
+	return entries
+}
+
+// ingresses implements the "ingress" template function. The result is computed once per render and
+// shared by all files.
+func (r *renderState) ingresses() (*ingress.Result, error) {
+	var err error
+	if r.routes == nil {
+		r.routes, err = r.decideRoutes(r.snapshot)
+	}
+	return r.routes, err
+}
+
+// decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
+// their names in watchedResources. Typed conversions are cached by pointer: an informer replaces
+// an object when it changes, and most objects are unchanged in the next render.
+func (r *Renderer) decideRoutes(s Snapshot) (_ *ingress.Result, err error) {
+	var in, heldBack, rejected ingress.Input
+	known := make(map[*unstructured.Unstructured]any, len(r.typedObjects))
+	for _, kind := range s {
+		for to, objects := range map[*ingress.Input][]*unstructured.Unstructured{&in: kind.Objects, &heldBack: kind.HeldBack, &rejected: kind.Rejected} {
+			for _, o := range objects {
+				value, ok := r.typedObjects[o]
+				if !ok {
+					// An object may have been rejected because it cannot be converted.
+					if value, err = toTyped(o); err != nil && to != &in {
+						continue
+					} else if err != nil {
+						return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
+					}
+				}
+				known[o] = value
+				addToInput(to, value)
+			}
+		}
+	}
+	r.typedObjects = known
+	in.HeldBack, in.RejectedIngresses, in.RejectedServices, in.Now = heldBack.Ingresses, rejected.Ingresses, rejected.Services, time.Now()
+	return r.ingress.Decide(&in), nil
+}
+
+func addToInput(in *ingress.Input, value any) {
+	switch o := value.(type) {
+	case *networkingv1.Ingress:
+		in.Ingresses = append(in.Ingresses, o)
+	case *networkingv1.IngressClass:
+		in.Classes = append(in.Classes, o)
+	case *corev1.Namespace:
+		in.Namespaces = append(in.Namespaces, o)
+	case *corev1.Service:
+		in.Services = append(in.Services, o)
+	case *discoveryv1.EndpointSlice:
+		in.EndpointSlices = append(in.EndpointSlices, o)
+	case *ingress.Secret:
+		in.Secrets = append(in.Secrets, o)
+	}
+}
+
+// toTyped converts an object to the type that package ingress expects. It returns nil for kinds
+// that do not affect routes.
+func toTyped(o *unstructured.Unstructured) (any, error) {
+	var out any
+	switch o.GroupVersionKind() {
+	case networkingv1.SchemeGroupVersion.WithKind("Ingress"):
+		out = &networkingv1.Ingress{}
+	case networkingv1.SchemeGroupVersion.WithKind("IngressClass"):
+		out = &networkingv1.IngressClass{}
+	case corev1.SchemeGroupVersion.WithKind("Namespace"):
+		out = &corev1.Namespace{}
+	case corev1.SchemeGroupVersion.WithKind("Service"):
+		out = &corev1.Service{}
+	case discoveryv1.SchemeGroupVersion.WithKind("EndpointSlice"):
+		out = &discoveryv1.EndpointSlice{}
+	case corev1.SchemeGroupVersion.WithKind("Secret"):
+		out = &corev1.Secret{}
+	default:
+		return nil, nil
+	}
+	err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, out)
+	if secret, ok := out.(*corev1.Secret); ok && err == nil {
+		return ingress.ParseSecret(secret), nil
+	}
+	return out, err
+}
+
+// certificate implements the "certificate" template function. It adds a certificate file whose
+// name comes from the input data, such as a tenant's Secret, and returns its path. An invalid key
+// pair is rejected here, where the error can still name the source object.
+func (r *renderState) certificate(name string, content any) (string, error) {
+	if !r.inMainConfig {
+		return "", fmt.Errorf("certificate can be called only from %s", configTemplate)
+	}
+	path := certsDir + name
+	if err := validateFileName(path, name); err != nil {
+		return "", err
+	}
+	pair, isPair := content.(*ingress.KeyPair)
+	if text, isText := content.(string); isText {
+		var err error
+		if pair, err = ingress.ParseKeyPair(text); err != nil {
+			return "", fmt.Errorf("%q: %w", name, err)
+		}
+	} else if !isPair {
+		return "", fmt.Errorf("%q: the content must be a string, got %T", name, content)
+	}
+	if _, declared := r.files[path]; declared {
+		return "", fmt.Errorf("%q is already declared in sslCertificates", name)
+	}
+	if before, ok := r.addedCerts[path]; ok {
+		if !bytes.Equal(before, pair.PEM) {
+			return "", fmt.Errorf("%q is added twice with different content", name)
+		}
+		return path, nil
+	}
+	if files := len(r.files) + len(r.addedCerts) + 1; files >= api.MaxFiles {
+		return "", tooLarge("%d files exceed the limit of %d", files+1, api.MaxFiles)
+	}
+	r.addedCerts[path] = pair.PEM
+	return path, nil
+}
+
+// certificates implements the "certificates" template function, which calls certificate for each
+// certificate from the "ingress" function.
+func (r *renderState) certificates(all []ingress.Certificate) (string, error) {
+	for i := range all {
+		if _, err := r.certificate(all[i].File, all[i].KeyPair); err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// isKeyPair implements the "isKeyPair" template function, which lets a template skip invalid
+// certificates.
+func isKeyPair(text string) bool {
+	_, err := ingress.ParseKeyPair(text)
+	return err == nil
+}

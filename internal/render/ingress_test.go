@@ -1,0 +1,308 @@
+package render
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	mathrand "math/rand/v2"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// ingressTemplate is the path of the Ingress library, the example template that users start from.
+const ingressTemplate = "../../manifests/examples/ingress.yaml"
+
+// readObjects parses multi-document YAML into a snapshot of the resources that the template
+// watches.
+func readObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) Snapshot {
+	t.Helper()
+	plural := map[string]string{"Ingress": "ingresses", "IngressClass": "ingressclasses", "Service": "services", "EndpointSlice": "endpointslices", "Secret": "secrets", "ConfigMap": "configmaps", "Namespace": "namespaces"}
+	snapshot := Snapshot{}
+	for name := range template.Spec.WatchedResources {
+		snapshot[name] = Kind{}
+	}
+	documents := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader(text), 4096)
+	for {
+		o := &unstructured.Unstructured{}
+		if err := documents.Decode(&o.Object); errors.Is(err, io.EOF) {
+			return snapshot
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		raw, err := o.MarshalJSON()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := o.UnmarshalJSON(raw); err != nil {
+			t.Fatal(err)
+		}
+		for name, resource := range template.Spec.WatchedResources {
+			if resource.APIVersion == o.GetAPIVersion() && resource.Resources == plural[o.GetKind()] {
+				kind := snapshot[name]
+				kind.Objects = append(kind.Objects, o)
+				snapshot[name] = kind
+			}
+		}
+	}
+}
+
+// setIngressOption adds a JSON field to extraContext.ingress of the Ingress library.
+func setIngressOption(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, option string) {
+	t.Helper()
+	const empty = `"defaultCertificate":{}`
+	values := template.Spec.TemplatingSettings.ExtraContext
+	if !bytes.Contains(values.Raw, []byte(empty)) {
+		t.Fatalf("defaultCertificate not found in extraContext: %s", values.Raw)
+	}
+	if !strings.HasPrefix(option, `"defaultCertificate"`) {
+		option = empty + "," + option
+	}
+	values.Raw = bytes.Replace(values.Raw, []byte(empty), []byte(option), 1)
+}
+
+// keyPair returns a PEM certificate and key for host and any further DNS names.
+func keyPair(t *testing.T, host string, others ...string) (certificate, key []byte) {
+	t.Helper()
+	return certificates.NewAuthority(t, "authority").Issue(host, func(c *x509.Certificate) { c.DNSNames = append(c.DNSNames, others...) })
+}
+
+func tlsSecret(namespace, name string, certificate, key []byte) *unstructured.Unstructured {
+	return &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
+		"metadata": map[string]any{"namespace": namespace, "name": name},
+		"data": map[string]any{
+			"tls.crt": base64.StdEncoding.EncodeToString(certificate), "tls.key": base64.StdEncoding.EncodeToString(key),
+		},
+	}}
+}
+
+// ingressSnapshot returns the objects in testdata with newly generated certificates. In the Secret
+// broken-tls, the key does not match the certificate.
+func ingressSnapshot(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) Snapshot {
+	t.Helper()
+	text, err := os.ReadFile("testdata/ingress/objects.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	snapshot := readObjects(t, text, template)
+	shopCert, shopKey := keyPair(t, "shop.example.org")
+	blogCert, blogKey := keyPair(t, "*.blog.example.org")
+	kind := snapshot["certificates"]
+	kind.Objects = append(kind.Objects, tlsSecret("shop", "shop-tls", shopCert, shopKey),
+		tlsSecret("blog", "blog-tls", blogCert, blogKey), tlsSecret("blog", "broken-tls", shopCert, blogKey))
+	snapshot["certificates"] = kind
+	return snapshot
+}
+
+func renderIngress(t *testing.T) *checkpoint.Output {
+	t.Helper()
+	template := loadTemplate(t, ingressTemplate)
+	out, err := renderOnce(t, template, ingressSnapshot(t, template))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestIngressLibrary_MatchesGoldenFiles(t *testing.T) {
+	out := renderIngress(t)
+	files := map[string][]byte{"haproxy.cfg": out.Configuration}
+	var certificates []string
+	for _, a := range out.Artifacts {
+		if a.Family == checkpoint.Certificate {
+			certificates = append(certificates, a.RuntimePath)
+			continue
+		}
+		files[a.RuntimePath] = a.Content
+	}
+	if diff := cmp.Diff([]string{"ssl/blog_blog-tls.pem", "ssl/shop_shop-tls.pem"}, certificates); diff != "" {
+		t.Errorf("certificates (-want +got):\n%s", diff)
+	}
+	checkGolden(t, "ingress", files)
+}
+
+func TestIngressLibrary_IndependentOfObjectOrder(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	snapshot := ingressSnapshot(t, template)
+	first, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 20 {
+		for _, kind := range snapshot {
+			mathrand.Shuffle(len(kind.Objects), func(a, b int) { kind.Objects[a], kind.Objects[b] = kind.Objects[b], kind.Objects[a] })
+		}
+		again, err := renderOnce(t, template, snapshot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(first, again) { // cmp.Diff is slower than a render
+			t.Fatalf("render %d differs (-first +again):\n%s", i, cmp.Diff(first, again))
+		}
+	}
+}
+
+// The fake API server validates the object against the CRD in the manifests, as a real one does.
+func TestIngressLibrary_PassesCRDValidation(t *testing.T) {
+	server := fakeapi.New(fakeapi.Options{})
+	client := versioned.NewForConfigOrDie(server.Config(fakeapi.Admin)).HapticV1alpha1().HAProxyTemplateConfigs("edge")
+	template := loadTemplate(t, ingressTemplate)
+	if _, err := client.Create(t.Context(), template, metav1.CreateOptions{}); err != nil {
+		t.Error(err)
+	}
+	template.Name = "other"
+	template.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"x": {URL: "file:///etc/passwd"}}
+	if _, err := client.Create(t.Context(), template, metav1.CreateOptions{}); !apierrors.IsInvalid(err) {
+		t.Errorf("Create() error = %v, want one about the URL", err)
+	}
+}
+
+func TestIngressLibrary_PassesHAProxyCheck(t *testing.T) {
+	checkWithHAProxy(t, renderIngress(t))
+}
+
+func TestIngressLibrary_RendersEmptyCluster(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	out, err := renderOnce(t, template, readObjects(t, nil, template))
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkWithHAProxy(t, out)
+}
+
+func TestIngressLibrary_DefaultCertificate(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	setIngressOption(t, template, `"defaultCertificate":{"namespace":"blog","name":"blog-tls"}`)
+	out, err := renderOnce(t, template, ingressSnapshot(t, template))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, certificate := startIngress(t, out).get(t, "https://unknown.example.org/"); certificate != "*.blog.example.org" {
+		t.Errorf("an unknown host got the certificate of %q, want the default certificate", certificate)
+	}
+}
+
+// Only the servers may change, so that pods can apply the change through the runtime API without a
+// reload.
+func TestIngressLibrary_EndpointChangeAffectsOnlyServers(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	snapshot := ingressSnapshot(t, template)
+	before, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range snapshot["endpoints"].Objects {
+		if o.GetNamespace() == "shop" && o.GetName() == "api-a" {
+			endpoints := []any{map[string]any{"addresses": []any{"10.244.0.10"}}}
+			if err := unstructured.SetNestedSlice(o.Object, endpoints, "endpoints"); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	after, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var changed []string
+	for name, backend := range after.Plan.Backends {
+		if was := before.Plan.Backends[name]; was.RecordDigest != backend.RecordDigest {
+			changed = append(changed, name)
+			if was.BodyDigest != backend.BodyDigest || was.CommentsDigest != backend.CommentsDigest {
+				t.Errorf("backend %s changed in more than its servers", name)
+			}
+		}
+	}
+	if diff := cmp.Diff([]string{"shop_api_8080"}, changed); diff != "" {
+		t.Errorf("changed backends (-want +got):\n%s", diff)
+	}
+	for i, a := range after.Artifacts {
+		if !bytes.Equal(a.Content, before.Artifacts[i].Content) {
+			t.Errorf("%s changed", a.RuntimePath)
+		}
+	}
+}
+
+// Another namespace must not take over the host while the owner fixes its rejected Ingress.
+func TestIngressLibrary_HeldBackIngressKeepsHost(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	snapshot := readObjects(t, []byte(ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")+ingressYAML(2, "b", "two", "x.example", rootToWeb+"}")), template)
+	out, err := renderOnce(t, template, snapshot.With(map[ObjectKey]*unstructured.Unstructured{{Resource: "ingresses", Namespace: "a", Name: "one"}: nil}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(out.Backends) > 0 {
+		t.Errorf("another namespace serves the host:\n%s", out.Configuration)
+	}
+}
+
+// The new output must inherit the previous output's validation, so that it needs neither "haproxy
+// -c" nor a reload.
+func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
+	objects := ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")
+	before := renderObjects(t, objects)
+	after := renderObjects(t, objects+ingressYAML(2, "a", "two", "y.example", rootToWeb+"}"))
+	if before.Plan.ID == after.Plan.ID || !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
+		t.Error("plan.Inherits() = false after adding a host for an existing backend, or the plan is unchanged")
+	}
+}
+
+// While objects change, are held back and return, a reused Renderer must produce the same plan as
+// a new one.
+func TestRender_CachesDoNotAffectOutput(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	snapshot := ingressSnapshot(t, template)
+	used, err := Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unused := *used // copying is faster than compiling again
+	random := mathrand.New(mathrand.NewPCG(1, 1))
+	back := map[ObjectKey]*unstructured.Unstructured{}
+	for i := range 100 {
+		kinds := []string{"endpoints", "endpoints", "endpoints", "ingresses", "services", "certificates"}
+		name := kinds[random.IntN(len(kinds))]
+		objects := slices.Clone(snapshot[name].Objects)
+		at := random.IntN(len(objects))
+		key := KeyOf(name, objects[at])
+		switch _, held := back[key]; {
+		case held:
+			delete(back, key)
+		case name == "endpoints":
+			objects[at] = objects[at].DeepCopy()
+			objects[at].Object["endpoints"] = []any{map[string]any{"addresses": []any{fmt.Sprintf("10.0.0.%d", i%250+1)}}}
+		default:
+			back[key] = nil
+		}
+		snapshot[name] = Kind{Objects: objects}
+		got, err := used.Render(t.Context(), snapshot.With(back))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, err := new(unused).Render(t.Context(), snapshot.With(back))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(string(want.PlanJSON), string(got.PlanJSON)); diff != "" {
+			t.Fatalf("change %d, to %v (-new renderer +reused renderer):\n%s", i, key, diff)
+		}
+	}
+}

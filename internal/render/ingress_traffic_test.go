@@ -1,0 +1,490 @@
+package render
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// renderObjects renders the Ingress library with the given YAML objects and Secrets.
+func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstructured) *Output {
+	t.Helper()
+	template := loadTemplate(t, ingressTemplate)
+	snapshot := readObjects(t, []byte(objects), template)
+	kind := snapshot["certificates"]
+	kind.Objects = append(kind.Objects, secrets...)
+	snapshot["certificates"] = kind
+	r, err := Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := r.Render(t.Context(), snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// ingressYAML returns an Ingress with one host, created on the given day of January 2026. spec
+// continues the YAML after the host.
+func ingressYAML(day int, namespace, name, host, spec string) string {
+	return fmt.Sprintf("---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %s, name: %s, creationTimestamp: \"2026-01-%02dT00:00:00Z\"}, spec: {ingressClassName: holdfast, rules: [{host: %q%s}\n",
+		namespace, name, day, host, spec)
+}
+
+const rootToWeb = ", http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]"
+
+// Regression test for haproxytech/kubernetes-ingress #846.
+func TestIngressLibrary_ServesCertificateOfHostOwner(t *testing.T) {
+	certificate, key := keyPair(t, "good.example")
+	foreign, foreignKey := keyPair(t, "foreign", "good.example", "old.example")
+	out := renderObjects(t, ingressYAML(2, "shop", "shop", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: tls}]}")+
+		ingressYAML(3, "archive", "old", "old.example", rootToWeb+", tls: [{hosts: [good.example, old.example], secretName: tls}]}"),
+		tlsSecret("shop", "tls", certificate, key), tlsSecret("archive", "tls", foreign, foreignKey))
+	if _, got := startIngress(t, out.Output).get(t, "https://good.example/"); got != "good.example" {
+		t.Errorf("got the certificate of %q, want that of good.example", got)
+	}
+}
+
+// Regression test for kgateway-dev/kgateway #1151.
+func TestIngressLibrary_OtherIngressesCannotDisableHTTPSRedirect(t *testing.T) {
+	certificate, key := keyPair(t, "good.example")
+	out := renderObjects(t, ingressYAML(2, "a", "one", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: tls}]}")+
+		ingressYAML(3, "b", "two", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: absent}]}")+
+		ingressYAML(4, "a", "three", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: absent}]}"), tlsSecret("a", "tls", certificate, key))
+	if got, _ := startIngress(t, out.Output).get(t, "http://good.example/"); got != "https://good.example/" {
+		t.Errorf("response = %q, want a redirect to HTTPS", got)
+	}
+}
+
+// pathToWeb is rootToWeb with a different path.
+func pathToWeb(path string) string {
+	return strings.Replace(rootToWeb, "path: /,", "path: "+path+",", 1)
+}
+
+// Regression test for haproxytech/kubernetes-ingress #811 and kubernetes/ingress-nginx #8473.
+func TestIngressLibrary_RequestsStayInOwnerNamespace(t *testing.T) {
+	fallback := ", defaultBackend: {service: {name: fallback, port: {number: 80}}}}"
+	p := startIngress(t, renderObjects(t, ingressYAML(1, "a", "landing", "a.example", pathToWeb("/app")+fallback)+
+		ingressYAML(2, "b", "bank", "bank.example", pathToWeb("/api")+fallback)+
+		ingressYAML(2, "b", "plain", "plain.example", pathToWeb("/api")+"}")+
+		ingressYAML(4, "a", "wildcard", "*.example", rootToWeb+"}")).Output)
+	for url, want := range map[string]string{
+		"http://bank.example/login": "b_fallback_80", "http://a.example/": "a_fallback_80", "http://plain.example/": "no_route", "http://other.example/": "a_web_80",
+	} {
+		if got, _ := p.get(t, url); got != want {
+			t.Errorf("%s is routed to %s, want %s", url, got, want)
+		}
+	}
+}
+
+func TestIngressLibrary_OtherNamespaceCannotAddPath(t *testing.T) {
+	p := startIngress(t, renderObjects(t, ingressYAML(1, "bank", "bank", "bank.example", pathToWeb("/api")+"}")+
+		ingressYAML(2, "thief", "acme", "bank.example", pathToWeb("/.well-known/acme-challenge")+"}")).Output)
+	if got, _ := p.get(t, "http://bank.example/.well-known/acme-challenge/x"); got != "no_route" {
+		t.Errorf("the ACME challenge is routed to %s, want no_route", got)
+	}
+}
+
+// An alternative spelling of a path must not bypass the backend that guards the path. The
+// application still receives the path as the client sent it.
+func TestIngressLibrary_RoutesOnNormalizedPath(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RequestURI) }))
+	defer server.Close()
+	objects := servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}") + ingressYAML(2, "shop", "guard", "shop.example", strings.Replace(pathToWeb("/admin"), "name: web", "name: guard", 1)+"}")
+	out := renderObjects(t, objects)
+	routes, p := startIngress(t, out.Output), startProxy(t, out.Output, string(out.Configuration))
+	for _, path := range []string{"/admin/x", "/%61dmin/x", "//admin//x", "/./admin/x", "/x/../admin/x", "/%2E%2e/admin/x", "/admin%2fx", "/x/..%2Fadmin/x", "/admin;a=b/x", "/x/..;/admin/x"} {
+		if got, _ := routes.get(t, "http://shop.example"+path); got != "shop_guard_80" {
+			t.Errorf("%s is routed to %s, want shop_guard_80", path, got)
+		}
+	}
+	for _, path := range []string{"/a//b?c=/../d", "/x/../%7Ebob/%2f"} {
+		if got, _ := p.get(t, "http://shop.example"+path); got != path {
+			t.Errorf("requested %s, but the application received %s", path, got)
+		}
+	}
+}
+
+// Backends that use TLS can have slow handshakes, and need HTTP/2 for gRPC.
+func TestIngressLibrary_TLSBackends(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }))
+	server.EnableHTTP2 = true
+	server.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if hello.ServerName != "shop.example" {
+			return nil, errors.New("unknown server name")
+		}
+		time.Sleep(600 * time.Millisecond) // longer than the default connect timeout
+		return nil, nil
+	}}
+	server.StartTLS()
+	defer server.Close()
+	objects := strings.Replace(servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"), "ports: [{port: 80}]", "ports: [{port: 80, appProtocol: https}]", 1)
+	out := renderObjects(t, objects)
+	if got, _ := startProxy(t, out.Output, string(out.Configuration)).get(t, "http://shop.example/"); got != "HTTP/2.0" {
+		t.Errorf("protocol = %q, want HTTP/2.0", got)
+	}
+}
+
+// Covers endpoints that share an IP address, TCP and UDP ports with the same number, terminating
+// endpoints, and two spellings of one IPv6 address. See kubernetes/ingress-nginx #984,
+// haproxytech/kubernetes-ingress #737 and kubernetes/kubernetes #101935.
+func TestIngressLibrary_EndpointEdgeCases(t *testing.T) {
+	objects, err := os.ReadFile("testdata/ingress/endpoints.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := renderObjects(t, string(objects))
+	checkWithHAProxy(t, out.Output)
+	got := map[string]string{}
+	for name, backend := range out.Plan.Backends {
+		for _, s := range backend.Servers {
+			got[name] += fmt.Sprintf("%s:%d ", s.Address, s.Port)
+		}
+	}
+	want := map[string]string{
+		"shop_hostnet_http": "192.0.2.10:8080 192.0.2.10:8081 ", "shop_quic_443": "192.0.2.20:8443 ",
+		"shop_last_80": "192.0.2.30:8000 ", "shop_six_80": "2001:db8::1:8000 ",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("servers (-want +got):\n%s", diff)
+	}
+}
+
+// Regression test for projectcontour/contour #6334.
+func TestIngressLibrary_NonCanonicalHostsAndPaths(t *testing.T) {
+	path := func(day int, path, service string) string {
+		return ingressYAML(day, "shop", service, "Shop.example", fmt.Sprintf(
+			", http: {paths: [{path: %q, pathType: ImplementationSpecific, backend: {service: {name: %s, port: {number: 80}}}}]}}]}", path, service))
+	}
+	out := renderObjects(t, path(1, "/", "web")+path(2, "/größe", "size")+path(3, "/two words", "words")+path(4, "/v1(/|$)(.*)", "regex"))
+	p := startIngress(t, out.Output)
+	for url, want := range map[string]string{
+		"http://shop.example./": "shop_web_80", "http://SHOP.example.:80/": "shop_web_80",
+		"http://shop.example/gr%C3%B6%C3%9Fe": "shop_size_80", "http://shop.example/two%20words/x": "shop_words_80",
+	} {
+		if got, _ := p.get(t, url); got != want {
+			t.Errorf("%s is routed to %s, want %s", url, got, want)
+		}
+	}
+	if text := fmt.Sprint(out.Problems); !strings.Contains(text, `path "/v1(/|$)(.*)": regular expressions are not supported`) {
+		t.Errorf("no problem names the unsupported path: %s", text)
+	}
+}
+
+// servingYAML returns an Ingress for shop.example, its Service, and an EndpointSlice with the
+// given port and endpoints.
+func servingYAML(port int, addresses string) string {
+	return ingressYAML(1, "shop", "shop", "shop.example", rootToWeb+"}") + "---\n{apiVersion: v1, kind: Service, metadata: {namespace: shop, name: web}, spec: {ports: [{port: 80}]}}\n" +
+		fmt.Sprintf("---\n{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {namespace: shop, name: web, labels: {kubernetes.io/service-name: web}}, addressType: IPv4, ports: [{port: %d}], endpoints: [%s]}\n", port, addresses)
+}
+
+func portOf(t *testing.T, server *httptest.Server) int {
+	t.Helper()
+	return server.Listener.Addr().(*net.TCPAddr).Port
+}
+
+// Regression test for openshift/origin #4437.
+func TestIngressLibrary_RetriesOnDeadEndpoint(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive") }))
+	defer server.Close()
+	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}, {addresses: [127.0.0.3]}"))
+	p := startProxy(t, out.Output, string(out.Configuration))
+	for range 6 {
+		if got, _ := p.get(t, "http://shop.example/"); got != "alive" {
+			t.Errorf("response = %q, want \"alive\"", got)
+		}
+	}
+}
+
+// A WebSocket stays open across a reload, after which only hard-stop-after can close it.
+// Regression test for jcmoraisjr/haproxy-ingress #865.
+func TestIngressLibrary_WebSocketSurvivesReload(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		connection, stream, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer func() { _ = connection.Close() }()
+		if got := r.Header.Get("Connection"); got != "upgrade" {
+			t.Errorf("the application received Connection: %s, want upgrade", got)
+		}
+		_, _ = io.WriteString(connection, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
+		_, _ = io.Copy(connection, stream)
+	}))
+	defer server.Close()
+	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"))
+	limits := map[string]time.Duration{}
+	for _, found := range regexp.MustCompile(`(?m)^ *(hard-stop-after|timeout tunnel) (\S+)$`).FindAllStringSubmatch(string(out.Configuration), -1) {
+		limit, err := time.ParseDuration(found[2])
+		if err != nil {
+			t.Fatal(err)
+		}
+		limits[found[1]] = limit
+	}
+	if limits["hard-stop-after"] < limits["timeout tunnel"] || limits["timeout tunnel"] == 0 {
+		t.Errorf("hard-stop-after must be at least timeout tunnel, or a reload closes idle tunnels: %v", limits)
+	}
+	p := startProxy(t, out.Output, string(out.Configuration))
+	connection := dial(t, p.web)
+	defer func() { _ = connection.Close() }()
+	_, _ = io.WriteString(connection, "GET / HTTP/1.1\r\nHost: shop.example\r\nConnection: Upgrade, X-Forwarded-For\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
+	responses := bufio.NewReader(connection)
+	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("%v, %v", response, err)
+	}
+	// On a reload, the old worker receives SIGUSR1 (graceful stop).
+	if err := p.process.Signal(syscall.SIGUSR1); err != nil {
+		t.Fatal(err)
+	}
+	for range 5 {
+		time.Sleep(100 * time.Millisecond)
+		if _, err := io.WriteString(connection, "still here\n"); err != nil {
+			t.Fatal(err)
+		}
+		if line, err := responses.ReadString('\n'); line != "still here\n" {
+			t.Fatalf("echo = %q, %v", line, err)
+		}
+	}
+}
+
+func TestIngressLibrary_StripsUntrustedForwardingHeaders(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = r.Header.Write(w) }))
+	defer server.Close()
+	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"))
+	for _, trusted := range []bool{false, true} {
+		served := out
+		if trusted {
+			template := loadTemplate(t, ingressTemplate)
+			template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(strings.Replace(string(template.Spec.TemplatingSettings.ExtraContext.Raw), `"trustedProxies":[]`, `"trustedProxies":["127.0.0.0/8"]`, 1))
+			again, err := renderOnce(t, template, readObjects(t, []byte(servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}")), template))
+			if err != nil {
+				t.Fatal(err)
+			}
+			served = &Output{Output: again}
+		}
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+startOnTCP(t, served.Output, string(served.Configuration), "127.0.0.1"), http.NoBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Host = "shop.example"
+		for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Prefix", "Forwarded", "X-Real-Ip", "X_forwarded_for", "True-Client-Ip", "Proxy", "Forwarded-For", "X-Scheme", "Front-End-Https", "X-Remote-Ip", "X-Azure-Clientip", "Cf-Connecting-Ipv6", "Ssl-Client-Verify"} {
+			request.Header[name] = []string{"chosen"}
+		}
+		request.Header.Set("Connection", "X-Forwarded-For")
+		response, err := http.DefaultTransport.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(response.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(body), "Connection:") || strings.Contains(string(body), "chosen") != trusted || !strings.Contains(string(body), "X-Forwarded-For: 127.0.0.1") && !trusted {
+			t.Errorf("trusted=%t: the application received unexpected headers:\n%s", trusted, body)
+		}
+	}
+}
+
+// Regression test for kubernetes/kubernetes #87484.
+func TestIngressLibrary_ListensOnAllAddresses(t *testing.T) {
+	out := renderObjects(t, ingressYAML(1, "shop", "shop", "shop.example", rootToWeb+"}"))
+	for _, address := range []string{"127.0.0.1", "::1"} {
+		response, err := http.Get("http://" + startOnTCP(t, out.Output, string(out.Configuration), address)) //nolint:noctx // local test server
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+	}
+}
+
+func freePort(t *testing.T) int {
+	t.Helper()
+	free, err := net.Listen("tcp", ":0") //nolint:gosec // HAProxy binds this port on all addresses
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := free.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return free.Addr().(*net.TCPAddr).Port
+}
+
+// startOnTCP starts HAProxy with its HTTP frontend on a free TCP port, and returns that port
+// joined with address.
+func startOnTCP(t *testing.T, out *checkpoint.Output, configuration, address string) string {
+	t.Helper()
+	port := freePort(t)
+	startProxy(t, out, onPort(configuration, port))
+	return net.JoinHostPort(address, fmt.Sprint(port))
+}
+
+func onPort(configuration string, port int) string {
+	return regexp.MustCompile(`bind "(\S+):8080"`).ReplaceAllString(configuration, fmt.Sprintf("bind $1:%d", port))
+}
+
+// If an endpoint is the proxy itself, a single looping request could use up all of its
+// connections.
+func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
+	port := freePort(t)
+	out := renderObjects(t, servingYAML(port, "{addresses: [127.0.0.1]}"))
+	startProxy(t, out.Output, onPort(string(out.Configuration), port))
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d", port), http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Host = "shop.example"
+	response, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusLoopDetected {
+		t.Errorf("status = %s, want 508", response.Status)
+	}
+}
+
+// startSmallProxy serves objects with maxConnections 60, of which 20 are reserved for probes.
+func startSmallProxy(t *testing.T, objects string) ingressProxy {
+	t.Helper()
+	template := loadTemplate(t, ingressTemplate)
+	template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(strings.NewReplacer(`"maxConnections":5000`, `"maxConnections":60`, `"probeConnections":200`, `"probeConnections":20`).
+		Replace(string(template.Spec.TemplatingSettings.ExtraContext.Raw)))
+	out, err := renderOnce(t, template, readObjects(t, []byte(objects), template))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startProxy(t, out, string(out.Configuration))
+}
+
+func TestIngressLibrary_IdleClientsDoNotExhaustConnections(t *testing.T) {
+	p := startSmallProxy(t, "")
+	for client := range 60 {
+		connection := dial(t, p.web)
+		defer func() { _ = connection.Close() }() // keep the idle connection open
+		_ = connection.SetDeadline(time.Now().Add(5 * time.Second))
+		_, _ = io.WriteString(connection, "GET / HTTP/1.1\r\nHost: other.example\r\n\r\n")
+		if _, err := http.ReadResponse(bufio.NewReader(connection), nil); err != nil {
+			t.Fatalf("client %d: %v", client, err)
+		}
+	}
+}
+
+func TestIngressLibrary_HangingBackendDoesNotExhaustConnections(t *testing.T) {
+	hanging, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = hanging.Close() }() // the listener never accepts
+	p := startSmallProxy(t, servingYAML(hanging.Addr().(*net.TCPAddr).Port, "{addresses: [127.0.0.1]}"))
+	for range 60 {
+		connection := dial(t, p.web)
+		defer func() { _ = connection.Close() }() // keep the request pending
+		_, _ = io.WriteString(connection, "GET / HTTP/1.1\r\nHost: shop.example\r\n\r\n")
+	}
+	if got, _ := p.get(t, "http://other.example/"); got != "no such host or path\n" {
+		t.Errorf("response for another host = %q, want the 404 page", got)
+	}
+}
+
+// With HTTP/2, a single client connection can carry a hundred concurrent requests.
+func TestIngressLibrary_HTTP2StreamsDoNotExhaustConnections(t *testing.T) {
+	hanging, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = hanging.Close() }() // the listener never accepts
+	p := startSmallProxy(t, servingYAML(hanging.Addr().(*net.TCPAddr).Port, "{addresses: [127.0.0.1]}"))
+	const requests, connections = 270, 30
+	refused := make(chan int, requests)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for range 3 {
+		transport := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialSocket(ctx, p.web)
+		}}
+		transport.Protocols.SetUnencryptedHTTP2(true)
+		for range requests / 3 {
+			running.Go(func() {
+				request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://shop.example/", http.NoBody)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				response, err := transport.RoundTrip(request)
+				if err != nil {
+					refused <- 0 // HAProxy closed the connection when it rejected another request
+					return
+				}
+				refused <- response.StatusCode
+				_ = response.Body.Close()
+			})
+		}
+	}
+	for range requests - connections {
+		if got := <-refused; got != 0 && got != http.StatusServiceUnavailable {
+			t.Fatalf("status = %d, want 503 or a closed connection", got)
+		}
+	}
+	if got, _ := p.get(t, "http://other.example/"); got != "no such host or path\n" {
+		t.Errorf("response for another host = %q, want the 404 page", got)
+	}
+}
+
+func TestIngressLibrary_ReservesConnectionsForProbes(t *testing.T) {
+	out := renderObjects(t, "")
+	configuration := strings.NewReplacer("maxconn 5000", "maxconn 12", "maxconn 4790", "maxconn 10").Replace(string(out.Configuration))
+	p := startProxy(t, out.Output, configuration)
+	for range 30 {
+		// Some dials fail once HAProxy stops accepting connections.
+		if connection, err := net.Dial("unix", p.web); err == nil {
+			defer func() { _ = connection.Close() }()
+		}
+		time.Sleep(time.Millisecond)
+	}
+	ready := ingressProxy{web: filepath.Join(filepath.Dir(p.web), "8404.sock")}
+	if got, _ := ready.get(t, "http://pod/ready"); got != "ready" {
+		t.Errorf("readiness response = %q, want \"ready\"", got)
+	}
+}
+
+// HAProxy must export every metric that the Grafana dashboard queries.
+func TestIngressLibrary_ExportsDashboardMetrics(t *testing.T) {
+	p := startIngress(t, renderObjects(t, "").Output)
+	got, _ := ingressProxy{web: filepath.Join(filepath.Dir(p.web), "8405.sock")}.get(t, "http://pod/metrics?scope=frontend&scope=backend")
+	dashboard, err := os.ReadFile("../../manifests/components/monitoring/dashboard.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := regexp.MustCompile(`\bhaproxy_[a-z_]+`).FindAllString(string(dashboard), -1)
+	if len(names) == 0 {
+		t.Error("the dashboard queries no haproxy_ metrics")
+	}
+	for _, name := range names {
+		if !strings.Contains(got, "\n"+name+"{") {
+			t.Errorf("HAProxy has no metric %s:\n%.300s", name, got)
+		}
+	}
+}

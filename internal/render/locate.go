@@ -1,0 +1,106 @@
+package render
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"text/template"
+	"text/template/parse"
+)
+
+// locationMark matches the marks that Locate inserts before each template node that prints. Normal
+// renders have no such marks.
+var locationMark = regexp.MustCompile("\x02([^\x02\x03:]+):(\\d+)\x03")
+
+// Location is a line of a template.
+type Location struct {
+	Template string
+	Line     int
+}
+
+func (p Location) String() string { return fmt.Sprintf("%s line %d", p.Template, p.Line) }
+
+// Locate returns the template line that produced a line of the rendered configuration. It renders
+// the snapshot again with location marks. It returns false if the result, without the marks,
+// differs from configuration, so it never reports a wrong location.
+func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration []byte, line int) (Location, bool) {
+	state := r.newRenderState(ctx, snapshot)
+	for _, t := range state.templates.Templates() {
+		tree := t.Tree.Copy()
+		insertLocationMarks(tree, r.sources[tree.ParseName])
+		template.Must(state.templates.AddParseTree(t.Name(), tree))
+	}
+	state.inMainConfig = true
+	text, err := state.renderFile(configTemplate)
+	if err != nil {
+		return Location{}, false
+	}
+	assembled, err := state.assembleSections(locationMark.ReplaceAll(text, nil))
+	if err != nil || line < 1 || !bytes.Equal(assembled.text.Bytes(), configuration) {
+		return Location{}, false
+	}
+	// A line's location is that of its first word. A backend placeholder stands for several lines.
+	var last Location
+	for piece := range bytes.Lines(text) {
+		first := lastMark(leadingMarks.Find(piece), last)
+		last = lastMark(piece, last)
+		lines := 1
+		if name := placeholderName(locationMark.ReplaceAll(piece, nil)); name != "" {
+			lines = strings.Count(state.backends[name].text, "\n")
+		}
+		if line -= lines; line <= 0 {
+			return first, first.Template != ""
+		}
+	}
+	return Location{}, false
+}
+
+// leadingMarks matches the whitespace and marks before the first word of a line.
+var leadingMarks = regexp.MustCompile("^(?:\\s|\x02[^\x03]*\x03)*")
+
+// lastMark returns the location of the last mark in text, or before if text has no mark.
+func lastMark(text []byte, before Location) Location {
+	marks := locationMark.FindAllSubmatch(text, -1)
+	if len(marks) == 0 {
+		return before
+	}
+	found := marks[len(marks)-1]
+	line, _ := strconv.Atoi(string(found[2])) // the pattern matches only digits
+	return Location{Template: string(found[1]), Line: line}
+}
+
+// insertLocationMarks inserts a location mark before each node that prints.
+func insertLocationMarks(tree *parse.Tree, source string) {
+	mark := func(line int) parse.Node {
+		return &parse.TextNode{NodeType: parse.NodeText, Text: fmt.Appendf(nil, "\x02%s:%d\x03", tree.ParseName, line)}
+	}
+	rewriteNodes(tree.Root, func(node parse.Node) (out []parse.Node) {
+		switch n := node.(type) {
+		case *parse.ActionNode:
+			out = append(out, mark(n.Line))
+		case *parse.TemplateNode:
+			out = append(out, mark(n.Line))
+		case *parse.TextNode: // mark each line separately
+			line := 1 + strings.Count(source[:n.Pos], "\n")
+			for piece := range bytes.Lines(n.Text) {
+				out = append(out, mark(line), &parse.TextNode{NodeType: parse.NodeText, Pos: n.Pos, Text: piece})
+				line++
+			}
+			return out
+		}
+		return append(out, node)
+	})
+}
+
+// withTemplateLocation changes an error's location from a rendered line to the template line that
+// produced it, if Locate finds one.
+func (r *Renderer) withTemplateLocation(ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error) *Error {
+	if location, ok := r.Locate(ctx, snapshot, configuration, problem.Line); ok {
+		problem.Err = fmt.Errorf("rendered line %d: %w", problem.Line, problem.Err)
+		problem.Template, problem.Line, problem.Output = location.Template, location.Line, false
+	}
+	return problem
+}

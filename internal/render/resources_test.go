@@ -1,0 +1,27 @@
+package render
+
+import (
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+)
+
+func TestOmitted_ListsSortedIdentitiesOnly(t *testing.T) {
+	snapshot := Snapshot{"secrets": {
+		Objects:  []*unstructured.Unstructured{tlsSecret("a", "served", nil, nil)},
+		HeldBack: []*unstructured.Unstructured{tlsSecret("b", "one", nil, []byte("key")), tlsSecret("a", "two", nil, []byte("key"))},
+	}}
+	out, err := renderOnce(t, templateOf(docHead+`# {{ omitted "secrets" | toJson }}`+"\n"), snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = docHead + `# [{"kind":"Secret","name":"two","namespace":"a"},{"kind":"Secret","name":"one","namespace":"b"}]` + "\n"
+	if got := string(out.Configuration); got != want {
+		t.Errorf("configuration = %q, want %q", got, want)
+	}
+	// An empty list for a misspelled name would fail open.
+	if _, err := renderOnce(t, templateOf(docHead+`# {{ omitted "secret" }}`), snapshot); err == nil || !strings.Contains(err.Error(), "not declared") {
+		t.Errorf("Render() error = %v, want one about the undeclared resource", err)
+	}
+}

@@ -1,0 +1,178 @@
+package render
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// sectionKeywords start a section of HAProxy's configuration.
+var sectionKeywords = []string{
+	"acme", "backend", "cache", "crt-store", "defaults", "fcgi-app", "frontend", "global", "healthcheck", "http-errors", "listen",
+	"log-forward", "log-profile", "mailers", "peers", "program", "resolvers", "ring", "traces", "userlist",
+}
+
+// The "backend" function prints a placeholder, markStart + name + markEnd, which is replaced after
+// rendering. This way pipelines cannot alter a backend's text, and its offsets are exact. The two
+// bytes cannot occur otherwise, because control characters are rejected.
+const (
+	markStart = "\x04"
+	markEnd   = "\x05"
+)
+
+// placeholderName returns the backend name if the line consists of a single placeholder, and ""
+// otherwise.
+func placeholderName(line []byte) string {
+	name, isMark := bytes.CutPrefix(bytes.Trim(line, " \t\n"), []byte(markStart))
+	name, isWhole := bytes.CutSuffix(name, []byte(markEnd))
+	if !isMark || !isWhole || bytes.Contains(name, []byte(markEnd)) {
+		return ""
+	}
+	return string(name)
+}
+
+// backend implements the "backend" template function. It takes a dict, an ingress.Backend or a
+// slice of ingress.Backend, and returns one placeholder per backend.
+func (r *renderState) backend(data any) (string, error) {
+	switch d := data.(type) {
+	case []ingress.Backend:
+		marks := make([]string, len(d))
+		for i := range d {
+			var err error
+			if marks[i], err = r.addBackend(r.ingressBackend(&d[i])); err != nil {
+				return "", err
+			}
+		}
+		return strings.Join(marks, "\n"), nil
+	case ingress.Backend:
+		return r.addBackend(r.ingressBackend(&d))
+	case map[string]any:
+		section, err := newBackend(d)
+		if err != nil {
+			return "", err
+		}
+		return r.addBackend(section)
+	}
+	return "", fmt.Errorf("backend takes a dict or backends from the ingress function, got %T", data)
+}
+
+func (r *renderState) addBackend(section *backendSection) (mark string, err error) {
+	name := section.record.Name
+	switch {
+	case !r.inMainConfig:
+		return "", fmt.Errorf("backend can be called only from %s", configTemplate)
+	case r.backends[name] != nil:
+		return "", fmt.Errorf("backend %q is declared twice", name)
+	}
+	r.backends[name] = section
+	return markStart + name + markEnd, nil
+}
+
+// sectionBuilder assembles the final configuration and splits it into contiguous plan sections.
+type sectionBuilder struct {
+	text     bytes.Buffer
+	sections []plan.Section
+	profiles map[string]plan.Profile
+	// profile is the name of the defaults section in effect, or "" if that is unnamed.
+	profile string
+}
+
+func (t *sectionBuilder) addSection(kind, name string, piece []byte) {
+	if len(piece) > 0 {
+		t.text.Write(piece)
+		t.sections = append(t.sections, plan.Section{Kind: kind, Name: name, TextDigest: plan.Digest(piece), Length: int64(len(piece))})
+	}
+}
+
+// addText appends the text between two backends. A named defaults section becomes a profile
+// section, and everything else becomes core sections. after names the preceding backend.
+// Directives that HAProxy would attach to that backend are rejected, because its plan record would
+// lack them.
+func (t *sectionBuilder) addText(text []byte, after string) error {
+	start, at, name := 0, 0, ""
+	end := func() {
+		if name == "" {
+			t.addSection(plan.SectionCore, "", text[start:at])
+			return
+		}
+		_, body, _ := bytes.Cut(text[start:at], []byte("\n"))
+		t.profiles[name] = plan.Profile{Name: name, BodyDigest: plan.Digest(body), HasRules: ruleLine.Match(body)}
+		t.addSection(plan.SectionProfile, name, text[start:at])
+	}
+	for line := range bytes.Lines(text) {
+		words := strings.Fields(string(line))
+		starts := len(words) > 0 && slices.Contains(sectionKeywords, words[0])
+		if after != "" && !starts && len(words) > 0 && !strings.HasPrefix(words[0], "#") {
+			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), after)
+		}
+		if starts {
+			after = ""
+			next := ""
+			if words[0] == "defaults" {
+				if len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from" && t.profiles[words[1]].Name == "" && words[1] != name {
+					next = words[1]
+				}
+				t.profile = next
+			}
+			if next != name {
+				end()
+				start, name = at, next
+			}
+		}
+		at += len(line)
+	}
+	end()
+	return nil
+}
+
+// ruleLine matches a rule in a defaults section. HAProxy cannot create a backend at runtime from a
+// defaults section that has rules.
+var ruleLine = regexp.MustCompile(`(?m)^[ \t]*(http|tcp)-(request|response|after-response|check)\b`)
+
+// assembleSections replaces the placeholders with the backends' text and splits the configuration
+// into sections.
+func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
+	t := &sectionBuilder{profiles: map[string]plan.Profile{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
+	size := len(text)
+	for _, b := range r.backends {
+		size += len(b.text)
+	}
+	t.text.Grow(size)
+	missing := maps.Clone(r.backends)
+	from, at, after := 0, 0, ""
+	for line := range bytes.Lines(text) {
+		begin := at
+		at += len(line)
+		name := placeholderName(line)
+		if name == "" {
+			continue
+		}
+		b := missing[name]
+		if b == nil {
+			return nil, templateInvalid(configTemplate, "backend %q is printed twice", name)
+		}
+		delete(missing, name)
+		if err := t.addText(text[from:begin], after); err != nil {
+			return nil, err
+		}
+		if err := b.finalize(t.profile); err != nil {
+			return nil, err
+		}
+		t.addSection(plan.SectionBackend, name, []byte(b.text))
+		from, after = at, name
+	}
+	if err := t.addText(text[from:], after); err != nil {
+		return nil, err
+	}
+	if len(missing) > 0 {
+		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own", slices.Sorted(maps.Keys(missing))[0])
+	}
+	return t, nil
+}

@@ -1,0 +1,161 @@
+package render
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// Kind holds the objects of one watched resource. They are shared with the informer cache and must
+// not be modified.
+type Kind struct {
+	Objects []*unstructured.Unstructured
+	// HeldBack are objects that exist but are not rendered, because they were rejected and have no
+	// earlier accepted revision.
+	HeldBack []*unstructured.Unstructured
+	// Rejected are the newest revisions of the objects that are rendered with an earlier one.
+	Rejected []*unstructured.Unstructured
+}
+
+// Snapshot is the complete input of a render, keyed by the names in watchedResources.
+type Snapshot map[string]Kind
+
+// DocumentResource is the Snapshot key of the fetched documents. It cannot collide with a name in
+// watchedResources.
+const DocumentResource = "httpResources/"
+
+// NewDocument wraps the text of an httpResource in an object, so that it can be part of a
+// Snapshot.
+func NewDocument(name, text string) *unstructured.Unstructured {
+	o := &unstructured.Unstructured{Object: map[string]any{"kind": KindDocument, "stringData": map[string]any{"text": text}}}
+	o.SetName(name)
+	return o
+}
+
+// MarkCritical marks a document as one that no render may omit.
+func MarkCritical(document *unstructured.Unstructured) { document.Object["critical"] = true }
+
+// IsCritical reports whether an input is a document that no render may omit.
+func IsCritical(o *unstructured.Unstructured) bool {
+	return o.GetKind() == KindDocument && o.Object["critical"] == true
+}
+
+// Documents returns the texts of the fetched documents, keyed by name.
+func (s Snapshot) Documents() map[string]string {
+	texts := map[string]string{}
+	for _, o := range s[DocumentResource].Objects {
+		texts[o.GetName()], _, _ = unstructured.NestedString(o.Object, "stringData", "text")
+	}
+	return texts
+}
+
+// ObjectKey identifies an object in a Snapshot. An object that matches two entries of
+// watchedResources has two keys.
+type ObjectKey struct {
+	// Resource is the key in watchedResources.
+	Resource, Namespace, Name string
+}
+
+// String returns the name of the input as conditions and events show it.
+func (k ObjectKey) String() string {
+	switch {
+	case k.Resource == DocumentResource:
+		return KindDocument + " " + k.Name
+	case k.Namespace == "":
+		return k.Resource + " " + k.Name
+	}
+	return k.Resource + " " + k.Namespace + "/" + k.Name
+}
+
+// Compare orders keys by resource, namespace and name.
+func (k ObjectKey) Compare(other ObjectKey) int {
+	return cmp.Or(strings.Compare(k.Resource, other.Resource), strings.Compare(k.Namespace, other.Namespace), strings.Compare(k.Name, other.Name))
+}
+
+// Change is an object that differs between two snapshots.
+type Change struct {
+	Key ObjectKey
+	// Old is nil if the object was created. New is nil if it was deleted.
+	Old, New *unstructured.Unstructured
+}
+
+// Diff returns the changes from older to s, sorted by key. Resources that s no longer watches are
+// skipped, because their objects were not deleted.
+func (s Snapshot) Diff(older Snapshot) []Change {
+	var out []Change
+	for resource, kind := range s {
+		// An informer replaces an object when it changes, so equal pointers need no deep
+		// comparison.
+		was, is := sets.New(older[resource].Objects...), sets.New(kind.Objects...)
+		before := map[ObjectKey]*unstructured.Unstructured{}
+		for o := range was.Difference(is) {
+			before[KeyOf(resource, o)] = o
+		}
+		for o := range is.Difference(was) {
+			key := KeyOf(resource, o)
+			if old := before[key]; !SameRevision(old, o) {
+				out = append(out, Change{Key: key, Old: old, New: o})
+			}
+			delete(before, key)
+		}
+		for key, old := range before {
+			out = append(out, Change{Key: key, Old: old})
+		}
+	}
+	slices.SortFunc(out, func(a, b Change) int { return a.Key.Compare(b.Key) })
+	return out
+}
+
+// With returns a copy of s in which the given revisions replace, or are added to, the objects. A
+// replaced object moves to Rejected, or to HeldBack if the revision is nil. Keys of resources that
+// s does not watch are ignored. s is not modified and shares all other objects with the copy.
+func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snapshot {
+	out := maps.Clone(s)
+	touched := sets.New[string]() // usually empty
+	for key := range revisions {
+		touched.Insert(key.Resource)
+	}
+	for resource := range touched {
+		kind, watched := s[resource]
+		if !watched {
+			continue
+		}
+		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
+		heldBack, rejected := slices.Clone(kind.HeldBack), slices.Clone(kind.Rejected)
+		for _, o := range kind.Objects {
+			if revision, other := revisions[KeyOf(resource, o)]; !other {
+				objects = append(objects, o)
+			} else if revision == nil {
+				heldBack = append(heldBack, o)
+			} else if revision != o {
+				rejected = append(rejected, o)
+			}
+		}
+		kind.Objects, kind.HeldBack, kind.Rejected = objects, heldBack, rejected
+		out[resource] = kind
+	}
+	for key, o := range revisions {
+		if kind, watched := out[key.Resource]; watched && o != nil {
+			kind.Objects = append(kind.Objects, o)
+			out[key.Resource] = kind
+		}
+	}
+	return out
+}
+
+// KeyOf returns the key of an object of the named watched resource.
+func KeyOf(resource string, o *unstructured.Unstructured) ObjectKey {
+	return ObjectKey{Resource: resource, Namespace: o.GetNamespace(), Name: o.GetName()}
+}
+
+// SameRevision reports whether two objects have equal content. Either may be nil. Comparing
+// resourceVersions is not enough: after an etcd restore, one resourceVersion can refer to two
+// different contents.
+func SameRevision(a, b *unstructured.Unstructured) bool {
+	return a == b || a != nil && b != nil && reflect.DeepEqual(a.Object, b.Object)
+}

@@ -1,0 +1,148 @@
+package render
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+)
+
+// staleAfter is how long list and watch requests must fail before a resource is reported as stale,
+// and how long they must succeed before the report is cleared. The delay covers API server
+// restarts, and servers that accept a watch and then end it immediately.
+const staleAfter = time.Minute
+
+// watchFailure is the most recent failure to list or watch a resource in one namespace.
+type watchFailure struct {
+	err   error
+	since time.Time
+	// recoveredAt is when requests started to succeed again. It is zero while they fail.
+	recoveredAt time.Time
+}
+
+// current returns the error if the failure is ongoing, and nil otherwise.
+func (t watchFailure) current() error {
+	if t.recoveredAt.IsZero() {
+		return t.err
+	}
+	return nil
+}
+
+func (t watchFailure) isReported(now time.Time) bool {
+	if t.recoveredAt.IsZero() {
+		return t.err != nil && now.Sub(t.since) >= staleAfter
+	}
+	return t.recoveredAt.Sub(t.since) >= staleAfter && now.Sub(t.recoveredAt) < staleAfter
+}
+
+// recordResult records the result of the latest request in a namespace. A nil error means success.
+func (w *watch) recordResult(namespace string, err error) {
+	now := time.Now()
+	w.mu.Lock()
+	before := w.failures[namespace]
+	after := before
+	switch {
+	case err == nil && before.current() != nil:
+		after.recoveredAt = now
+	case err != nil:
+		after.err, after.recoveredAt = err, time.Time{}
+		if before.err == nil || !before.recoveredAt.IsZero() && now.Sub(before.recoveredAt) >= staleAfter {
+			after.since = now
+		}
+	}
+	w.failures[namespace] = after
+	w.mu.Unlock()
+	if fmt.Sprint(before.current()) != fmt.Sprint(after.current()) {
+		w.config.Changed()
+		// Notify again when the report is due to be raised or cleared.
+		time.AfterFunc(staleAfter, w.config.Changed)
+	}
+}
+
+// localAddress matches the client side of a connection in an error message. Its port differs for
+// every attempt, which would make each failure look like a new one.
+var localAddress = regexp.MustCompile(`\b(tcp[46]?|udp[46]?) \S+->`)
+
+// stableError strips the request URL and the local address from an error, because they differ
+// between attempts.
+func stableError(err error) error {
+	var status *apierrors.StatusError
+	if errors.As(err, &status) {
+		return status
+	}
+	var request *url.Error
+	if errors.As(err, &request) {
+		return errors.New(localAddress.ReplaceAllString(request.Err.Error(), "$1 "))
+	}
+	return err
+}
+
+// problem describes the oldest reportable failure, or returns "" if there is none.
+func (w *watch) problem(now time.Time) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var longest watchFailure
+	where := ""
+	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
+		if t := w.failures[namespace]; t.isReported(now) && (longest.err == nil || t.since.Before(longest.since)) {
+			longest, where = t, ""
+			if namespace != "" {
+				where = " in namespace " + namespace
+			}
+		}
+	}
+	if longest.err == nil {
+		return ""
+	}
+	return fmt.Sprintf("watched resource %q (%s %s)%s: list or watch failing since %s: %v",
+		w.name, w.resource.APIVersion, w.resource.Resources, where, longest.since.UTC().Format(time.RFC3339), longest.err)
+}
+
+// Problems returns a message for each watched resource whose list and watch requests have failed
+// for at least a minute, with the start time and the API server's error. Such resources are
+// rendered from their cached objects. Changed is called whenever the result changes.
+func (i *Inputs) Problems() []string {
+	var out []string
+	now := time.Now()
+	for _, w := range i.sorted() {
+		if problem := w.problem(now); problem != "" {
+			out = append(out, problem)
+		}
+	}
+	return out
+}
+
+func (i *Inputs) sorted() []*watch {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.watches
+}
+
+var staleInputs = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "controller", "stale_inputs"),
+	"Whether list and watch requests for a watched resource have failed for at least a minute (1) or not (0). Stale resources are rendered from cache.",
+	[]string{"resource"}, nil)
+
+// Describe implements prometheus.Collector.
+func (i *Inputs) Describe(to chan<- *prometheus.Desc) { to <- staleInputs }
+
+// Collect implements prometheus.Collector. It reports one gauge per watched resource.
+func (i *Inputs) Collect(to chan<- prometheus.Metric) {
+	now := time.Now()
+	stale := map[string]float64{}
+	for _, w := range i.sorted() {
+		value := stale[w.name]
+		if w.problem(now) != "" {
+			value = 1
+		}
+		stale[w.name] = value
+	}
+	for name, value := range stale {
+		to <- prometheus.MustNewConstMetric(staleInputs, prometheus.GaugeValue, value, name)
+	}
+}

@@ -1,0 +1,213 @@
+package render
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"text/template"
+
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+const (
+	// maxIncludeDepth stops templates that include themselves.
+	maxIncludeDepth = 64
+	// maxFileBytes limits one rendered file, so that a runaway template cannot exhaust memory. The
+	// limit for storing a file is lower and is enforced later.
+	maxFileBytes = 16 << 20
+
+	// Names of the template functions whose calls instrumentTree inserts.
+	enterFunction   = "holdfastEnter"
+	leaveFunction   = "holdfastLeave"
+	descendFunction = "holdfastDescend"
+	ascendFunction  = "holdfastAscend"
+)
+
+// renderState is the state of one render. It is not safe for concurrent use.
+type renderState struct {
+	*Renderer
+	ctx context.Context
+	// templates are the Renderer's templates with the functions bound to this render.
+	templates *template.Template
+	snapshot  Snapshot
+	// documents are the texts of the httpResources, keyed by name.
+	documents map[string]string
+	// views are the watched resources that templates have read so far.
+	views map[string]*resourceView
+	// shared caches the results of the "shared" function by snippet name.
+	shared map[string]any
+	// routes caches the result of the "ingress" function.
+	routes *ingress.Result
+	// lastRead is the object or document that the innermost snippet read last.
+	lastRead ObjectRef
+	// scopes is the stack of active range and with actions.
+	scopes []scope
+	depth  int
+	// inMainConfig is true while haproxyConfig is being rendered. Backends and certificates can be
+	// added only then.
+	inMainConfig bool
+	// backends are the backends declared so far, keyed by name.
+	backends map[string]*backendSection
+	// addedCerts are the files added by the "certificate" function, keyed by path.
+	addedCerts map[string][]byte
+}
+
+// scope is an active range or with action. object is its current value, if that is a Kubernetes
+// object.
+type scope struct {
+	mark   string
+	object ObjectRef
+}
+
+// functions returns the template functions that use per-render state. Compile also calls it on an
+// empty state, because the parser needs the function names.
+func (r *renderState) functions() template.FuncMap {
+	return template.FuncMap{
+		descendFunction: r.descend, ascendFunction: r.ascend,
+		enterFunction: r.enter, leaveFunction: r.leave,
+		"addresses":    r.addresses,
+		"backend":      r.backend,
+		"certPath":     r.pathFunc(certsDir),
+		"certificate":  r.certificate,
+		"certificates": r.certificates,
+		"filePath":     r.pathFunc(filesDir),
+		"http":         r.document,
+		"include":      r.include,
+		"ingress":      r.ingresses,
+		"lookup":       r.lookup,
+		"mapPath":      r.pathFunc(mapsDir),
+		"omitted":      r.omitted,
+		"resource":     r.get,
+		"shared":       r.sharedValue,
+		"resources":    r.list,
+	}
+}
+
+// pathFunc returns a template function that maps a declared file's name to its path. It rejects
+// undeclared names, so that a typo fails the render rather than HAProxy on every pod.
+func (r *renderState) pathFunc(dir string) func(string) (string, error) {
+	return func(name string) (string, error) {
+		if _, declared := r.files[dir+name]; !declared {
+			return "", fmt.Errorf("%q is not declared in the HAProxyTemplateConfig", name)
+		}
+		return dir + name, nil
+	}
+}
+
+// include implements the "include" template function. It returns a rendered snippet as a string,
+// so that it can be used in a pipeline.
+func (r *renderState) include(name string, data ...any) (string, error) {
+	if len(data) > 1 {
+		return "", fmt.Errorf("include takes one value, got %d", len(data))
+	}
+	if _, err := r.descend(); err != nil {
+		return "", err
+	}
+	defer r.ascend()
+	before := r.lastRead
+	r.lastRead = ObjectRef{}
+	raw, err := r.execute(name, append(data, nil)[0])
+	if r.lastRead == (ObjectRef{}) {
+		r.lastRead = before
+	}
+	return string(raw), err
+}
+
+// sharedValue implements the "shared" template function. It renders a snippet with the top-level
+// values and parses the result as JSON. The value is computed once per render, because data that
+// several files need is often the most expensive.
+func (r *renderState) sharedValue(name string) (any, error) {
+	value, ok := r.shared[name]
+	if !ok {
+		inMainConfig := r.inMainConfig
+		// Forbid backends and certificates here: the snippet is not executed again when the cached
+		// value is used.
+		r.inMainConfig = false
+		defer func() { r.inMainConfig = inMainConfig }()
+		text, err := r.include(name, runtime.DeepCopyJSON(r.values))
+		if err != nil {
+			return nil, err
+		}
+		if value, err = fromJSON(text); err != nil {
+			return nil, fmt.Errorf("snippet %q did not render valid JSON: %w", name, err)
+		}
+		r.shared[name] = value
+	}
+	// Return a copy, because templates can modify their arguments.
+	return runtime.DeepCopyJSONValue(value), nil
+}
+
+// execute renders one template, subject to maxFileBytes and the render's deadline.
+func (r *renderState) execute(name string, value any) ([]byte, error) {
+	found := r.templates.Lookup(name)
+	if found == nil {
+		return nil, fmt.Errorf("snippet %q is not defined", name)
+	}
+	out := &boundedBuffer{ctx: r.ctx}
+	if err := found.Execute(out, value); err != nil {
+		return nil, execError(name, r.currentObjects(), err)
+	}
+	return out.Bytes(), nil
+}
+
+// renderFile renders the template of a file. Each file gets its own copy of the top-level values,
+// because templates can modify them.
+func (r *renderState) renderFile(name string) ([]byte, error) {
+	r.scopes, r.lastRead = r.scopes[:0], ObjectRef{}
+	return r.execute(name, runtime.DeepCopyJSON(r.values))
+}
+
+// descend and ascend track the nesting depth of templates.
+func (r *renderState) descend() (string, error) {
+	if r.depth++; r.depth > maxIncludeDepth {
+		return "", fmt.Errorf("templates are nested deeper than %d", maxIncludeDepth)
+	}
+	return "", nil
+}
+
+func (r *renderState) ascend() string {
+	r.depth--
+	return ""
+}
+
+// enter records the current value of a range or with action. It also checks the deadline, which
+// stops loops that print nothing.
+func (r *renderState) enter(mark string, value any) (string, error) {
+	if err := context.Cause(r.ctx); err != nil {
+		return "", err
+	}
+	r.leave(mark)
+	r.scopes = append(r.scopes, scope{mark: mark, object: refOf(value)})
+	return "", nil
+}
+
+// leave pops the scope with the given mark and all scopes above it. The mark is absent if the
+// range was empty.
+func (r *renderState) leave(mark string) string {
+	for i, at := range slices.Backward(r.scopes) {
+		if at.mark == mark {
+			r.scopes = r.scopes[:i]
+			break
+		}
+	}
+	return ""
+}
+
+// boundedBuffer is a buffer whose Write fails when maxFileBytes is exceeded or ctx is done.
+type boundedBuffer struct {
+	bytes.Buffer
+	ctx context.Context
+}
+
+func (b *boundedBuffer) Write(p []byte) (int, error) {
+	if err := context.Cause(b.ctx); err != nil {
+		return 0, err
+	}
+	if b.Len()+len(p) > maxFileBytes {
+		return 0, tooLarge("the output exceeds the limit of %d bytes", maxFileBytes)
+	}
+	return b.Buffer.Write(p)
+}

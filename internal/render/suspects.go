@@ -1,0 +1,200 @@
+package render
+
+import (
+	"bytes"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// KindDocument is the ObjectRef kind of a fetched document.
+const KindDocument = "httpResource"
+
+// ObjectRef identifies an input of a render: a watched object or a document.
+type ObjectRef = ingress.Object
+
+// refOf returns a reference to value if it looks like a Kubernetes object, and the zero ObjectRef
+// otherwise.
+func refOf(value any) ObjectRef {
+	dict, _ := value.(map[string]any)
+	meta, _ := dict["metadata"].(map[string]any)
+	kind, _ := dict["kind"].(string)
+	name, _ := meta["name"].(string)
+	namespace, _ := meta["namespace"].(string)
+	if kind == "" || name == "" {
+		return ObjectRef{}
+	}
+	return ObjectRef{Kind: kind, Namespace: namespace, Name: name}
+}
+
+// currentObjects returns the inputs to blame for an error at this point of the render: the object
+// of the innermost range or with action, and the input that the innermost snippet read last.
+func (r *renderState) currentObjects() []ObjectRef {
+	var out []ObjectRef
+	for _, at := range slices.Backward(r.scopes) {
+		if at.object.Kind != "" {
+			out = append(out, at.object)
+			break
+		}
+	}
+	if r.lastRead != (ObjectRef{}) && !slices.Contains(out, r.lastRead) {
+		out = append(out, r.lastRead)
+	}
+	return out
+}
+
+// Suspects returns the inputs that may have produced a line of an output file. Lines count from 1;
+// line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
+// be empty or wrong.
+func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int) []ObjectRef {
+	text, word := "", path.Base(file)
+	if file == output.ConfigurationPath {
+		text, word = lineOf(string(output.Configuration), line), backendAt(output, line)
+	}
+	for _, a := range output.Artifacts {
+		if a.RuntimePath != file {
+			continue
+		}
+		if text = string(a.Content); line > 0 {
+			text = lineOf(text, line)
+			word, _, _ = strings.Cut(strings.TrimPrefix(text, certsDir), " ")
+		}
+	}
+	if routes, err := r.decideRoutes(s); err == nil {
+		if found := routes.Origins(word); len(found) > 0 {
+			return found
+		}
+	}
+	return s.likelySources(text)
+}
+
+// backendAt returns the name of the plan section that contains a line of the configuration, or ""
+// if that section has no name.
+func backendAt(output *checkpoint.Output, line int) string {
+	rest := output.Configuration
+	for _, section := range output.Plan.Sections {
+		lines := bytes.Count(rest[:section.Length], []byte("\n"))
+		if line <= lines {
+			return section.Name
+		}
+		rest, line = rest[section.Length:], line-lines
+	}
+	return ""
+}
+
+func lineOf(text string, number int) string {
+	for line := range strings.Lines(text) {
+		if number--; number == 0 {
+			return line
+		}
+	}
+	return ""
+}
+
+// maxSuspectBytes limits the length of the text that is compared with all inputs.
+const maxSuspectBytes = 64 << 10
+
+// minSuspectLineBytes is the length of the shortest document line that counts as a match.
+const minSuspectLineBytes = 4
+
+// likelySources returns the inputs that share the most bytes with text.
+func (s Snapshot) likelySources(text string) []ObjectRef {
+	text = text[:min(len(text), maxSuspectBytes)]
+	index, found := newSubstringIndex(text), make([]bool, len(text))
+	// matchedBytes counts the bytes of text that also occur in others.
+	matchedBytes := func(others []string) (length int) {
+		clear(found)
+		for _, other := range others {
+			index.markMatches(other, found)
+		}
+		end := 0
+		for at := range found {
+			if found[at] {
+				length += at + minMatchBytes - max(at, end)
+				end = at + minMatchBytes
+			}
+		}
+		return length
+	}
+	lengths := map[ObjectRef]int{}
+	for _, kind := range s {
+		for _, o := range kind.Objects {
+			ref := refOf(o.Object)
+			lengths[ref] = max(lengths[ref], matchedBytes(appendStrings(secretValues(o), o.Object)))
+		}
+	}
+	for name, document := range s.Documents() {
+		ref := ObjectRef{Kind: KindDocument, Name: name}
+		for line := range strings.Lines(document) {
+			if line = strings.TrimSpace(line); len(line) >= minSuspectLineBytes && strings.Contains(text, line) {
+				lengths[ref] = max(lengths[ref], len(line))
+			}
+		}
+	}
+	most := 1
+	for _, length := range lengths {
+		most = max(most, length)
+	}
+	maps.DeleteFunc(lengths, func(_ ObjectRef, length int) bool { return length < most })
+	return slices.SortedFunc(maps.Keys(lengths), func(a, b ObjectRef) int { return strings.Compare(a.String(), b.String()) })
+}
+
+// appendStrings appends all strings in a decoded JSON value.
+func appendStrings(out []string, value any) []string {
+	switch v := value.(type) {
+	case string:
+		out = append(out, v)
+	case []any:
+		for _, each := range v {
+			out = appendStrings(out, each)
+		}
+	case map[string]any:
+		for _, each := range v {
+			out = appendStrings(out, each)
+		}
+	}
+	return out
+}
+
+// minMatchBytes is the length of the shortest common substring that counts as a match. Shorter
+// ones are too often ordinary words.
+const minMatchBytes = 16
+
+// substringIndex indexes all substrings of length minMatchBytes of a text, in order to find the
+// ones that other texts contain too.
+type substringIndex struct {
+	// offsets are the start offsets of each substring.
+	offsets map[string][]int
+	// prefixes records the first two bytes of each substring, which avoids most map lookups.
+	prefixes [1 << 16]bool
+}
+
+func newSubstringIndex(text string) *substringIndex {
+	p := &substringIndex{offsets: make(map[string][]int, len(text))}
+	for i := 0; i+minMatchBytes <= len(text); i++ {
+		piece := text[i : i+minMatchBytes]
+		p.offsets[piece] = append(p.offsets[piece], i)
+		p.prefixes[int(text[i])<<8|int(text[i+1])] = true
+	}
+	return p
+}
+
+// markMatches sets found[i] for each indexed substring at offset i that also occurs in other. All
+// offsets of a substring are marked on its first match and skipped afterwards. Otherwise
+// repetitive texts would take quadratic time.
+func (p *substringIndex) markMatches(other string, found []bool) {
+	for i := 0; i+minMatchBytes <= len(other); i++ {
+		if !p.prefixes[int(other[i])<<8|int(other[i+1])] {
+			continue
+		}
+		if places := p.offsets[other[i:i+minMatchBytes]]; len(places) > 0 && !found[places[0]] {
+			for _, at := range places {
+				found[at] = true
+			}
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package render
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// AllowedEnvVars are the environment variables that a configuration may read. The manifests set
+// them in the proxy container, and package haproxycheck sets them for "haproxy -c". With any other
+// variable, the validated configuration could differ from the one that the pods run.
+var AllowedEnvVars = []string{"POD_IP", "POD_NAME", "POD_NAMESPACE", "POD_UID"}
+
+// builtInEnvVars are set by HAProxy itself and have the same value everywhere.
+var builtInEnvVars = []string{
+	"HAPROXY_HTTP_CLF_LOG_FMT", "HAPROXY_HTTP_LOG_FMT", "HAPROXY_HTTPS_LOG_FMT", "HAPROXY_TCP_CLF_LOG_FMT",
+	"HAPROXY_TCP_LOG_FMT",
+}
+
+// agentDir is where the agent keeps file sets and sockets. A configuration must not reference a
+// path below it, because each output gets a new directory.
+const agentDir = "/var/lib/holdfast"
+
+var (
+	absolutePath    = regexp.MustCompile(`(?:^|[\s"'(,=])(/[^\s"'(),]+)`)
+	envVarName      = regexp.MustCompile(`^\w*`)
+	envFunctionCall = regexp.MustCompile(`\b(?:env|defined)\(\s*["']?([A-Za-z0-9_]+)`)
+)
+
+// validateConfiguration rejects problems that "haproxy -c" cannot detect: directives that work in
+// the controller but not in a proxy pod, and text that would not survive being stored.
+func (r *Renderer) validateConfiguration(text []byte) *Error {
+	section, defaultPath := "", false
+	problem := validateLines(configTemplate, text, func(line string) *Error {
+		var directive string
+		for directive = range strings.FieldsSeq(line) {
+			break
+		}
+		if problem := validateText(line); problem != nil || directive == "" || directive[0] == '#' {
+			return problem
+		}
+		if slices.Contains(sectionKeywords, directive) {
+			section = directive
+		}
+		if section == "global" && directive == "default-path" {
+			if words := strings.Fields(line); len(words) != 2 || words[1] != "config" {
+				return renderFailed(strings.TrimSpace(line), "the only supported value is 'default-path config'")
+			}
+			defaultPath = true
+		}
+		if section == "global" && slices.Contains(processDirectives, directive) {
+			return renderFailed(directive, "this directive is not allowed because HAProxy would fail to start or reload in its unprivileged container")
+		}
+		return r.validateDirective(directive, line)
+	})
+	if problem == nil && !defaultPath {
+		problem = renderFailed("", "the global section must contain 'default-path config', so that relative paths resolve to the rendered files")
+		problem.Template = configTemplate
+	}
+	return problem
+}
+
+// processDirectives pass "haproxy -c", but make the master process exit in an unprivileged
+// container.
+var processDirectives = []string{"chroot", "daemon", "gid", "group", "pidfile", "uid", "user"}
+
+func (r *Renderer) validateDirective(directive, line string) *Error {
+	if slices.Contains([]string{"setenv", "presetenv", "resetenv", "unsetenv"}, directive) {
+		return renderFailed(directive, "the configuration must not modify environment variables")
+	}
+	if !strings.ContainsAny(line, "/$(") {
+		return nil // fast path: the line has no path and no environment variable
+	}
+	code, names := scanLine(line)
+	for _, found := range envFunctionCall.FindAllStringSubmatch(code, -1) {
+		names = append(names, found[1])
+	}
+	for _, name := range names {
+		if !slices.Contains(AllowedEnvVars, name) && !slices.Contains(builtInEnvVars, name) {
+			return renderFailed(name, "this environment variable is not allowed; use one of %s", strings.Join(AllowedEnvVars, ", "))
+		}
+	}
+	for _, found := range absolutePath.FindAllStringSubmatch(code, -1) {
+		if r.isManaged(found[1]) {
+			return renderFailed(found[1], "use mapPath, filePath or certPath instead of an absolute path to a managed file")
+		}
+	}
+	return nil
+}
+
+// isManaged reports whether an absolute path points to a file that the agent manages: it is below
+// agentDir, or ends with the path of a declared file.
+func (r *Renderer) isManaged(path string) bool {
+	if path == agentDir || strings.HasPrefix(path, agentDir+"/") {
+		return true
+	}
+	for declared := range r.files {
+		if strings.HasSuffix(path, "/"+declared) {
+			return true
+		}
+	}
+	return false
+}
+
+// scanLine strips the comment from a line and returns the environment variables that the line
+// references. HAProxy expands variables only inside double quotes.
+func scanLine(line string) (code string, names []string) {
+	inDoubleQuotes, inSingleQuotes := false, false
+	for i := 0; i < len(line); i++ {
+		switch c := line[i]; {
+		case inSingleQuotes:
+			inSingleQuotes = c != '\''
+		case c == '\\':
+			i++
+		case c == '"':
+			inDoubleQuotes = !inDoubleQuotes
+		case inDoubleQuotes && c == '$':
+			names = append(names, envVarName.FindString(strings.TrimPrefix(line[i+1:], "{")))
+		case c == '\'' && !inDoubleQuotes:
+			inSingleQuotes = true
+		case c == '#' && !inDoubleQuotes:
+			return line[:i], names
+		}
+	}
+	return line, names
+}
+
+// maxLineBytes is the longest line that HAProxy reads as one entry of a map or list file. It
+// parses the remainder as a separate entry, which could hijack another tenant's host.
+const maxLineBytes = 16382
+
+// validateFile rejects content that would not survive being stored, and lines that HAProxy would
+// split into several entries.
+func validateFile(path string, family checkpoint.Family, content, configuration []byte) *Error {
+	if family == checkpoint.Certificate {
+		// Certificates are stored as bytes and validated by HAProxy. Their content must never be
+		// quoted in an error.
+		return nil
+	}
+	isMap := family == checkpoint.Map
+	isLineBased := sync.OnceValue(func() bool { // true for maps, and for files used with -f or crt-list
+		return isMap || regexp.MustCompile(`\s(?:-f|crt-list)\s+["']?`+regexp.QuoteMeta(path)+`["'\s]`).Match(configuration)
+	})
+	return validateLines(path, content, func(line string) *Error {
+		if len(line) > maxLineBytes && isLineBased() {
+			problem := renderFailed(line, "the line has %d bytes, which exceeds HAProxy's limit of %d", len(line), maxLineBytes)
+			problem.Reason = ReasonTooLarge
+			return problem
+		}
+		if isMap {
+			return validateText(line)
+		}
+		return nil
+	})
+}
+
+// validateLines calls check for each line. It returns the first error, with the file name and line
+// number filled in.
+func validateLines(name string, text []byte, check func(line string) *Error) *Error {
+	if !utf8.Valid(text) {
+		return &Error{Reason: ReasonRenderFailed, Template: name, Err: errors.New("the output is not valid UTF-8, so it cannot be stored")}
+	}
+	number := 0
+	for line := range strings.SplitSeq(string(text), "\n") {
+		number++
+		if problem := check(line); problem != nil {
+			problem.Template, problem.Output, problem.Line = name, true, number
+			return problem
+		}
+	}
+	return nil
+}
+
+// validateText rejects control characters and "<no value>", which text/template prints for nil.
+func validateText(line string) *Error {
+	switch {
+	case strings.ContainsFunc(strings.TrimSuffix(line, "\r"), isControl):
+		return renderFailed("", "the line contains a control character")
+	case strings.Contains(line, "<no value>"):
+		return renderFailed("", "the template printed a null value")
+	}
+	return nil
+}
+
+func renderFailed(value, format string, args ...any) *Error {
+	return &Error{Reason: ReasonRenderFailed, Value: value, Err: fmt.Errorf(format, args...)}
+}

@@ -1,0 +1,296 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// checkpointInput holds the data from which a RetainedCheckpoint is computed.
+type checkpointInput struct {
+	*storedCheckpoint
+	// Modified is when the checkpoint or one of its files was last written.
+	Modified time.Time
+	Verdict  checkpoint.Verdict
+	leadership
+	// TemplateAbsence explains why Template is nil. It is unset otherwise.
+	TemplateAbsence checkpoint.Presence
+	// Output is the template's ordinary (non-checkpoint) HAProxyCfg. If it is nil, OutputAbsence
+	// explains why.
+	Output        *Output
+	OutputAbsence checkpoint.Presence
+	Load          loadInput
+}
+
+// view computes the RetainedCheckpoint.
+//
+// Most True conditions do not use in.Modified as their transition time. Only the conditions that
+// depend on the stored bytes do, so that repairing a file does not change the times of the others.
+func (in *checkpointInput) view() *views.RetainedCheckpoint {
+	ref := convert.CheckpointViewReference(in.Meta.Namespace, in.Meta.Name, in.Meta.UID)
+	v := &views.RetainedCheckpoint{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:         in.Meta.Namespace,
+			Name:              ref.Name,
+			UID:               ref.UID,
+			CreationTimestamp: metav1.NewTime(in.Meta.Created),
+			Labels:            in.labels,
+		},
+		Status: views.RetainedCheckpointStatus{
+			StoredName:  in.Meta.Name,
+			Template:    views.TemplateReference{Name: in.templateName, UID: types.UID(in.templateUID)},
+			Checksum:    in.Verdict.Checksum,
+			PlanID:      in.Verdict.PlanID,
+			Evidence:    in.Verdict.Evidence,
+			Blobs:       in.Verdict.Blobs,
+			Position:    in.position(),
+			StoredFiles: artifactStatuses(in.Verdict.Artifacts),
+			Pods:        in.pods(),
+		},
+	}
+	if sum := in.Verdict.Configuration; sum != nil {
+		v.Status.Configuration = &views.ConfigurationSummary{
+			Path: in.Verdict.ConfigurationPath, Size: sum.Size, SHA256: sum.FileChecksum(),
+		}
+	}
+	if receipt := in.Verdict.Receipt; receipt != nil {
+		v.Status.Receipt = &views.Receipt{
+			Pod: receipt.PodName, PodUID: receipt.PodUID, RuntimeID: receipt.PodRuntimeID, Mode: receipt.Mode,
+		}
+	}
+	if form := in.Verdict.SetIDForm; form != 0 {
+		v.Status.LoadedBy = form.Releases()
+	}
+	verified, promoted, acknowledged, intended := in.verified(), in.promoted(), in.acknowledged(), in.intended()
+	loadable := in.Load.loadable(in.Modified)
+	if loadable.status == metav1.ConditionTrue {
+		loadable.since = in.Meta.Created
+	}
+	notIntended := checkpoint.ReasonNotIntended
+	if in.isBase(in.Verdict.PlanID, in.Verdict.Checksum) {
+		notIntended = intended.reason // it says what is wrong with the server delta
+	}
+	recoverable := combineRequirements([]requirement{
+		{in.templateExists(), checkpoint.ReasonTemplateMissing, "the checkpoint has no template"},
+		{in.notTerminating(), checkpoint.ReasonTerminating, "deletion is in progress"},
+		{promoted, checkpoint.ReasonNotPromoted, "not promoted"},
+		{verified, checkpoint.ReasonNotVerified, "not verified"},
+		{acknowledged, checkpoint.ReasonNotAcknowledged, "not acknowledged"},
+		{intended, notIntended, "not intended"},
+		{loadable.unknownAsTrue(), checkpoint.ReasonNotLoadable, "not loadable"},
+		{in.hasLeader(in.Meta.Created), checkpoint.ReasonNoLeader, "no leader"},
+		in.rehearsalRequirement(),
+	}, checkpoint.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
+	v.Status.Conditions = []metav1.Condition{
+		verified.condition(views.ConditionVerified),
+		promoted.condition(views.ConditionPromoted),
+		acknowledged.condition(views.ConditionAcknowledged),
+		intended.condition(views.ConditionIntended),
+		loadable.condition(views.ConditionLoadable),
+		recoverable.condition(views.ConditionRecoverable),
+	}
+	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
+	return v
+}
+
+// rehearsalRequirement requires that the leader's recovery rehearsal did not fail. If there is no
+// current result, as in a fleet that HAPTIC manages, the requirement is met and the stored objects
+// alone decide.
+func (in *checkpointInput) rehearsalRequirement() requirement {
+	rehearsed, current := in.rehearsed(in.Modified)
+	if !current {
+		rehearsed = conditionTrue("", "", in.Meta.Created)
+	}
+	return requirement{rehearsed, rehearsed.reason, "the leader cannot start replacement pods"}
+}
+
+// CaveatSeparator precedes each caveat in the message of a True Recoverable condition.
+const CaveatSeparator = "; but "
+
+// caveats describes preconditions of a recovery that cannot be checked from the stored objects. It
+// returns an empty string if there are none.
+func (in *checkpointInput) caveats(loadable *conditionState) string {
+	text := ""
+	if loadable.status == metav1.ConditionUnknown {
+		text = CaveatSeparator + loadable.message
+	}
+	if in.Leases.Absence == checkpoint.Missing && in.leaderless() {
+		text += CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
+	}
+	if len(in.Verdict.Blobs) > 0 {
+		text += fmt.Sprintf(CaveatSeparator+"only while a running pod or the original source has the blobs that are not stored in Kubernetes (%d in total)", len(in.Verdict.Blobs))
+	}
+	return text
+}
+
+func (in *checkpointInput) position() views.Position {
+	if in.Output == nil {
+		return views.PositionUnpromoted
+	}
+	switch slices.IndexFunc(in.Output.Pointers, func(p checkpoint.Pointer) bool { return p.Name == in.Meta.Name }) {
+	case -1:
+		return views.PositionUnpromoted
+	case 0:
+		return views.PositionNewest
+	case 1:
+		return views.PositionPredecessor
+	}
+	return views.PositionRetained
+}
+
+// pods returns the pods that report this checkpoint's checksum in the status of the ordinary
+// (non-checkpoint) HAProxyCfg. They are sorted, so that the view does not depend on the order of
+// the entries.
+func (in *checkpointInput) pods() []views.PodReport {
+	if in.Output == nil {
+		return nil
+	}
+	var pods []views.PodReport
+	for i := range in.Output.Pods {
+		entry := &in.Output.Pods[i]
+		if entry.Checksum == in.Verdict.Checksum {
+			pods = append(pods, views.PodReport{Name: entry.PodName, UID: entry.PodUID, RunningPlanID: entry.RunningPlanID})
+		}
+	}
+	slices.SortFunc(pods, func(a, b views.PodReport) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID)) })
+	return pods
+}
+
+func artifactStatuses(verdicts []checkpoint.ArtifactVerdict) []views.ArtifactStatus {
+	if len(verdicts) == 0 {
+		return nil
+	}
+	statuses := make([]views.ArtifactStatus, 0, len(verdicts))
+	for i := range verdicts {
+		verdict := &verdicts[i]
+		status := views.ArtifactStatus{
+			Family: verdict.Family.String(), Name: verdict.Name, Path: verdict.Path,
+			Size: verdict.Size, Checksum: verdict.Checksum, Shared: verdict.Shared,
+			Verdict: string(verdict.State), Reason: string(verdict.Reason), Message: verdict.Message,
+		}
+		if verdict.Object != "" {
+			status.Object = &views.ObjectReference{Kind: verdict.Kind, Name: verdict.Object, UID: types.UID(verdict.UID)}
+		}
+		statuses = append(statuses, status)
+	}
+	return statuses
+}
+
+func (in *checkpointInput) verified() conditionState {
+	verdict := &in.Verdict
+	switch verdict.State {
+	case checkpoint.Verified:
+		message := fmt.Sprintf("the configuration, plan and %d files match their names and checksums", len(verdict.Artifacts))
+		return conditionTrue(verdict.Reason, message, in.Modified)
+	case checkpoint.Damaged:
+		return conditionFalse(verdict.Reason, verdictMessage(verdict), in.Modified)
+	}
+	return conditionUnknown(verdict.Reason, verdictMessage(verdict), in.Modified)
+}
+
+// verdictMessage returns the message of the first finding with the worst state. It adds the path
+// of the affected file and the number of further findings with that state.
+func verdictMessage(verdict *checkpoint.Verdict) string {
+	message := verdict.Message
+	for i := range verdict.Artifacts {
+		artifact := &verdict.Artifacts[i]
+		if artifact.Path != "" && artifact.State == verdict.State && artifact.Message == message {
+			message = fmt.Sprintf("file %s: %s", artifact.Path, message)
+			break
+		}
+	}
+	more := -1
+	for _, f := range verdict.Findings {
+		if f.State == verdict.State {
+			more++
+		}
+	}
+	switch {
+	case more == 1:
+		message += " (and one more finding)"
+	case more > 1:
+		message += fmt.Sprintf(" (and %d more findings)", more)
+	}
+	return message
+}
+
+func (in *checkpointInput) promoted() conditionState {
+	switch {
+	case in.Output == nil && in.OutputAbsence != checkpoint.Missing:
+		return unknownFromPresence(in.OutputAbsence, "the ordinary HAProxyCfg with the checkpoint pointers", in.Modified)
+	case in.Output == nil:
+		return conditionFalse(checkpoint.ReasonOrdinaryOutputMissing, fmt.Sprintf("template %s has no ordinary HAProxyCfg, so there are no checkpoint pointers", in.templateName), in.Modified)
+	case in.position() == views.PositionUnpromoted:
+		return conditionFalse(checkpoint.ReasonUnpromoted, "no pointer references the checkpoint: publishing is in progress or was interrupted, or the checkpoint awaits garbage collection", in.Modified)
+	}
+	return conditionTrue(checkpoint.ReasonPromoted, fmt.Sprintf("the ordinary HAProxyCfg references the checkpoint at position %s", in.position()), in.Meta.Created)
+}
+
+func (in *checkpointInput) acknowledged() conditionState {
+	switch {
+	case in.Verdict.Acknowledged:
+		return conditionTrue(checkpoint.ReasonReceiptStored, fmt.Sprintf("pod %s ran the output", in.Verdict.Receipt.PodName), in.Meta.Created)
+	case in.Verdict.PlanID == "":
+		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the plan cannot be read, so receipts cannot be checked", in.Modified)
+	case in.References == nil:
+		return conditionUnknown(checkpoint.ReasonUncommitted, "the checkpoint's status has no file references, which are written before receipts", in.Modified)
+	}
+	return conditionFalse(checkpoint.ReasonReceiptMissing, "no stored receipt proves that a worker ran the output", in.Modified)
+}
+
+func (in *checkpointInput) intended() conditionState {
+	intent := &in.Intent.Intent
+	switch {
+	case in.Leases.Absence != checkpoint.Missing:
+		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)
+	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
+		return conditionUnknown(checkpoint.ReasonIntentUnreadable, in.Intent.Problem.Error(), in.Modified)
+	case !intent.HasPlan():
+		return conditionFalse(checkpoint.ReasonNoIntent, "no output was recorded as intent for the template", in.Modified)
+	case in.Verdict.PlanID == "" && in.namesChecksum(in.Verdict.Checksum):
+		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
+	case in.isBase(in.Verdict.PlanID, in.Verdict.Checksum):
+		if problem := in.deltaProblem(); problem != nil {
+			return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
+		}
+		// The message and the time do not depend on the delta, so the view stays the same while
+		// only servers change.
+		return conditionTrue(checkpoint.ReasonIntended, "the checkpoint is the base of the intent's server delta", in.Meta.Created)
+	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
+		return conditionFalse(checkpoint.ReasonIntentNamesAnotherOutput, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
+	}
+	return conditionTrue(checkpoint.ReasonIntended, "the checkpoint matches the intent", latest(in.Meta.Created, in.recordedAt()))
+}
+
+// templateExists requires the template to exist, because recovery only uses objects that are owned
+// by the template's UID.
+func (in *checkpointInput) templateExists() conditionState {
+	if in.Template == nil && in.TemplateAbsence != checkpoint.Missing {
+		return unknownFromPresence(in.TemplateAbsence, "the checkpoint's template", in.Modified)
+	}
+	if in.Template == nil {
+		return conditionFalse(checkpoint.ReasonTemplateMissing, fmt.Sprintf("template %s does not exist", in.templateName), in.Modified)
+	}
+	return conditionTrue("", "", in.Meta.Created)
+}
+
+// notTerminating requires that neither the checkpoint nor the HAProxyCfg that holds the pointer to
+// it is being deleted.
+func (in *checkpointInput) notTerminating() conditionState {
+	switch {
+	case in.Meta.Terminating:
+		return conditionFalse(checkpoint.ReasonTerminating, "the checkpoint is being deleted", in.Modified)
+	case in.Output != nil && in.Output.Terminating:
+		return conditionFalse(checkpoint.ReasonTerminating, "the ordinary HAProxyCfg that references the checkpoint is being deleted", in.Modified)
+	}
+	return conditionTrue("", "", in.Meta.Created)
+}

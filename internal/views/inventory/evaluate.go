@@ -1,0 +1,277 @@
+package inventory
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Evaluation is the result of verifying one checkpoint. It also lists the data that the caller
+// must supply to complete the verification.
+type Evaluation struct {
+	// Name is the name of the stored checkpoint, not of its view.
+	Name string
+	// View is nil if the checkpoint was removed. In that case only Name is set.
+	View    *views.RetainedCheckpoint
+	Verdict checkpoint.Verdict
+	// UnreadFiles are referenced files that the inventory has not seen. The caller should fetch
+	// each one and then call PutFetched or Remove.
+	UnreadFiles []File
+	// PendingChecksum is set if the content checksum is not yet known. The caller should call its
+	// Compute method and pass the result to SetContentChecksum.
+	PendingChecksum *ChecksumRequest
+}
+
+// Update evaluates everything that changed since the last call, and passes the results to the
+// callbacks. Checkpoints are evaluated first, because intents depend on them. When the verdict of
+// a checkpoint written by HAPTIC changes, the template's other checkpoints are evaluated again,
+// because HAPTIC loads either all of them or none.
+//
+// setCheckpoint returns the view that the inventory should keep. setIntent receives a nil view if
+// the template does not exist.
+func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent)) {
+	for len(n.staleCheckpoints) > 0 {
+		stale := n.staleCheckpoints
+		n.staleCheckpoints = sets.Set[string]{}
+		for name := range stale {
+			r := n.checkpoints[name]
+			if r == nil {
+				setCheckpoint(&Evaluation{Name: name})
+				continue
+			}
+			n.staleTemplates.Insert(r.templateName)
+			result := n.evaluate(r)
+			r.view = setCheckpoint(result)
+			v := &result.Verdict
+			if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, r.summary) {
+				r.summary = summary
+				if r.StoredEvidence == "" {
+					maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[r.templateName])
+				}
+			}
+		}
+	}
+	for name := range n.staleTemplates {
+		setIntent(name, n.intent(name))
+	}
+	clear(n.staleTemplates)
+}
+
+// evaluate computes the verdict and view of one checkpoint.
+func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
+	result := &Evaluation{Name: r.Name}
+	in := checkpointInput{storedCheckpoint: r.storedCheckpoint, Modified: r.modified, leadership: n.leadershipOf(r.templateName)}
+	template := checkpoint.Template{Namespace: n.name, Name: r.templateName, UID: r.templateUID}
+	if in.Template != nil {
+		template.UID = in.Template.UID
+	} else {
+		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
+	}
+	in.Output, in.OutputAbsence = n.outputOf(template)
+	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
+	in.Verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
+		Template:   template,
+		Checkpoint: r.CheckpointSummary,
+		Pointer:    in.Output.PointerTo(r.Name, r.UID, r.Checksum),
+		Child: func(kind, name string) (*checkpoint.ChildSummary, checkpoint.Presence) {
+			child, presence := n.child(r, File{kind, name})
+			if child != nil {
+				in.Modified = latest(in.Modified, child.modified)
+				return &child.ChildSummary, presence
+			}
+			if presence == checkpoint.Pending {
+				// The watch for this kind may be lagging, or its selector may exclude the object.
+				result.UnreadFiles = append(result.UnreadFiles, File{kind, name})
+			}
+			return nil, presence
+		},
+		ContentChecksum: func(evidence string) (checksum string, known bool) {
+			if checksum, known = r.checksumOf(evidence); !known {
+				pendingEvidence = evidence
+			}
+			return checksum, known
+		},
+	})
+	in.Load = n.loadInput(r, template, in.Leases.Acquired)
+	result.Verdict, result.View = in.Verdict, in.view()
+	reuseUnchanged(result.View, r.view)
+	if r.pendingChecksum = nil; pendingEvidence != "" && len(result.UnreadFiles) == 0 {
+		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: result.Verdict.Artifacts, evidence: pendingEvidence}
+	}
+	result.PendingChecksum = r.pendingChecksum
+	return result
+}
+
+// child looks up a file that a checkpoint references.
+func (n *Namespace) child(r *checkpointEntry, key File) (*storedFile, checkpoint.Presence) {
+	if f := n.files[key]; f != nil && f.child != nil {
+		return f.child, checkpoint.Present
+	}
+	presence := n.absence(key.Kind, key.Name, &r.Meta)
+	if presence == checkpoint.Pending && r.missingFiles[key] {
+		presence = checkpoint.Missing
+	}
+	return nil, presence
+}
+
+// loadInput collects the verdicts of all promoted checkpoints of r's template, which decide
+// whether HAPTIC would load r.
+func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquired time.Time) loadInput {
+	in := loadInput{writtenByHoldfast: r.StoredEvidence != ""}
+	output := n.outputs[checkpoint.OrdinaryName(t.Name)]
+	if in.writtenByHoldfast || output == nil {
+		return in
+	}
+	in.setID = output.setID
+	in.setIDFromLeader = !acquired.IsZero() && !output.written.Before(acquired.Truncate(time.Second))
+	for i := range output.Pointers {
+		if other := n.checkpoints[output.Pointers[i].Name]; other != nil {
+			in.pointers = append(in.pointers, other.summary)
+			continue
+		}
+		missing := verdictSummary{state: checkpoint.Unknown}
+		if n.absence(v1alpha1.KindCfg, output.Pointers[i].Name, nil) == checkpoint.Missing {
+			missing.state = checkpoint.Damaged
+		}
+		in.pointers = append(in.pointers, missing)
+	}
+	return in
+}
+
+// reuseUnchanged replaces unchanged parts of v with those of the previous view, so that the watch
+// history does not hold duplicate copies.
+func reuseUnchanged(v, before *views.RetainedCheckpoint) {
+	if before != nil {
+		reuseIfEqual(&v.Status.Configuration, before.Status.Configuration)
+		reuseIfEqual(&v.Status.StoredFiles, before.Status.StoredFiles)
+		reuseIfEqual(&v.Status.Conditions, before.Status.Conditions)
+	}
+}
+
+func reuseIfEqual[T any](current *T, before T) {
+	if equality.Semantic.DeepEqual(before, *current) {
+		*current = before
+	}
+}
+
+// outputOf returns the ordinary (non-checkpoint) HAProxyCfg of a template. An object that has the
+// right name but is not owned by the template counts as missing.
+func (n *Namespace) outputOf(t checkpoint.Template) (*Output, checkpoint.Presence) {
+	name := checkpoint.OrdinaryName(t.Name)
+	output := n.outputs[name]
+	switch {
+	case output == nil:
+		return nil, n.absence(v1alpha1.KindCfg, name, nil)
+	case t.OwnerProblem(output.owner, n.name) != "":
+		return nil, checkpoint.Missing
+	}
+	return output, checkpoint.Present
+}
+
+// leadershipOf returns a template together with its Leases and its effective intent.
+func (n *Namespace) leadershipOf(template string) leadership {
+	l := leadership{Template: n.templates[template]}
+	if l.Template != nil {
+		l.Leases = leasesOf(l.Template, n.leases)
+		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, l.Template.UID)
+		if l.Template.Strict {
+			l.Intent.Intent.Delta = nil
+		}
+	}
+	l.Leases.Absence = n.absence(KindLease, "", nil)
+	return l
+}
+
+// intent computes the DeploymentIntent of a template. It returns nil if the template does not
+// exist.
+func (n *Namespace) intent(name string) *views.DeploymentIntent {
+	t := n.templates[name]
+	if t == nil {
+		return nil
+	}
+	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
+	for each := range n.checkpointsByTemplate[name] {
+		if v := n.checkpoints[each].view; v != nil {
+			in.Checkpoints = append(in.Checkpoints, v)
+		}
+	}
+	if output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID}); output != nil {
+		in.Pods = output.Pods
+	}
+	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
+	v := in.view()
+	n.addPublished(t, v)
+	return v
+}
+
+// ChecksumRequest asks the caller to compute a checkpoint's content checksum. That checksum covers
+// the bytes of all files, which the inventory does not keep. The request holds the digests that
+// those bytes must match.
+type ChecksumRequest struct {
+	facts     *checkpoint.CheckpointSummary
+	artifacts []checkpoint.ArtifactVerdict
+	evidence  string
+}
+
+// ErrChanged is returned when the content that was read does not match the digests in a
+// ChecksumRequest.
+var ErrChanged = errors.New("the stored content changed while it was read")
+
+// Compute returns the content checksum of the configuration and the files. It calls load for one
+// file at a time. The error wraps ErrChanged if any content differs from the content that was
+// evaluated.
+func (r *ChecksumRequest) Compute(configuration []byte, load func(File) ([]byte, error)) (string, error) {
+	if checkpoint.FileChecksum(configuration) != r.facts.Configuration.FileChecksum() {
+		return "", fmt.Errorf("configuration: %w", ErrChanged)
+	}
+	stored := make(map[checkpoint.Descriptor]*checkpoint.ArtifactVerdict, len(r.artifacts))
+	for i := range r.artifacts {
+		stored[r.artifacts[i].Descriptor] = &r.artifacts[i]
+	}
+	return checkpoint.StreamContentChecksum(r.facts, configuration, func(d checkpoint.Descriptor) ([]byte, error) {
+		artifact := stored[d]
+		content, err := load(File{artifact.Kind, artifact.Object})
+		if err == nil && checkpoint.FileChecksum(content) != artifact.Checksum {
+			err = ErrChanged
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s %s: %w", artifact.Kind, artifact.Object, err)
+		}
+		return content, nil
+	})
+}
+
+// PendingChecksum returns the open ChecksumRequest of a checkpoint, or nil if there is none.
+func (n *Namespace) PendingChecksum(name string) *ChecksumRequest {
+	if r := n.checkpoints[name]; r != nil {
+		return r.pendingChecksum
+	}
+	return nil
+}
+
+// SetContentChecksum caches the result of request.Compute. The result is keyed by the evidence
+// digest of the content, so it remains valid even if objects changed in the meantime.
+func (n *Namespace) SetContentChecksum(name string, request *ChecksumRequest, checksum string) {
+	r := n.checkpoints[name]
+	if r == nil || r.UID != request.facts.UID {
+		return
+	}
+	if _, known := r.checksumOf(request.evidence); !known {
+		kept := r.checksums[max(0, len(r.checksums)+1-maxCachedChecksums):]
+		// Append to a copy. The backing array may be shared with the checkpoint's previous entry.
+		r.checksums = append(slices.Clip(kept), checksumEntry{request.evidence, checksum})
+	}
+	n.staleCheckpoints.Insert(name)
+}

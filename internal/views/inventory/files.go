@@ -1,0 +1,93 @@
+package inventory
+
+// File identifies an object that stores an auxiliary file.
+type File struct{ Kind, Name string }
+
+// file tracks a file object that exists, is referenced by a checkpoint, or both.
+type file struct {
+	// File holds the single copy of the name that all references share, to save memory.
+	File
+	// child is nil if the object has not been read.
+	child *storedFile
+	// fetched is true if the object came from a GET request, and not from a list or watch.
+	fetched bool
+	// referencedBy holds the names of the checkpoints that reference the file.
+	referencedBy []string
+}
+
+// referenced reports whether any checkpoint references the file. f may be nil.
+func (f *file) referenced() bool { return f != nil && len(f.referencedBy) > 0 }
+
+// listed reports whether the file came from a list or watch. f may be nil.
+func (f *file) listed() bool { return f != nil && f.child != nil && !f.fetched }
+
+func (n *Namespace) putChild(fact *storedFile, fetched bool) {
+	f := n.ensureFile(File{fact.Kind(), fact.Name})
+	fact.Name = f.Name
+	n.markPublishers(f.File, f.child, fact)
+	f.child, f.fetched = fact, fetched
+	for _, name := range f.referencedBy {
+		delete(n.checkpoints[name].missingFiles, f.File)
+	}
+	n.staleCheckpoints.Insert(f.referencedBy...)
+}
+
+// ensureFile returns the entry for key, and creates an empty one if necessary.
+func (n *Namespace) ensureFile(key File) *file {
+	f := n.files[key]
+	if f == nil {
+		f = &file{File: key}
+		n.files[key] = f
+	}
+	return f
+}
+
+// clearFile drops the data of a file. The entry itself remains while a checkpoint references it.
+func (n *Namespace) clearFile(f *file) {
+	n.markPublishers(f.File, f.child, nil)
+	f.child, f.fetched = nil, false
+	if !f.referenced() {
+		delete(n.files, f.File)
+	}
+}
+
+// removeChild records that a file object does not exist and marks the checkpoints that reference
+// it as stale.
+func (n *Namespace) removeChild(key File) {
+	f := n.files[key]
+	if f == nil {
+		return
+	}
+	for _, name := range f.referencedBy {
+		n.checkpoints[name].missingFiles[f.File] = true
+	}
+	n.staleCheckpoints.Insert(f.referencedBy...)
+	n.clearFile(f)
+}
+
+// IsReferenced reports whether a checkpoint references a file.
+func (n *Namespace) IsReferenced(key File) bool { return n.files[key].referenced() }
+
+// IsListed reports whether a file was added with Put.
+func (n *Namespace) IsListed(key File) bool { return n.files[key].listed() }
+
+// IsKnown reports whether a file was added with Put or PutFetched.
+func (n *Namespace) IsKnown(key File) bool { return n.files[key] != nil && n.files[key].child != nil }
+
+// PutFetched adds a referenced file that the caller fetched with a GET request. It does nothing if
+// the file is no longer referenced, or if it has since been added with Put, which takes
+// precedence.
+func (n *Namespace) PutFetched(o *Object) {
+	fact, ok := o.fact.(*storedFile)
+	if !ok {
+		return
+	}
+	f := n.files[File{o.Kind, o.Name}]
+	if !f.referenced() || f.listed() {
+		return
+	}
+	if known := f.child; known != nil && known.UID == fact.UID && known.ResourceVersion == fact.ResourceVersion {
+		return
+	}
+	n.putChild(fact, true)
+}

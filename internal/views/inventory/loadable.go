@@ -1,0 +1,89 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// verdictSummary is the part of a checkpoint's verdict that affects whether HAPTIC loads the
+// template's other checkpoints.
+type verdictSummary struct {
+	state checkpoint.State
+	// form is the format of the checkpoint's stored set ID, the digest of its auxiliary files.
+	// setIDs holds the set ID that these files have in each known format, and maps it to that
+	// format.
+	form         checkpoint.SetIDForm
+	setIDs       map[string]checkpoint.SetIDForm
+	acknowledged bool
+}
+
+// rejectedByHAPTIC reports whether every HAPTIC release rejects the checkpoint.
+func (p verdictSummary) rejectedByHAPTIC() bool {
+	return p.state == checkpoint.Damaged || p.state == checkpoint.Verified && !p.acknowledged
+}
+
+// loadInput holds the data that decides whether the running HAPTIC release would load a
+// checkpoint.
+//
+// The set ID is a digest of a checkpoint's auxiliary files, and its format differs between HAPTIC
+// releases. A release accepts only its own format, and aborts recovery if it rejects any promoted
+// checkpoint. An upgrade that changes the format therefore disables recovery until all promoted
+// checkpoints have been replaced.
+type loadInput struct {
+	// writtenByHoldfast is true if Holdfast wrote the checkpoint. Holdfast accepts every format.
+	writtenByHoldfast bool
+	// pointers summarizes each promoted checkpoint. The state is empty for a checkpoint that has
+	// not been evaluated yet.
+	pointers []verdictSummary
+	// setID is the set ID of the template's ordinary (non-checkpoint) HAProxyCfg. It reveals the
+	// format of the release that last wrote that object.
+	setID string
+	// setIDFromLeader is true if the HAProxyCfg that setID comes from was written after the
+	// current leader acquired the Lease.
+	setIDFromLeader bool
+}
+
+const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different outputs"
+
+func (in *loadInput) loadable(since time.Time) conditionState {
+	if in.writtenByHoldfast {
+		return conditionTrue(checkpoint.ReasonOwnController, "Holdfast wrote the checkpoint and accepts every set ID format", since)
+	}
+	var forms []checkpoint.SetIDForm
+	running := checkpoint.SetIDForm(0)
+	early := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
+	for _, p := range in.pointers {
+		if early && p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly) {
+			p.form = checkpoint.SevenListsEarly // the two formats are identical when there are no secret files
+		}
+		if p.rejectedByHAPTIC() {
+			return conditionFalse(checkpoint.ReasonPointerRefused, "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt", since)
+		}
+		// If set IDs were computed but form is zero, an unknown release wrote the checkpoint. That
+		// counts as a format of its own.
+		if len(p.setIDs) > 0 && !slices.Contains(forms, p.form) {
+			forms = append(forms, p.form)
+		}
+		running = cmp.Or(p.setIDs[in.setID], running)
+	}
+	switch {
+	case len(forms) > 1:
+		return conditionFalse(checkpoint.ReasonFormsDiffer, fmt.Sprintf("the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both"+resolutionHint,
+			forms[0].Releases(), forms[1].Releases()), since)
+	case running != 0 && len(forms) == 1 && forms[0] != 0 && forms[0] != running:
+		return conditionFalse(checkpoint.ReasonWrittenByAnotherRelease, fmt.Sprintf("the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it"+resolutionHint,
+			forms[0].Releases(), running.Releases()), since)
+	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }):
+		return conditionTrue(checkpoint.ReasonLoadable, fmt.Sprintf("the running HAPTIC uses the same set ID format (%s)", running.Releases()), since)
+	}
+	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"
+	if slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.state == checkpoint.Unknown }) {
+		message = "a promoted checkpoint could not be verified, and HAPTIC rejects all checkpoints if it rejects one"
+	}
+	return conditionUnknown(checkpoint.ReasonReleaseUnknown, message, since)
+}

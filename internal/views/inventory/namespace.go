@@ -1,0 +1,264 @@
+package inventory
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Namespace is the inventory of one Kubernetes namespace. Objects never reference other
+// namespaces. It is not safe for concurrent use.
+type Namespace struct {
+	name        string
+	absence     AbsenceFunc
+	templates   map[string]*Template
+	outputs     map[string]*Output
+	leases      map[string]*Lease
+	files       map[File]*file
+	checkpoints map[string]*checkpointEntry
+	// checkpointsByTemplate maps a template name to the names of its checkpoints.
+	checkpointsByTemplate map[string]sets.Set[string]
+	// publications maps a template name to the history of its ordinary output.
+	publications map[string]*publication
+	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
+	staleCheckpoints, staleTemplates sets.Set[string]
+}
+
+// AbsenceFunc explains why an object is not in the inventory. It returns Missing if the object
+// does not exist, or another Presence if that cannot be determined. referencedBy is the checkpoint
+// that references the object, or nil.
+type AbsenceFunc func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence
+
+// New returns an empty inventory for the named namespace.
+func New(name string, absence AbsenceFunc) *Namespace {
+	return &Namespace{
+		name:                  name,
+		absence:               absence,
+		templates:             map[string]*Template{},
+		outputs:               map[string]*Output{},
+		leases:                map[string]*Lease{},
+		files:                 map[File]*file{},
+		checkpoints:           map[string]*checkpointEntry{},
+		checkpointsByTemplate: map[string]sets.Set[string]{},
+		publications:          map[string]*publication{},
+		staleCheckpoints:      sets.Set[string]{},
+		staleTemplates:        sets.Set[string]{},
+	}
+}
+
+// maxCachedChecksums limits the content checksums cached per checkpoint. It leaves room for the
+// original content and a few modified versions.
+const maxCachedChecksums = 4
+
+// checkpointEntry is a stored checkpoint together with its evaluation state.
+type checkpointEntry struct {
+	*storedCheckpoint
+	// missingFiles are referenced files that are known not to exist.
+	missingFiles map[File]bool
+	// checksums caches the most recently computed content checksums, oldest first.
+	checksums []checksumEntry
+	// pendingChecksum is set while the content checksum needs to be computed.
+	pendingChecksum *ChecksumRequest
+	// summary is derived from the latest verdict.
+	summary verdictSummary
+	// view is the latest computed view.
+	view *views.RetainedCheckpoint
+}
+
+// checksumEntry caches the content checksum of an output. The key is the output's evidence digest
+// (see checkpoint.Evidence), which can be computed without reading the files again.
+type checksumEntry struct{ evidence, checksum string }
+
+// checksumOf returns the cached content checksum of the output whose checkpoint.Evidence digest is
+// evidence.
+func (r *checkpointEntry) checksumOf(evidence string) (checksum string, known bool) {
+	for _, c := range r.checksums {
+		if c.evidence == evidence {
+			return c.checksum, true
+		}
+	}
+	return "", false
+}
+
+// markTemplate marks a template's intent and all its checkpoints as stale.
+func (n *Namespace) markTemplate(name string) {
+	n.staleTemplates.Insert(name)
+	maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[name])
+}
+
+// MarkAll makes the next Update evaluate everything. Call it when the results of the AbsenceFunc
+// change, for example when a kind becomes readable.
+func (n *Namespace) MarkAll() {
+	n.staleTemplates.Insert(slices.Collect(maps.Keys(n.templates))...)
+	n.staleCheckpoints.Insert(slices.Collect(maps.Keys(n.checkpoints))...)
+}
+
+// Put adds or updates an object.
+func (n *Namespace) Put(o *Object) {
+	switch fact := o.fact.(type) {
+	case *Template:
+		n.templates[o.Name] = fact
+		n.markTemplate(o.Name)
+	case *Output:
+		n.removeCheckpoint(o.Name)
+		n.removeOutput(o.Name) // the previous version may belong to another template
+		n.outputs[o.Name] = fact
+		n.markTemplate(fact.owner.Name)
+	case *storedCheckpoint:
+		n.removeOutput(o.Name)
+		n.putCheckpoint(o.Name, fact)
+	case *storedFile:
+		n.putChild(fact, false)
+	case *Lease:
+		if before := n.leases[o.Name]; before != nil && reflect.DeepEqual(before, fact) {
+			return // the Lease was only renewed
+		}
+		n.leases[o.Name] = fact
+		n.markLease(o.Name)
+	}
+}
+
+// Remove removes an object that was deleted.
+func (n *Namespace) Remove(kind, name string) {
+	switch kind {
+	case v1alpha1.KindTemplateConfig:
+		n.markTemplate(name)
+		delete(n.templates, name)
+		delete(n.publications, name)
+	case v1alpha1.KindCfg:
+		n.removeCheckpoint(name)
+		n.removeOutput(name)
+	case KindLease:
+		n.markLease(name)
+		delete(n.leases, name)
+	default:
+		n.removeChild(File{kind, name})
+	}
+}
+
+// RemoveUnreadable removes an object that can no longer be read. Unlike Remove, it does not record
+// a file as missing, so the file is requested again once its kind is readable.
+func (n *Namespace) RemoveUnreadable(kind, name string) {
+	f := n.files[File{kind, name}]
+	if f == nil || f.child == nil {
+		n.Remove(kind, name)
+		return
+	}
+	n.staleCheckpoints.Insert(f.referencedBy...)
+	n.clearFile(f)
+}
+
+// Names returns the names of the objects of a kind that were added with Put, in no particular
+// order.
+func (n *Namespace) Names(kind string) []string {
+	switch kind {
+	case v1alpha1.KindTemplateConfig:
+		return slices.Collect(maps.Keys(n.templates))
+	case v1alpha1.KindCfg:
+		return slices.AppendSeq(slices.Collect(maps.Keys(n.outputs)), maps.Keys(n.checkpoints))
+	case KindLease:
+		return slices.Collect(maps.Keys(n.leases))
+	}
+	var found []string
+	for key, f := range n.files {
+		if key.Kind == kind && f.listed() {
+			found = append(found, key.Name)
+		}
+	}
+	return found
+}
+
+func (n *Namespace) removeOutput(name string) {
+	if before := n.outputs[name]; before != nil {
+		delete(n.outputs, name)
+		n.markTemplate(before.owner.Name)
+	}
+}
+
+func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
+	r := &checkpointEntry{storedCheckpoint: fact, missingFiles: map[File]bool{}}
+	before := n.checkpoints[name]
+	n.removeCheckpoint(name) // the previous version may belong to another template
+	if before != nil && before.UID == fact.UID {
+		// Cached checksums are keyed by content and stay valid. The set of missing files is reset
+		// if the references changed, because the files may have been created since.
+		r.checksums, r.view, r.summary = before.checksums, before.view, before.summary
+		if slices.Equal(before.references(), fact.references()) {
+			r.missingFiles = before.missingFiles
+		}
+	}
+	n.deduplicate(fact)
+	n.checkpoints[name] = r
+	for i, ref := range fact.references() {
+		f := n.ensureFile(File{ref.Kind, ref.Name})
+		fact.References.Lists[i].Name = f.Name
+		if !slices.Contains(f.referencedBy, name) {
+			f.referencedBy = append(f.referencedBy, name)
+		}
+	}
+	if n.checkpointsByTemplate[fact.templateName] == nil {
+		n.checkpointsByTemplate[fact.templateName] = sets.Set[string]{}
+	}
+	n.checkpointsByTemplate[fact.templateName].Insert(name)
+	n.staleCheckpoints.Insert(name)
+	n.staleTemplates.Insert(fact.templateName)
+}
+
+// deduplicate saves memory by sharing labels, owners and file descriptors with another checkpoint
+// of the same template when they are equal, which they usually are.
+func (n *Namespace) deduplicate(fact *storedCheckpoint) {
+	for name := range n.checkpointsByTemplate[fact.templateName] {
+		other := n.checkpoints[name]
+		if maps.Equal(other.labels, fact.labels) {
+			fact.labels = other.labels
+		}
+		if slices.Equal(other.Owners, fact.Owners) {
+			fact.Owners = other.Owners
+		}
+		if slices.Equal(other.Descriptors, fact.Descriptors) {
+			fact.Descriptors = other.Descriptors
+		}
+		return
+	}
+}
+
+// removeCheckpoint removes a checkpoint. It also removes fetched files that are no longer
+// referenced, because no watch event would ever remove them.
+func (n *Namespace) removeCheckpoint(name string) {
+	before := n.checkpoints[name]
+	if before == nil {
+		return
+	}
+	delete(n.checkpoints, name)
+	n.staleCheckpoints.Insert(name)
+	n.staleTemplates.Insert(before.templateName)
+	for _, ref := range before.references() {
+		f := n.files[File{ref.Kind, ref.Name}]
+		if f == nil {
+			continue // the file was referenced twice and is already removed
+		}
+		f.referencedBy = slices.DeleteFunc(f.referencedBy, func(by string) bool { return by == name })
+		if !f.referenced() && !f.listed() {
+			delete(n.files, f.File)
+		}
+	}
+	delete(n.checkpointsByTemplate[before.templateName], name)
+	if len(n.checkpointsByTemplate[before.templateName]) == 0 {
+		delete(n.checkpointsByTemplate, before.templateName)
+	}
+}
+
+// markLease marks the templates that use the named Lease as stale.
+func (n *Namespace) markLease(name string) {
+	for _, t := range n.templates {
+		if name == checkpoint.RetainedStateLeaseName(t.Name) || slices.Contains(t.ElectionNames(), name) {
+			n.markTemplate(t.Name)
+		}
+	}
+}

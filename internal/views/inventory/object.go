@@ -1,0 +1,258 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/util/intern"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// KindLease is the kind of a Lease. Package v1alpha1 defines the other stored kinds.
+const KindLease = "Lease"
+
+// Resource describes the API resource of a stored kind.
+type Resource struct {
+	Kind string
+	schema.GroupVersionResource
+	// Example is an empty object of the Go type that Read expects for this kind.
+	Example runtime.Object
+}
+
+// Resources lists the resources from which views are computed. Checkpoints come first. A caller
+// that lists the resources in order therefore sees every file that a listed checkpoint references,
+// because files are created before they are referenced.
+var Resources = []Resource{
+	{v1alpha1.KindCfg, v1alpha1.SchemeGroupVersion.WithResource("haproxycfgs"), &v1alpha1.HAProxyCfg{}},
+	{v1alpha1.KindTemplateConfig, v1alpha1.SchemeGroupVersion.WithResource("haproxytemplateconfigs"), &unstructured.Unstructured{}},
+	{v1alpha1.KindMapFile, v1alpha1.SchemeGroupVersion.WithResource("haproxymapfiles"), &v1alpha1.HAProxyMapFile{}},
+	{v1alpha1.KindGeneralFile, v1alpha1.SchemeGroupVersion.WithResource("haproxygeneralfiles"), &v1alpha1.HAProxyGeneralFile{}},
+	{v1alpha1.KindCRTListFile, v1alpha1.SchemeGroupVersion.WithResource("haproxycrtlistfiles"), &v1alpha1.HAProxyCRTListFile{}},
+	{v1alpha1.KindSecret, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{}},
+	{KindLease, coordinationv1.SchemeGroupVersion.WithResource("leases"), &coordinationv1.Lease{}},
+}
+
+// StoresFiles reports whether objects of this resource store auxiliary files.
+func (r *Resource) StoresFiles() bool {
+	_, stored := Child(r.Example)
+	return stored != nil
+}
+
+// AddSelectors restricts a list or watch request to relevant objects. An empty namespace means all
+// namespaces. It excludes unrelated Secrets, which are confidential, and node Leases, which change
+// constantly.
+func (r *Resource) AddSelectors(namespace string, opts metav1.ListOptions) metav1.ListOptions {
+	switch {
+	case r.Kind == v1alpha1.KindSecret:
+		opts.LabelSelector = v1alpha1.LabelType
+	case r.Kind == KindLease && namespace == "":
+		opts.FieldSelector = fields.OneTermNotEqualSelector("metadata.namespace", corev1.NamespaceNodeLease).String()
+	}
+	return opts
+}
+
+// Object holds the metadata and digests of a stored object, without its content.
+type Object struct {
+	Kind, Namespace, Name string
+	// Renewed is when a Lease was last renewed, and Duration is its lease duration. Both are zero
+	// for other kinds.
+	Renewed  time.Time
+	Duration time.Duration
+	// fact is the data extracted from the object: a *Template, *Output, *Lease, *storedCheckpoint
+	// or *storedFile.
+	fact any
+}
+
+// Expired returns a copy of the Lease that is marked as expired. The caller decides when a Lease
+// has expired, because this package has no clock. It panics if o is not a Lease.
+func (o *Object) Expired() *Object {
+	expired, lease := *o, *o.fact.(*Lease)
+	lease.Expired = o.Renewed.Add(o.Duration)
+	expired.fact = &lease
+	return &expired
+}
+
+// storedCheckpoint holds the data extracted from a checkpoint HAProxyCfg.
+type storedCheckpoint struct {
+	*checkpoint.CheckpointSummary
+	labels map[string]string
+	// templateName and templateUID identify the template that the checkpoint claims to belong to.
+	templateName, templateUID string
+	modified                  time.Time
+}
+
+// references returns the file references in the checkpoint's status, or nil if they have not been
+// written yet.
+func (f *storedCheckpoint) references() []checkpoint.Reference {
+	if f.References == nil {
+		return nil
+	}
+	return f.References.Lists
+}
+
+// storedFile holds the data extracted from an object that stores an auxiliary file.
+type storedFile struct {
+	checkpoint.ChildSummary
+	modified time.Time
+	// published is nil unless the object is labeled as the child of a single HAProxyCfg.
+	published *checkpoint.PublishedChild
+}
+
+// Read runs the checks that need only this object, and returns its metadata and digests. Templates
+// must be passed as *unstructured.Unstructured, because HAPTIC's templates may use different field
+// types than Holdfast's. Read returns an error for any type that is not in Resources.
+func Read(obj any) (*Object, error) {
+	switch o := obj.(type) {
+	case *unstructured.Unstructured:
+		return &Object{Kind: v1alpha1.KindTemplateConfig, Namespace: o.GetNamespace(), Name: o.GetName(), fact: readTemplate(o)}, nil
+	case *v1alpha1.HAProxyCfg:
+		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: readCfg(o)}, nil
+	case *coordinationv1.Lease:
+		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: readLease(o)}
+		if spec := &o.Spec; spec.RenewTime != nil && spec.LeaseDurationSeconds != nil {
+			read.Renewed, read.Duration = spec.RenewTime.Time, time.Duration(*spec.LeaseDurationSeconds)*time.Second
+		}
+		return read, nil
+	}
+	meta, stored := Child(obj)
+	if stored == nil {
+		return nil, fmt.Errorf("unsupported object type %T", obj)
+	}
+	summary := checkpoint.SummarizeChild(stored)
+	return &Object{
+		Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name,
+		fact: &storedFile{*summary, convert.ModifiedAt(meta, false), checkpoint.SummarizePublishedChild(stored, summary)},
+	}, nil
+}
+
+// Child converts an object that stores an auxiliary file. Both results are nil for any other
+// object.
+func Child(obj any) (meta *metav1.ObjectMeta, stored *checkpoint.StoredChild) {
+	switch o := obj.(type) {
+	case *v1alpha1.HAProxyMapFile:
+		return &o.ObjectMeta, convert.MapFile(o)
+	case *v1alpha1.HAProxyGeneralFile:
+		return &o.ObjectMeta, convert.GeneralFile(o)
+	case *v1alpha1.HAProxyCRTListFile:
+		return &o.ObjectMeta, convert.CRTListFile(o)
+	case *corev1.Secret:
+		return &o.ObjectMeta, convert.Secret(o)
+	}
+	return nil, nil
+}
+
+// readTemplate extracts the fields that views need. A field with an unexpected type is treated as
+// absent, which is also how the template's controller treats it.
+func readTemplate(o *unstructured.Unstructured) *Template {
+	election := []string{"spec", "controller", "leaderElection"}
+	enabled, stated, err := unstructured.NestedBool(o.Object, append(election, "enabled")...)
+	leaseName, _, _ := unstructured.NestedString(o.Object, append(election, "leaseName")...)
+	strict, _, _ := unstructured.NestedBool(o.Object, "spec", "recovery", "strict")
+	return &Template{
+		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
+		Created: o.GetCreationTimestamp().Time, Labels: o.GetLabels(),
+		Standalone: err == nil && stated && !enabled, ElectionName: leaseName, Strict: strict,
+		Elected: meta.FindStatusCondition(StoredConditions(o), v1alpha1.ConditionLeaderElected),
+	}
+}
+
+func readCfg(o *v1alpha1.HAProxyCfg) any {
+	if !convert.IsCheckpoint(o) {
+		pointers, pods := convert.PointersAndPods(o)
+		set := checkpoint.NewPublishedSet(convert.Checkpoint(o))
+		return &Output{
+			set: set, files: referencedFiles(set),
+			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
+			owner: convert.ControllerOwner(&o.ObjectMeta),
+			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
+		}
+	}
+	fact := &storedCheckpoint{
+		CheckpointSummary: checkpoint.SummarizeCheckpoint(convert.Checkpoint(o)),
+		labels:            o.Labels,
+		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
+	}
+	name, uid := convert.TemplateOf(o)
+	fact.templateName, fact.templateUID = intern.String(name), intern.String(uid)
+	return fact
+}
+
+// readLease extracts the fields that views need. The result does not change when the Lease is only
+// renewed.
+func readLease(o *coordinationv1.Lease) *Lease {
+	l := &Lease{Election: convert.ElectionLease(o), Retained: convert.RetainedLease(o)}
+	l.Acquired = ptr.Deref(o.Spec.AcquireTime, metav1.MicroTime{}).Time
+	if l.Retained.Owner.UID != "" { // skip leader-election Leases, whose last write is just a renewal
+		l.Recorded = convert.ModifiedAt(&o.ObjectMeta, true)
+	}
+	return l
+}
+
+// Template holds the fields of a HAProxyTemplateConfig that views need.
+type Template struct {
+	Namespace, Name, UID string
+	Created              time.Time
+	Labels               map[string]string
+	// Standalone is true if leader election is disabled, so there is no leader-election Lease.
+	Standalone bool
+	// ElectionName is the configured name of the leader-election Lease. It may be empty.
+	ElectionName string
+	// Strict is spec.recovery.strict. In strict mode, recovery ignores server deltas.
+	Strict bool
+	// Elected is the template's LeaderElected condition, or nil.
+	Elected *metav1.Condition
+}
+
+// Output holds the fields of a template's ordinary HAProxyCfg that views need. The ordinary
+// HAProxyCfg is the one that is not a checkpoint: it holds the current output, and its status
+// points to the promoted checkpoints.
+type Output struct {
+	// Pointers are the committed checkpoint pointers, newest first.
+	Pointers []checkpoint.Pointer
+	// Pods are the per-pod status entries.
+	Pods []checkpoint.PodEntry
+	// Terminating is true if the object, and with it the pointers, is being deleted.
+	Terminating bool
+	owner       checkpoint.Owner
+	// setID identifies the object's auxiliary files, and written is when the object was last
+	// written.
+	setID   string
+	written time.Time
+	// set is the committed set, or nil. files holds the objects that it references.
+	set   *checkpoint.PublishedSet
+	files sets.Set[File]
+}
+
+// PointerTo returns the pointer to the named checkpoint. If several pointers have that name, it
+// prefers the one whose UID and checksum match, as recovery does. It returns nil if there is no
+// such pointer or o is nil.
+func (o *Output) PointerTo(name, uid, checksum string) *checkpoint.Pointer {
+	if o == nil {
+		return nil
+	}
+	i := slices.Index(o.Pointers, checkpoint.Pointer{Name: name, UID: uid, Checksum: checksum})
+	if i < 0 {
+		i = slices.IndexFunc(o.Pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &o.Pointers[i]
+}
+
+// latest returns the latest of the given times.
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

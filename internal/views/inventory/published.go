@@ -1,0 +1,166 @@
+package inventory
+
+import (
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// publication is what the inventory remembers about the ordinary output of one template. ADR-0031
+// requires this history. It affects only status.published and the Published condition.
+type publication struct {
+	templateUID string
+	// complete is the last set that passed verification, or nil.
+	complete *views.PublishedSet
+	// awaited is a referenced file whose watch event may still arrive. overdue is such a file for
+	// which the caller has stopped waiting. At most one of them is set.
+	awaited, overdue File
+}
+
+// referencedFiles returns the files of a committed set, which may be nil.
+func referencedFiles(set *checkpoint.PublishedSet) sets.Set[File] {
+	if set == nil {
+		return nil
+	}
+	files := make(sets.Set[File], len(set.Lists))
+	for _, ref := range set.Lists {
+		files.Insert(File{ref.Kind, ref.Name})
+	}
+	return files
+}
+
+// markPublishers marks the intents whose ordinary output references a file that changed. before or
+// after is nil if the file did not or does not exist. Changes of the pod entries in a file's status
+// are frequent, and mark nothing.
+func (n *Namespace) markPublishers(key File, before, after *storedFile) {
+	if before != nil && after != nil && before.modified.Equal(after.modified) && *before.asPublished() == *after.asPublished() {
+		return
+	}
+	for _, output := range n.outputs {
+		if output.files.Has(key) {
+			n.staleTemplates.Insert(output.owner.Name)
+		}
+	}
+}
+
+// asPublished returns the file's properties as a child of an ordinary output. It never returns
+// nil.
+func (f *storedFile) asPublished() *checkpoint.PublishedChild {
+	if f.published == nil {
+		return &checkpoint.PublishedChild{}
+	}
+	return f.published
+}
+
+// addPublished verifies the committed set of the template's ordinary output, and adds
+// status.published and the Published condition to the template's view.
+func (n *Namespace) addPublished(t *Template, v *views.DeploymentIntent) {
+	p := n.publications[t.Name]
+	if p == nil || p.templateUID != t.UID {
+		p = &publication{templateUID: t.UID}
+		n.publications[t.Name] = p
+	}
+	children := &publishedChildren{inventory: n, wasOverdue: p.overdue, modified: t.Created}
+	state := n.verifyPublished(t, p, children)
+	p.awaited, p.overdue = children.awaited, children.overdue
+	if p.overdue != (File{}) {
+		p.awaited = File{}
+	}
+	v.Status.Published = p.complete
+	v.Status.Conditions = append(v.Status.Conditions, state.condition(views.ConditionPublished))
+}
+
+// verifyPublished computes the Published condition. It updates p.complete if the set is complete.
+func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) conditionState {
+	name := checkpoint.OrdinaryName(t.Name)
+	output, presence := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	// Having no set is normal until the first publication is committed.
+	switch {
+	case output == nil && presence != checkpoint.Missing:
+		return unknownFromPresence(presence, "HAProxyCfg/"+name, t.Created)
+	case output == nil && p.complete == nil:
+		return conditionUnknown(checkpoint.ReasonOrdinaryOutputMissing, "the template has no ordinary HAProxyCfg", t.Created)
+	case output == nil:
+		return conditionFalse(checkpoint.ReasonOrdinaryOutputMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
+	case output.set == nil && p.complete == nil:
+		return conditionUnknown(checkpoint.ReasonUncommitted, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name), t.Created)
+	case output.set == nil:
+		return conditionFalse(checkpoint.ReasonReferencesMissing, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name), output.written)
+	}
+	found := output.set.Verify(p.acceptedFormat(), children)
+	switch found.State {
+	case checkpoint.Damaged:
+		return conditionFalse(found.Reason, found.Message, children.modified)
+	case checkpoint.Unknown:
+		return conditionUnknown(found.Reason, found.Message, children.modified)
+	}
+	p.complete = &views.PublishedSet{
+		Name: name, SetID: output.set.SetID, Format: checkpoint.FormatOf(output.set.SetID).String(), Files: int32(len(output.set.Lists)),
+	}
+	return conditionTrue(checkpoint.ReasonVerified, "all files of the ordinary HAProxyCfg match its committed references", children.modified)
+}
+
+// acceptedFormat returns the newest format that was accepted. It is that of the last complete set,
+// because older formats are rejected.
+func (p *publication) acceptedFormat() checkpoint.SetFormat {
+	return checkpoint.FormatOf(ptr.Deref(p.complete, views.PublishedSet{}).SetID)
+}
+
+// publishedChildren is the checkpoint.ChildReader for one verification. It uses only objects from
+// lists and watches, and never requests a live read.
+type publishedChildren struct {
+	inventory  *Namespace
+	wasOverdue File
+
+	// modified is the time of the last write to any file that was looked up.
+	modified time.Time
+	// awaited is the first file that is Pending. overdue is wasOverdue if that is still Pending.
+	awaited, overdue File
+}
+
+// Child implements checkpoint.ChildReader.
+func (c *publishedChildren) Child(kind, name string) *checkpoint.PublishedChild {
+	f := c.inventory.files[File{kind, name}]
+	if !f.listed() {
+		return nil
+	}
+	c.modified = latest(c.modified, f.child.modified)
+	return f.child.asPublished()
+}
+
+// Absence implements checkpoint.ChildReader.
+func (c *publishedChildren) Absence(kind, name string) checkpoint.Presence {
+	presence := c.inventory.absence(kind, name, nil)
+	switch key := (File{kind, name}); {
+	case presence != checkpoint.Pending:
+	case key == c.wasOverdue:
+		c.overdue = key
+		return checkpoint.Missing
+	case c.awaited == File{}:
+		c.awaited = key
+	}
+	return presence
+}
+
+// AwaitedFile returns a file of the template's ordinary output for which a watch event may still
+// arrive. The Published condition is not True while there is one. The caller decides how long to
+// wait, because this package has no clock, and then calls StopWaiting.
+func (n *Namespace) AwaitedFile(template string) (file File, found bool) {
+	if p := n.publications[template]; p != nil {
+		file = p.awaited
+	}
+	return file, file != File{}
+}
+
+// StopWaiting makes the next Update report the file that AwaitedFile returns as missing.
+func (n *Namespace) StopWaiting(template string) {
+	if file, found := n.AwaitedFile(template); found {
+		n.publications[template].overdue = file
+		n.staleTemplates.Insert(template)
+	}
+}

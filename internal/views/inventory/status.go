@@ -1,0 +1,101 @@
+package inventory
+
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// checkpointState summarizes the conditions of a RetainedCheckpoint.
+func checkpointState(conditions []metav1.Condition) (state views.CheckpointState, reason string) {
+	verified, recoverable := FindCondition(conditions, views.ConditionVerified), FindCondition(conditions, views.ConditionRecoverable)
+	acknowledged := FindCondition(conditions, views.ConditionAcknowledged)
+	superseded := FindCondition(conditions, views.ConditionIntended).Reason == string(checkpoint.ReasonIntentNamesAnotherOutput)
+	switch {
+	case verified.Status == metav1.ConditionFalse:
+		return views.CheckpointDamaged, verified.Reason
+	case recoverable.Status == metav1.ConditionTrue:
+		return views.CheckpointRecoverable, ""
+	case acknowledged.Status == metav1.ConditionFalse && meta.IsStatusConditionTrue(conditions, views.ConditionPromoted):
+		// The receipt is written before the pointer, so it was lost. Superseded would hide that.
+		return views.CheckpointUnrecoverable, acknowledged.Reason
+	case superseded && verified.Status == metav1.ConditionTrue:
+		return views.CheckpointSuperseded, ""
+	case superseded:
+		return views.CheckpointUnknown, verified.Reason
+	case recoverable.Status == metav1.ConditionFalse:
+		return views.CheckpointUnrecoverable, recoverable.Reason
+	}
+	return views.CheckpointUnknown, recoverable.Reason
+}
+
+// intentState summarizes the conditions of a DeploymentIntent.
+func intentState(conditions []metav1.Condition) (state views.IntentState, reason string) {
+	recoverable := FindCondition(conditions, views.ConditionRecoverable)
+	switch {
+	case recoverable.Status == metav1.ConditionFalse:
+		return views.IntentUnrecoverable, recoverable.Reason
+	case meta.IsStatusConditionTrue(conditions, views.ConditionActive):
+		return views.IntentRecovering, ""
+	case recoverable.Status == metav1.ConditionTrue:
+		return views.IntentRecoverable, ""
+	}
+	return views.IntentUnknown, recoverable.Reason
+}
+
+// CheckpointFields returns the values that field selectors can match in a RetainedCheckpoint.
+func CheckpointFields(v *views.RetainedCheckpoint) fields.Set {
+	return fields.Set{
+		views.FieldState:        string(v.Status.State),
+		views.FieldStoredName:   v.Status.StoredName,
+		views.FieldTemplateName: v.Status.Template.Name,
+		views.FieldChecksum:     v.Status.Checksum,
+		views.FieldVerified:     statusOf(v.Status.Conditions, views.ConditionVerified),
+		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
+	}
+}
+
+// IntentFields returns the values that field selectors can match in a DeploymentIntent.
+func IntentFields(v *views.DeploymentIntent) fields.Set {
+	return fields.Set{
+		views.FieldState:        string(v.Status.State),
+		views.FieldTemplateName: v.Status.Template.Name,
+		views.FieldChecksum:     ptr.Deref(v.Status.Intent, views.Intent{}).Checksum,
+		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
+	}
+}
+
+func statusOf(conditions []metav1.Condition, conditionType string) string {
+	return string(FindCondition(conditions, conditionType).Status)
+}
+
+// FindCondition returns the condition of the given type, or the zero value if there is none.
+func FindCondition(conditions []metav1.Condition, conditionType string) metav1.Condition {
+	return ptr.Deref(meta.FindStatusCondition(conditions, conditionType), metav1.Condition{})
+}
+
+// StateOf returns the state of a checkpoint's verdict, derived from its Verified condition.
+func StateOf(v *views.RetainedCheckpoint) checkpoint.State {
+	switch FindCondition(v.Status.Conditions, views.ConditionVerified).Status {
+	case metav1.ConditionTrue:
+		return checkpoint.Verified
+	case metav1.ConditionFalse:
+		return checkpoint.Damaged
+	}
+	return checkpoint.Unknown
+}
+
+// CountUnverified returns the number of files in a checkpoint that are damaged or could not be
+// verified.
+func CountUnverified(v *views.RetainedCheckpoint) (count int) {
+	for i := range v.Status.StoredFiles {
+		if v.Status.StoredFiles[i].Verdict != string(checkpoint.Verified) {
+			count++
+		}
+	}
+	return count
+}

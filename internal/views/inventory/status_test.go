@@ -1,0 +1,98 @@
+package inventory
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+func TestViews_State(t *testing.T) {
+	type change = func(in *checkpointInput)
+	var (
+		damaged = func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+		}
+		forbidden = func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonNotPermitted
+		}
+		superseded = func(in *checkpointInput) { in.Intent.Intent.Checksum = "newer" }
+		noReceipt  = func(in *checkpointInput) { in.Verdict.Acknowledged = false }
+		unpromoted = func(in *checkpointInput) { in.Output.Pointers = nil }
+		expired    = func(in *checkpointInput) { in.Leases.Expired = recorded }
+		recovering = func(in *checkpointInput) { in.Intent.Intent.Active = &fencing.ActiveRecovery{} }
+	)
+	tests := []struct {
+		name               string
+		changes            []change
+		checkpoint, intent string
+	}{
+		{"healthy", nil, "Recoverable", "Recoverable"},
+		{"recovering", []change{recovering}, "Recoverable", "Recovering"},
+		{"damaged", []change{damaged}, "Damaged ChecksumMismatch", "Unrecoverable NotVerified"},
+		{"damaged during a recovery", []change{damaged, recovering}, "Damaged ChecksumMismatch", "Unrecoverable NotVerified"},
+		{"not readable", []change{forbidden}, "Unknown NotPermitted", "Unknown NotPermitted"},
+		{"not promoted", []change{unpromoted}, "Unrecoverable NotPromoted", "Unrecoverable NotPromoted"},
+		{"no leader", []change{expired}, "Unrecoverable NoLeader", "Unrecoverable NoLeader"},
+		{"superseded", []change{superseded}, "Superseded", "Unrecoverable NotCheckpointed"},
+		{"superseded and awaiting deletion", []change{superseded, unpromoted}, "Superseded", "Unrecoverable NotCheckpointed"},
+		{"superseded and damaged", []change{superseded, damaged}, "Damaged ChecksumMismatch", "Unrecoverable NotCheckpointed"},
+		{"superseded and not readable", []change{superseded, forbidden}, "Unknown NotPermitted", "Unrecoverable NotCheckpointed"},
+		{"superseded without a receipt", []change{superseded, noReceipt}, "Unrecoverable ReceiptMissing", "Unrecoverable NotCheckpointed"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := validInput()
+			for _, change := range tc.changes {
+				change(in)
+			}
+			v := in.view()
+			intent := (&intentInput{leadership: in.leadership, Checkpoints: []*views.RetainedCheckpoint{v}}).view()
+			if got := strings.TrimSpace(CheckpointFields(v)[views.FieldState] + " " + v.Status.Reason); got != tc.checkpoint {
+				t.Errorf("checkpoint is %s, want %s", got, tc.checkpoint)
+			}
+			if got := strings.TrimSpace(IntentFields(intent)[views.FieldState] + " " + intent.Status.Reason); got != tc.intent {
+				t.Errorf("intent is %s, want %s", got, tc.intent)
+			}
+		})
+	}
+}
+
+func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
+	const noLeader = "Unknown NoLeader, Unknown NoLeader, False NoLeader, "
+	tests := []struct {
+		name   string
+		change func(in *leadership)
+		// want holds the conditions Rehearsed, Active and Fenced, and the state.
+		want string
+	}{
+		{"current", func(*leadership) {}, "True Recoverable, False NotActive, True LeaderRecorded, Recoverable"},
+		{"an earlier output was rehearsed", func(in *leadership) { in.Leases.Retained.Rehearsal.Checksum = "earlier" },
+			"Unknown NotRehearsed, False NotActive, True LeaderRecorded, Recoverable"},
+		{"an earlier leader rehearsed", func(in *leadership) { in.Leases.Retained.Rehearsal.Epoch-- },
+			"Unknown NotRehearsed, False NotActive, True LeaderRecorded, Recoverable"},
+		{"a failure outlasts its output", func(in *leadership) {
+			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "QuotaExceeded", Checksum: "earlier"}
+		}, "False QuotaExceeded, False NotActive, True LeaderRecorded, Unrecoverable"},
+		{"the Lease expired", func(in *leadership) { in.Leases.Expired = recorded }, noLeader + "Unrecoverable"},
+		{"the Lease expired during a recovery", func(in *leadership) {
+			in.Leases.Expired, in.Intent.Intent.Active = recorded, &fencing.ActiveRecovery{}
+		}, noLeader + "Unrecoverable"},
+		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, noLeader + "Recoverable"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := validInput()
+			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Checksum: checksum, Epoch: 7}
+			tc.change(&in.leadership)
+			v := (&intentInput{leadership: in.leadership, Checkpoints: []*views.RetainedCheckpoint{in.view()}}).view()
+			c := conditionsOf(v.Status.Conditions)
+			if got := fmt.Sprintf("%s, %s, %s, %s", c["Rehearsed"], c["Active"], c["Fenced"], v.Status.State); got != tc.want {
+				t.Errorf("got %s, want %s", got, tc.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,369 @@
+package inventory
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+var (
+	created  = time.Date(2026, 3, 1, 10, 0, 0, 0, time.UTC)
+	modified = created.Add(time.Minute)
+	recorded = created.Add(2 * time.Minute)
+)
+
+const (
+	planID      = "fedcba9876543210"
+	checksum    = "0123456789abcdef"
+	templateUID = "t1"
+)
+
+// validInput returns the input for a recoverable checkpoint.
+func validInput() *checkpointInput {
+	return &checkpointInput{
+		storedCheckpoint: &storedCheckpoint{
+			CheckpointSummary: &checkpoint.CheckpointSummary{Meta: checkpoint.Meta{Namespace: "edge", Name: "c1", UID: "u1", Created: created}, References: &checkpoint.References{}},
+			labels:            map[string]string{"l": "v"}, templateName: "web", templateUID: templateUID,
+		},
+		Modified: modified,
+		Verdict: checkpoint.Verdict{
+			State: checkpoint.Verified, Reason: checkpoint.ReasonVerified,
+			Checksum: checksum, PlanID: planID, Acknowledged: true,
+			Receipt: &checkpoint.PodEntry{PodName: "p1", PodUID: "pu", PodRuntimeID: "r", Mode: "reload"},
+		},
+		leadership: validLeadership(),
+		Output:     &Output{Pointers: []checkpoint.Pointer{{Name: "c0"}, {Name: "c1", UID: "u1", Checksum: checksum}}},
+		Load:       loadInput{writtenByHoldfast: true},
+	}
+}
+
+func validLeadership() leadership {
+	return leadership{
+		Template: &Template{Namespace: "edge", Name: "web", UID: templateUID, Created: created},
+		Leases:   validLeases(),
+		Intent:   fencing.EffectiveIntent{Source: fencing.SourceRetained, Intent: validIntent()},
+	}
+}
+
+func validIntent() fencing.Intent {
+	return fencing.Intent{UID: templateUID, Epoch: 7, Claim: "CLAIM", PlanID: planID, Checksum: checksum, Holder: "h1"}
+}
+
+func validLeases() Leases {
+	return Leases{
+		ElectionName: "web-leader", RetainedName: "web-retained-state",
+		Lease: Lease{
+			Recorded: recorded, Acquired: created,
+			Election: fencing.ElectionLease{Exists: true, Holder: "h1", Epoch: 7, EpochPresent: true, Template: fencing.TemplateRef{UID: templateUID}},
+		},
+	}
+}
+
+// conditionsOf maps each condition type to its status and reason.
+func conditionsOf(conditions []metav1.Condition) map[string]string {
+	got := map[string]string{}
+	for _, c := range conditions {
+		got[c.Type] = fmt.Sprintf("%s %s", c.Status, c.Reason)
+	}
+	return got
+}
+
+func withOverrides(base map[string]string, changes map[string]string) map[string]string {
+	merged := maps.Clone(base)
+	maps.Copy(merged, changes)
+	return merged
+}
+
+func TestCheckpointView_Conditions(t *testing.T) {
+	base := map[string]string{
+		"Verified": "True Verified", "Promoted": "True Promoted", "Acknowledged": "True ReceiptStored",
+		"Intended": "True Intended", "Loadable": "True OwnController", "Recoverable": "True Recoverable",
+	}
+	tests := []struct {
+		name   string
+		change func(in *checkpointInput)
+		want   map[string]string
+	}{
+		{"valid", func(*checkpointInput) {}, nil},
+		{"damaged", func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+		}, map[string]string{"Verified": "False ChecksumMismatch", "Recoverable": "False NotVerified"}},
+		{"verification in progress", func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
+		}, map[string]string{"Verified": "Unknown Verifying", "Recoverable": "Unknown Verifying"}},
+		{"False takes precedence over Unknown", func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
+			in.Verdict.Acknowledged, in.Verdict.Receipt = false, nil
+		}, map[string]string{"Verified": "Unknown Verifying", "Acknowledged": "False ReceiptMissing", "Recoverable": "False NotAcknowledged"}},
+		{"not promoted", func(in *checkpointInput) { in.Output.Pointers = nil },
+			map[string]string{"Promoted": "False Unpromoted", "Recoverable": "False NotPromoted"}},
+		{"no ordinary HAProxyCfg", func(in *checkpointInput) { in.Output = nil },
+			map[string]string{"Promoted": "False OrdinaryOutputMissing", "Recoverable": "False NotPromoted"}},
+		{"rehearsal failed", func(in *checkpointInput) {
+			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating"}
+		}, map[string]string{"Recoverable": "False PodViolating"}},
+		{"no template", func(in *checkpointInput) { in.Template = nil },
+			map[string]string{"Recoverable": "False TemplateMissing"}},
+		{"terminating", func(in *checkpointInput) { in.Meta.Terminating = true },
+			map[string]string{"Recoverable": "False Terminating"}},
+		{"ordinary HAProxyCfg terminating", func(in *checkpointInput) { in.Output.Terminating = true },
+			map[string]string{"Recoverable": "False Terminating"}},
+		{"payload unreadable", func(in *checkpointInput) {
+			in.Verdict.State, in.Verdict.Reason, in.Verdict.PlanID = checkpoint.Damaged, checkpoint.ReasonPayloadUnreadable, ""
+			in.Verdict.Acknowledged, in.Verdict.Receipt = false, nil
+		}, map[string]string{
+			"Verified": "False PayloadUnreadable", "Acknowledged": "Unknown PlanUnreadable",
+			"Intended": "Unknown PlanUnreadable", "Recoverable": "False NotVerified",
+		}},
+		{"intent changed", func(in *checkpointInput) { in.Intent.Intent.Checksum = "another" },
+			map[string]string{"Intended": "False IntentNamesAnotherOutput", "Recoverable": "False NotIntended"}},
+		{"no intent", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{} },
+			map[string]string{"Intended": "False NoIntent", "Recoverable": "False NotIntended"}},
+		{"intent unreadable", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} },
+			map[string]string{"Intended": "Unknown IntentUnreadable", "Recoverable": "Unknown IntentUnreadable"}},
+		{"no permission to read Leases", func(in *checkpointInput) { in.Leases.Absence = checkpoint.Forbidden },
+			map[string]string{"Intended": "Unknown NotPermitted", "Recoverable": "Unknown NotPermitted"}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := validInput()
+			tc.change(in)
+			if diff := cmp.Diff(withOverrides(base, tc.want), conditionsOf(in.view().Status.Conditions)); diff != "" {
+				t.Errorf("conditions (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestCheckpointView_Position(t *testing.T) {
+	in := validInput()
+	for i, want := range []views.Position{views.PositionNewest, views.PositionPredecessor, views.PositionRetained, views.PositionRetained} {
+		in.Output.Pointers = make([]checkpoint.Pointer, 4)
+		in.Output.Pointers[i].Name = "c1"
+		if got := in.view().Status.Position; got != want {
+			t.Errorf("position at pointer %d = %s, want %s", i, got, want)
+		}
+	}
+}
+
+func transitions(conditions []metav1.Condition) map[string]time.Time {
+	times := map[string]time.Time{}
+	for _, c := range conditions {
+		times[c.Type] = c.LastTransitionTime.Time
+	}
+	return times
+}
+
+// Repairing a file or recording the result of a recovery dry run must not reset the transition
+// times of unrelated conditions.
+func TestViews_UnchangedConditionsKeepTransitionTimes(t *testing.T) {
+	in := validInput()
+	in.Intent.Intent.History = fencing.History{{PlanID: planID, Checksum: checksum, First: created, Last: modified}}
+	intents := validIntentInput()
+	intents.Intent, intents.Checkpoints = in.Intent, []*views.RetainedCheckpoint{in.view()}
+	wantCheckpoint, wantIntent := transitions(in.view().Status.Conditions), transitions(intents.view().Status.Conditions)
+
+	repaired, rehearsed := recorded.Add(time.Hour), recorded.Add(2*time.Hour)
+	in.Modified, in.Leases.Recorded, intents.Leases.Recorded = repaired, rehearsed, rehearsed
+	intents.Checkpoints = []*views.RetainedCheckpoint{in.view()}
+	wantCheckpoint["Verified"], wantCheckpoint["Recoverable"], wantIntent["Recoverable"] = repaired, repaired, repaired
+	wantIntent["Rehearsed"] = rehearsed // without a rehearsal, the condition uses the Lease's write time
+	if diff := cmp.Diff(wantCheckpoint, transitions(in.view().Status.Conditions)); diff != "" {
+		t.Errorf("times of the checkpoint after a repair (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(wantIntent, transitions(intents.view().Status.Conditions)); diff != "" {
+		t.Errorf("times of the intent after a repair (-want +got):\n%s", diff)
+	}
+}
+
+func TestCheckpointView_DerivesUIDAndTimesFromStoredObjects(t *testing.T) {
+	in := validInput()
+	v := in.view()
+	if v.UID == "u1" || v.UID != in.view().UID || len(v.UID) != 36 || v.UID[14] != '5' {
+		t.Errorf("UID = %s, want a stable UUIDv5 of the stored one", v.UID)
+	}
+	if !v.CreationTimestamp.Time.Equal(created) || v.ManagedFields != nil || v.Annotations != nil {
+		t.Errorf("metadata = %+v", v.ObjectMeta)
+	}
+	want := map[string]time.Time{"Verified": modified, "Promoted": created, "Acknowledged": created, "Intended": recorded, "Loadable": created, "Recoverable": recorded}
+	if diff := cmp.Diff(want, transitions(v.Status.Conditions)); diff != "" {
+		t.Errorf("transition times (-want +got):\n%s", diff)
+	}
+}
+
+func TestCheckpointView_PodsAreFilteredAndSorted(t *testing.T) {
+	in := validInput()
+	in.Output.Pods = []checkpoint.PodEntry{
+		{PodName: "b", PodUID: "2", Checksum: checksum, RunningPlanID: planID},
+		{PodName: "c", Checksum: "another"},
+		{PodName: "a", PodUID: "1", Checksum: checksum},
+	}
+	want := []views.PodReport{{Name: "a", UID: "1"}, {Name: "b", UID: "2", RunningPlanID: planID}}
+	if diff := cmp.Diff(want, in.view().Status.Pods); diff != "" {
+		t.Errorf("pods (-want +got):\n%s", diff)
+	}
+}
+
+func TestCheckpointView_MessageNamesFileAndCountsFindings(t *testing.T) {
+	in := validInput()
+	finding := checkpoint.Finding{State: checkpoint.Damaged, Reason: checkpoint.ReasonChecksumMismatch, Message: "HAProxyMapFile/x: checksum differs"}
+	in.Verdict.State, in.Verdict.Reason, in.Verdict.Message = finding.State, finding.Reason, finding.Message
+	in.Verdict.Findings = []checkpoint.Finding{finding, {State: checkpoint.Note}, finding, finding}
+	in.Verdict.Artifacts = []checkpoint.ArtifactVerdict{{
+		Descriptor: checkpoint.Descriptor{Family: checkpoint.Map, Path: "maps/hosts.map"},
+		State:      finding.State, Reason: finding.Reason, Message: finding.Message,
+	}}
+	verified := meta.FindStatusCondition(in.view().Status.Conditions, views.ConditionVerified)
+	if want := "file maps/hosts.map: HAProxyMapFile/x: checksum differs (and 2 more findings)"; verified.Message != want {
+		t.Errorf("message = %q, want %q", verified.Message, want)
+	}
+}
+
+func validIntentInput() *intentInput {
+	return &intentInput{leadership: validLeadership(), Checkpoints: []*views.RetainedCheckpoint{validInput().view()}}
+}
+
+func TestIntentView_Conditions(t *testing.T) {
+	base := map[string]string{
+		"Readable": "True IntentRead", "Fenced": "True LeaderRecorded", "Checkpointed": "True CheckpointStored",
+		"Loadable": "True OwnController", "Rehearsed": "Unknown NotRehearsed", "Recoverable": "True Recoverable", "Active": "False NotActive",
+	}
+	tests := []struct {
+		name   string
+		change func(in *intentInput)
+		want   map[string]string
+	}{
+		{"valid", func(*intentInput) {}, nil},
+		{"recovery active", func(in *intentInput) {
+			in.Intent.Intent.Active = &fencing.ActiveRecovery{Checksum: checksum, Since: recorded}
+		}, map[string]string{"Active": "True Recovering"}},
+		{"managed by another controller", func(in *intentInput) { in.Leases.Election.Template = fencing.TemplateRef{} },
+			map[string]string{"Active": "Unknown NotRecorded"}},
+		{"nothing was ever deployed", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{} }, map[string]string{
+			"Readable": "True NoIntent", "Fenced": "Unknown NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed",
+		}},
+		{"claimed, but nothing deployed yet", func(in *intentInput) { in.Intent.Intent.PlanID, in.Intent.Intent.Checksum = "", "" },
+			map[string]string{"Readable": "True NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed"}},
+		{"unreadable", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} }, map[string]string{
+			"Readable": "False IntentUnreadable", "Fenced": "Unknown NoIntent", "Checkpointed": "Unknown IntentUnreadable", "Recoverable": "Unknown IntentUnreadable",
+		}},
+		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"Readable": "True LeasesDisagree"}},
+		{"the other Lease is unreadable", func(in *intentInput) { in.Intent.Problem = errors.New("broken") },
+			map[string]string{"Readable": "True OtherLeaseUnreadable"}},
+		{"another leader took over", func(in *intentInput) { in.Leases.Election.Epoch, in.Leases.Election.Holder = 8, "h2" },
+			map[string]string{"Fenced": "False OtherLeader"}},
+		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, map[string]string{"Fenced": "False NoLeader", "Active": "Unknown NoLeader"}},
+		{"the epoch is unreadable", func(in *intentInput) { in.Leases.Election.EpochErr = errors.New("broken") },
+			map[string]string{"Fenced": "Unknown EpochUnreadable"}},
+		{"a record without a holder", func(in *intentInput) { in.Intent.Intent.Holder = "" }, nil},
+		{"standalone", func(in *intentInput) { in.Template.Standalone, in.Leases.Election = true, fencing.ElectionLease{} },
+			map[string]string{"Fenced": "True Standalone"}},
+		{"the checkpoint is missing", func(in *intentInput) { in.Checkpoints = nil },
+			map[string]string{"Loadable": "Unknown CheckpointMissing", "Checkpointed": "False CheckpointMissing", "Recoverable": "False NotCheckpointed"}},
+		{"the checkpoint is damaged", func(in *intentInput) {
+			damaged := validInput()
+			damaged.Verdict.State, damaged.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+			in.Checkpoints = []*views.RetainedCheckpoint{damaged.view()}
+		}, map[string]string{"Recoverable": "False NotVerified"}},
+		{"the checkpoint's plan cannot be read", func(in *intentInput) { in.Checkpoints[0].Status.PlanID = "" },
+			map[string]string{"Checkpointed": "Unknown PlanUnreadable", "Recoverable": "Unknown PlanUnreadable"}},
+		{"rehearsal failed", func(in *intentInput) {
+			refused := validInput()
+			refused.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating", Message: "pod p1", Since: recorded}
+			in.Leases, in.Checkpoints = refused.Leases, []*views.RetainedCheckpoint{refused.view()}
+		}, map[string]string{"Rehearsed": "False PodViolating", "Recoverable": "False PodViolating"}},
+		{"rehearsal failed and the plan cannot be read", func(in *intentInput) {
+			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "IntentOutranCheckpoint", Since: recorded}
+			in.Checkpoints[0].Status.PlanID = ""
+		}, map[string]string{
+			"Checkpointed": "Unknown PlanUnreadable", "Rehearsed": "False IntentOutranCheckpoint", "Recoverable": "False IntentOutranCheckpoint",
+		}},
+		{"no permission to read Leases", func(in *intentInput) { in.Leases.Absence, in.Intent = checkpoint.Forbidden, fencing.EffectiveIntent{} }, map[string]string{
+			"Rehearsed": "Unknown NotPermitted",
+			"Readable":  "Unknown NotPermitted", "Fenced": "Unknown NotPermitted", "Checkpointed": "Unknown NotPermitted",
+			"Recoverable": "Unknown NotPermitted", "Active": "Unknown NotPermitted",
+		}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := validIntentInput()
+			tc.change(in)
+			if diff := cmp.Diff(withOverrides(base, tc.want), conditionsOf(in.view().Status.Conditions)); diff != "" {
+				t.Errorf("conditions (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestIntentView_PrefersRecoverableCheckpoint(t *testing.T) {
+	in := validIntentInput()
+	for _, name := range []string{"a-unpromoted", "z-sound", "b-damaged"} {
+		other := validInput()
+		other.Meta.Name = name
+		other.Output.Pointers = []checkpoint.Pointer{{Name: name}}
+		switch name {
+		case "a-unpromoted":
+			other.Output.Pointers = nil
+		case "b-damaged":
+			other.Verdict.State = checkpoint.Damaged
+		}
+		in.Checkpoints = append(in.Checkpoints, other.view())
+	}
+	in.Checkpoints = in.Checkpoints[1:]
+	if got := in.view().Status.Checkpoint; got != checkpoint.ViewName("z-sound") {
+		t.Errorf("the intent names %s, want the recoverable one", got)
+	}
+}
+
+func TestIntentView_ShowsSourceAndHidesClaim(t *testing.T) {
+	v := validIntentInput().view()
+	if got := v.Status.Intent.ClaimFingerprint; len(got) != 12 || strings.Contains(fmt.Sprintf("%+v", v), "CLAIM") {
+		t.Errorf("fingerprint %q in %+v", got, v.Status)
+	}
+	if v.Status.Source.Name != "web-retained-state" || v.Status.Source.Role != RoleRetained {
+		t.Errorf("source = %+v", v.Status.Source)
+	}
+	in := validIntentInput()
+	in.Intent.Source = fencing.SourceElection
+	if got := in.view().Status.Source; got.Name != "web-leader" || got.Role != RoleElection {
+		t.Errorf("source = %+v", got)
+	}
+}
+
+func TestCondition_TruncatesLongMessage(t *testing.T) {
+	in := validInput()
+	in.Verdict.State, in.Verdict.Message = checkpoint.Damaged, strings.Repeat("x", 2*maxMessageBytes)
+	for _, c := range in.view().Status.Conditions {
+		if len(c.Message) > maxMessageBytes {
+			t.Errorf("%s has a message of %d bytes", c.Type, len(c.Message))
+		}
+	}
+}
+
+func TestSelectableFields(t *testing.T) {
+	got := CheckpointFields(validInput().view())
+	want := map[string]string{
+		"status.state": "Recoverable", "status.storedName": "c1",
+		"status.template.name": "web", "status.checksum": checksum, "status.verified": "True", "status.recoverable": "True",
+	}
+	if diff := cmp.Diff(want, map[string]string(got)); diff != "" {
+		t.Errorf("checkpoint (-want +got):\n%s", diff)
+	}
+	in := validIntentInput()
+	in.Intent = fencing.EffectiveIntent{}
+	want = map[string]string{"status.state": "Unrecoverable", "status.template.name": "web", "status.checksum": "", "status.recoverable": "False"}
+	if diff := cmp.Diff(want, map[string]string(IntentFields(in.view()))); diff != "" {
+		t.Errorf("intent (-want +got):\n%s", diff)
+	}
+}

@@ -1,0 +1,243 @@
+package viewcache
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+const (
+	// defaultHistoryLimit is the minimum number of changes that the history keeps. It bounds how
+	// far a watcher may lag and how old a resumed resource version may be. Each entry uses about
+	// as much memory as one view.
+	defaultHistoryLimit = 1024
+	// bookmarkInterval matches the interval of kube-apiserver.
+	bookmarkInterval = time.Minute
+	// sendTimeout is how long a watcher waits for its client to accept one event.
+	sendTimeout = 30 * time.Second
+	// maxWatchDuration limits every watch, regardless of the requested timeout, because
+	// authorization is only checked when a watch starts.
+	maxWatchDuration = time.Hour
+)
+
+// View is the constraint for *V, where V is an API object type.
+type View[V any] interface {
+	*V
+	runtime.Object
+	metav1.Object
+}
+
+// Options configures a Cache.
+type Options[V any] struct {
+	// Versions issues resource versions and is shared by all caches of the process. It is
+	// required. Restart replaces it.
+	Versions *Versions
+	// Fields returns an object's selectable fields, other than metadata.name and
+	// metadata.namespace. It is required and must return a new, non-nil set.
+	Fields func(obj *V) fields.Set
+	// HistoryLimit is the minimum number of changes to keep. Zero means 1024.
+	HistoryLimit int
+	// OnSlowWatcher is called when a watch is closed because its client stopped reading. It is
+	// required.
+	OnSlowWatcher func()
+}
+
+// Cache holds the current views of one resource and their recent changes.
+type Cache[V any, P View[V]] struct {
+	opts             Options[V]
+	selectableFields fields.Set
+
+	// watchers tracks the watch goroutines, so that Close can wait for them.
+	watchers sync.WaitGroup
+
+	mu      sync.RWMutex
+	closed  bool
+	objects map[key]P
+	// history holds the most recent changes, oldest first. A watch can resume from any version
+	// between oldest and current.
+	history []change[V, P]
+	oldest  uint64
+	current uint64
+	// generation is incremented by Restart. Watches of an earlier generation expire.
+	generation int
+	// changed is closed and replaced to wake up the watchers.
+	changed chan struct{}
+}
+
+type key struct{ namespace, name string }
+
+// change is one entry of the history. before is nil for a creation, and after is nil for a
+// deletion.
+type change[V any, P View[V]] struct {
+	version       uint64
+	before, after P
+}
+
+// New returns an empty cache.
+func New[V any, P View[V]](opts Options[V]) *Cache[V, P] {
+	opts.HistoryLimit = cmp.Or(opts.HistoryLimit, defaultHistoryLimit)
+	c := &Cache[V, P]{
+		opts:    opts,
+		objects: map[key]P{},
+		oldest:  opts.Versions.base,
+		current: opts.Versions.base,
+		changed: make(chan struct{}),
+	}
+	c.selectableFields = c.fieldsOf(P(new(V)))
+	return c
+}
+
+// Set adds or updates a view and assigns it a new resource version. It does nothing if the view is
+// unchanged. The caller must not modify obj afterwards.
+func (c *Cache[V, P]) Set(obj P) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := key{obj.GetNamespace(), obj.GetName()}
+	before := c.objects[k]
+	if before != nil {
+		// Exclude the resource version from the comparison.
+		obj.SetResourceVersion(before.GetResourceVersion())
+		if equality.Semantic.DeepEqual(before, obj) {
+			return
+		}
+	}
+	version := c.opts.Versions.next()
+	obj.SetResourceVersion(formatVersion(version))
+	c.objects[k] = obj
+	c.append(change[V, P]{version: version, before: before, after: obj})
+}
+
+// Delete removes a view if it exists.
+func (c *Cache[V, P]) Delete(namespace, name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := key{namespace, name}
+	if before := c.objects[k]; before != nil {
+		delete(c.objects, k)
+		c.append(change[V, P]{version: c.opts.Versions.next(), before: before})
+	}
+}
+
+// DropHistory discards the history and keeps the views. Call it after the initial sync to free
+// memory: no client can hold a resource version from before that point.
+func (c *Cache[V, P]) DropHistory() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.history = nil
+	c.oldest = c.current
+}
+
+// Restart switches to another version counter, so that clients see the cache as a newly started
+// server. The history is discarded and open watches end with 410 Expired. The content of the views
+// is unchanged.
+//
+// Every view gets a new resource version. Clients may compare the versions of an object, and a
+// view that kept its old version could appear older than a stale copy.
+func (c *Cache[V, P]) Restart(versions *Versions) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.opts.Versions = versions
+	c.generation++
+	c.history = nil
+	// Start at the counter's last version, not at its base. The counter may have been used before,
+	// and watches must not resume from the versions it issued then.
+	c.current = versions.last.Load()
+	for k, obj := range c.objects {
+		c.current = versions.next()
+		// Copy the view, because clients may still be reading it.
+		renumbered := shallowCopy[V, P](obj)
+		renumbered.SetResourceVersion(formatVersion(c.current))
+		c.objects[k] = renumbered
+	}
+	c.oldest = c.current
+	c.wakeWatchers()
+}
+
+func (c *Cache[V, P]) append(step change[V, P]) {
+	c.history = append(c.history, step)
+	c.current = step.version
+	// Let the history grow to twice the limit and then copy the newer half. This takes amortized
+	// constant time and frees the old backing array.
+	if len(c.history) >= 2*c.opts.HistoryLimit {
+		cut := len(c.history) - c.opts.HistoryLimit
+		c.oldest = c.history[cut-1].version
+		c.history = slices.Clone(c.history[cut:])
+	}
+	c.wakeWatchers()
+}
+
+func (c *Cache[V, P]) wakeWatchers() {
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// Get returns a shallow copy of a view, or nil if it does not exist.
+func (c *Cache[V, P]) Get(namespace, name string) P {
+	obj := c.Peek(namespace, name)
+	if obj == nil {
+		return nil
+	}
+	return shallowCopy[V, P](obj)
+}
+
+// Peek returns a view without copying it, or nil if it does not exist. The caller must not modify
+// the result or pass it to an encoder.
+func (c *Cache[V, P]) Peek(namespace, name string) P {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.objects[key{namespace, name}]
+}
+
+// shallowCopy copies the top-level struct, because encoders set the kind on the object that they
+// encode. Nested data is shared and must not be modified.
+func shallowCopy[V any, P View[V]](obj P) P {
+	copied := *obj
+	return &copied
+}
+
+// snapshot returns the matching views, sorted by namespace and name. The caller must hold c.mu.
+func (c *Cache[V, P]) snapshot(selected selection) []P {
+	found := make([]P, 0, len(c.objects))
+	for _, obj := range c.objects {
+		if c.matches(selected, obj) {
+			found = append(found, obj)
+		}
+	}
+	slices.SortFunc(found, func(a, b P) int {
+		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
+	})
+	return found
+}
+
+// changesSince returns the changes after version. It returns false if some of them have been
+// discarded or the cache was restarted. The caller must hold c.mu.
+func (c *Cache[V, P]) changesSince(version uint64, generation int) ([]change[V, P], bool) {
+	if version < c.oldest || generation != c.generation {
+		return nil, false
+	}
+	first := sort.Search(len(c.history), func(i int) bool { return c.history[i].version > version })
+	return c.history[first:], true
+}
+
+func (c *Cache[V, P]) fieldsOf(obj P) fields.Set {
+	set := c.opts.Fields(obj)
+	set["metadata.name"] = obj.GetName()
+	set["metadata.namespace"] = obj.GetNamespace()
+	return set
+}
+
+// Close ends all watches and waits for their goroutines to exit.
+func (c *Cache[V, P]) Close() {
+	c.mu.Lock()
+	c.closed = true
+	c.wakeWatchers()
+	c.mu.Unlock()
+	c.watchers.Wait()
+}

@@ -1,0 +1,18 @@
+// Package viewcache serves get, list and watch requests for computed views from memory. It keeps
+// the current views and a bounded history of changes.
+//
+// The cache guarantees the following:
+//
+//   - A watch that starts at a list's resource version misses no change and repeats none.
+//   - Resource versions increase strictly, also across process restarts.
+//   - A watch gets 410 Expired if its resource version came from another process or a standby
+//     replica, or is no longer in the history.
+//   - After Restart, the cache looks like a new process to clients, but serves without
+//     interruption.
+//   - A slow watcher does not delay other watchers and is closed after a timeout.
+//
+// Returned objects are shallow copies. Callers may modify top-level fields only.
+//
+// The cache expects one writer at a time and persists nothing. It does not deal with HTTP,
+// authorization or the computation of views.
+package viewcache

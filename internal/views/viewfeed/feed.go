@@ -1,0 +1,136 @@
+package viewfeed
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/workqueue"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Config configures a Feed.
+type Config struct {
+	Client Client
+	// Namespaces lists the namespaces to watch. Empty means all namespaces.
+	Namespaces []string
+	// WithoutSecrets disables all requests for Secrets.
+	WithoutSecrets bool
+	Views          *Views
+	Metrics        *Metrics
+}
+
+// Feed keeps the view caches up to date and is their only writer. It applies each watch event and
+// each result of a live read synchronously, under one lock.
+type Feed struct {
+	config Config
+	// tasks is the queue of live reads. Run creates it.
+	tasks workqueue.TypedRateLimitingInterface[task]
+
+	mu          sync.Mutex
+	sources     []*source
+	inventories map[string]*inventory.Namespace
+	// renewals holds the last observed renewal of each Lease, keyed by the task that checks the
+	// Lease for expiry.
+	renewals map[task]*renewal
+	// awaited holds the file for which each template's Published condition waits, keyed by the task
+	// that ends the wait.
+	awaited map[task]awaitedFile
+	// started is set once all sources have synced. No views are computed before that, because
+	// objects would wrongly appear to be missing.
+	started bool
+	// initialReads are the live reads that must be attempted before the feed is ready.
+	initialReads sets.Set[task]
+	ready        bool
+}
+
+// New returns a Feed. Call Run to start it.
+func New(config Config) *Feed {
+	f := &Feed{
+		config: config, inventories: map[string]*inventory.Namespace{}, renewals: map[task]*renewal{},
+		awaited: map[task]awaitedFile{}, initialReads: sets.Set[task]{},
+	}
+	namespaces := config.Namespaces
+	if len(namespaces) == 0 {
+		namespaces = []string{""}
+	}
+	for _, namespace := range namespaces {
+		for _, resource := range inventory.Resources {
+			if resource.Kind == v1alpha1.KindSecret && config.WithoutSecrets {
+				continue
+			}
+			required := resource.Kind == v1alpha1.KindTemplateConfig || resource.Kind == v1alpha1.KindCfg
+			src := &source{Resource: resource, required: required, namespace: namespace, feed: f}
+			f.sources = append(f.sources, src)
+			f.setState(src, stateWaiting)
+		}
+	}
+	return f
+}
+
+// Run watches and verifies objects until ctx is done, and then waits for its goroutines to exit.
+// It must be called only once.
+func (f *Feed) Run(ctx context.Context) {
+	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName("viewfeed"))
+	f.tasks = workqueue.NewTypedRateLimitingQueueWithConfig(
+		workqueue.NewTypedItemExponentialFailureRateLimiter[task](retryMin, retryMax),
+		workqueue.TypedRateLimitingQueueConfig[task]{Name: "liveReads"},
+	)
+	var running sync.WaitGroup
+	for _, src := range f.sources {
+		running.Go(func() { src.run(ctx) })
+	}
+	for range liveReadWorkers {
+		running.Go(func() {
+			for {
+				t, shutdown := f.tasks.Get()
+				if shutdown {
+					return
+				}
+				f.processTask(ctx, t)
+			}
+		})
+	}
+	klog.FromContext(ctx).Info("Started watching stored objects", "streams", len(f.sources))
+	<-ctx.Done()
+	f.tasks.ShutDown()
+	running.Wait()
+}
+
+// Views holds the caches that a Feed fills. They share one resource version counter.
+type Views struct {
+	Checkpoints *viewcache.Cache[views.RetainedCheckpoint, *views.RetainedCheckpoint]
+	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
+}
+
+// NewViews returns empty caches. Their resource versions are higher than those of any process that
+// started before start.
+func NewViews(start time.Time, metrics *Metrics) *Views {
+	versions := viewcache.NewVersions(start)
+	return &Views{
+		Checkpoints: viewcache.New[views.RetainedCheckpoint](viewcache.Options[views.RetainedCheckpoint]{
+			Versions: versions, Fields: inventory.CheckpointFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
+		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
+			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
+	}
+}
+
+// Restart switches both caches to another version counter. Open watches end with 410 Expired.
+func (v *Views) Restart(versions *viewcache.Versions) {
+	v.Checkpoints.Restart(versions)
+	v.Intents.Restart(versions)
+}
+
+// Close ends all watches and waits for their goroutines to exit.
+func (v *Views) Close() {
+	v.Checkpoints.Close()
+	v.Intents.Close()
+}

@@ -1,0 +1,394 @@
+package viewfeed
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// pipeline is a running Feed connected to a fakeCluster.
+type pipeline struct {
+	*testing.T
+	cluster *fakeCluster
+	fixture *fixture
+	views   *Views
+	feed    *Feed
+}
+
+// withFeed runs a feed in a synctest bubble, so that a leaked goroutine fails the test. If prepare
+// is nil, the cluster starts with all objects of the fixture.
+func withFeed(t *testing.T, prepare func(c *fakeCluster, f *fixture, config *Config), body func(p *pipeline)) {
+	t.Helper()
+	fixture := newFixture(t, "one")
+	synctest.Test(t, func(t *testing.T) {
+		p := &pipeline{T: t, cluster: newCluster(), fixture: fixture}
+		metrics := NewMetrics(prometheus.NewRegistry())
+		p.views = NewViews(time.Now(), metrics)
+		config := Config{Client: p.cluster, Views: p.views, Metrics: metrics}
+		if prepare != nil {
+			prepare(p.cluster, p.fixture, &config)
+		} else {
+			p.putAll()
+		}
+		p.feed = New(config)
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); p.feed.Run(ctx) }()
+		synctest.Wait()
+		body(p)
+		stop()
+		<-done
+		p.views.Close()
+	})
+}
+
+func (p *pipeline) putAll() {
+	for _, obj := range p.fixture.all() {
+		p.cluster.put(obj)
+	}
+}
+
+func (p *pipeline) put(obj object) {
+	p.cluster.put(obj)
+	synctest.Wait()
+}
+
+func (p *pipeline) remove(obj object) {
+	p.cluster.remove(obj)
+	synctest.Wait()
+}
+
+// viewStatus holds the status and reason of the Verified and Recoverable conditions.
+type viewStatus struct {
+	Verified, Reason, Recoverable, Blocked string
+}
+
+func (p *pipeline) checkpoint() *views.RetainedCheckpoint {
+	p.Helper()
+	v := p.views.Checkpoints.Get(namespace, checkpoint.ViewName(p.fixture.checkpoint.Name))
+	if v == nil {
+		p.Fatalf("there is no view of checkpoint %s", p.fixture.checkpoint.Name)
+	}
+	return v
+}
+
+func (p *pipeline) intent() *views.DeploymentIntent {
+	p.Helper()
+	v := p.views.Intents.Get(namespace, templateName)
+	if v == nil {
+		p.Fatal("there is no view of the intent")
+	}
+	return v
+}
+
+func (p *pipeline) expect(want viewStatus) {
+	p.Helper()
+	v := p.checkpoint()
+	verified := meta.FindStatusCondition(v.Status.Conditions, views.ConditionVerified)
+	recoverable := meta.FindStatusCondition(v.Status.Conditions, views.ConditionRecoverable)
+	got := viewStatus{string(verified.Status), verified.Reason, string(recoverable.Status), recoverable.Reason}
+	if diff := cmp.Diff(want, got); diff != "" {
+		p.Errorf("view (-want +got):\n%s\nverified: %s\nrecoverable: %s", diff, verified.Message, recoverable.Message)
+	}
+}
+
+var recoverableStatus = viewStatus{"True", "Verified", "True", "Recoverable"}
+
+func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		if err := p.feed.Ready(); err != nil {
+			t.Fatalf("not ready: %v", err)
+		}
+		p.expect(recoverableStatus)
+		v := p.checkpoint()
+		if v.Status.Position != views.PositionNewest || v.Status.PlanID != p.fixture.planID || v.Status.Receipt == nil || v.Status.Receipt.Pod != "proxy-1" {
+			t.Errorf("view = %+v", v.Status)
+		}
+		intent := p.intent()
+		for _, condition := range intent.Status.Conditions {
+			want := metav1.ConditionTrue
+			switch condition.Type {
+			case views.ConditionActive:
+				want = metav1.ConditionFalse
+			case views.ConditionRehearsed:
+				want = metav1.ConditionUnknown // this test has no controller that could rehearse
+			case views.ConditionPublished:
+				want = metav1.ConditionUnknown // the fixture's ordinary output has no files
+			}
+			if condition.Status != want {
+				t.Errorf("intent condition %s = %s (%s: %s), want %s", condition.Type, condition.Status, condition.Reason, condition.Message, want)
+			}
+		}
+		if intent.Status.Checkpoint != v.Name {
+			t.Errorf("the intent names checkpoint %q, want %q", intent.Status.Checkpoint, v.Name)
+		}
+	})
+}
+
+// The content checksum cannot be derived from per-file digests, so a new checkpoint and each of
+// its files are fetched once.
+func TestFeed_ReadsNewCheckpointOnce(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		if want := 1 + len(p.checkpoint().Status.StoredFiles); p.cluster.gets != want {
+			t.Errorf("got %d live reads, want %d (the checkpoint and each file)", p.cluster.gets, want)
+		}
+	})
+}
+
+// Modifying a file must change the view and its resource version, even though the stored
+// checkpoint object is unchanged.
+func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		before, version := p.cluster.gets, p.checkpoint().ResourceVersion
+		p.put(p.fixture.tampered())
+		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		v := p.checkpoint()
+		if v.ResourceVersion == version {
+			t.Errorf("the verdict changed, but the resource version is still %s", version)
+		}
+		message := meta.FindStatusCondition(v.Status.Conditions, views.ConditionVerified).Message
+		if !strings.Contains(message, p.fixture.hosts.Name) {
+			t.Errorf("the message does not name the file: %s", message)
+		}
+		if got := v.Status.StoredFiles[0]; got.Verdict != "Damaged" || got.Path != "maps/hosts.map" {
+			t.Errorf("artifact = %+v", got)
+		}
+		recoverable := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionRecoverable)
+		if recoverable.Status != metav1.ConditionFalse {
+			t.Errorf("the intent is recoverable: %+v", recoverable)
+		}
+		p.put(p.fixture.hosts)
+		p.expect(recoverableStatus)
+		if p.cluster.gets != before {
+			t.Errorf("tampering and repair took %d live reads, want none", p.cluster.gets-before)
+		}
+	})
+}
+
+// Alerts are based on this metric. It must follow the view, report one status per condition, and
+// disappear when the template is deleted.
+func TestMetrics_IntentConditions(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		recoverable := func(status string) float64 {
+			return testutil.ToFloat64(p.feed.config.Metrics.Intents.WithLabelValues(namespace, templateName, views.ConditionRecoverable, status))
+		}
+		if yes, no := recoverable("True"), recoverable("False"); yes != 1 || no != 0 {
+			t.Errorf("valid checkpoint: series True = %v, False = %v, want 1 and 0", yes, no)
+		}
+		p.put(p.fixture.tampered())
+		if yes, no := recoverable("True"), recoverable("False"); yes != 0 || no != 1 {
+			t.Errorf("damaged checkpoint: series True = %v, False = %v, want 0 and 1", yes, no)
+		}
+		p.remove(p.fixture.template)
+		if left := testutil.CollectAndCount(p.feed.config.Metrics.Intents); left != 0 {
+			t.Errorf("%d series remain after the template was deleted", left)
+		}
+	})
+}
+
+func TestMetrics_CheckpointsByState(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		expect := func(want map[string]float64) {
+			p.Helper()
+			for _, state := range []string{"Verified", "Damaged", "Unknown"} {
+				if got := testutil.ToFloat64(p.feed.config.Metrics.Checkpoints.WithLabelValues(state)); got != want[state] {
+					p.Errorf("got %v checkpoints in state %s, want %v", got, state, want[state])
+				}
+			}
+		}
+		expect(map[string]float64{"Verified": 1})
+		p.put(p.fixture.tampered())
+		expect(map[string]float64{"Damaged": 1})
+		p.remove(p.fixture.checkpoint)
+		expect(nil)
+	})
+}
+
+func TestFeed_DetectsTamperedSecretAndConfiguration(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		secret := p.fixture.certificate.DeepCopy()
+		secret.Data[v1alpha1.SecretKeyCertificate][40] ^= 1
+		p.put(secret)
+		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.put(p.fixture.certificate)
+		p.expect(recoverableStatus)
+
+		cfg := p.fixture.checkpoint.DeepCopy()
+		cfg.Spec.Content += "# added\n"
+		p.put(cfg)
+		p.expect(viewStatus{"False", "PlanDigestMismatch", "False", "NotVerified"})
+		p.put(p.fixture.checkpoint)
+		p.expect(recoverableStatus)
+	})
+}
+
+func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		was := testutil.ToFloat64(p.feed.config.Metrics.Evaluations)
+		_, version, _ := p.views.Intents.List("", nil)
+		for range 5 {
+			renewed := p.fixture.election.DeepCopy()
+			renewed.Spec.RenewTime = &metav1.MicroTime{Time: time.Now()}
+			p.put(renewed)
+		}
+		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was {
+			t.Errorf("renewals caused %v evaluations, want 0", now-was)
+		}
+		if _, now, _ := p.views.Intents.List("", nil); now != version {
+			t.Errorf("renewals moved the version from %s to %s", version, now)
+		}
+	})
+}
+
+func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
+	other := newFixture(t, "two")
+	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
+		for _, obj := range f.all() {
+			c.put(obj)
+		}
+		c.put(other.checkpoint)
+	}, func(p *pipeline) {
+		unrelated := p.fixture.hosts.DeepCopy()
+		unrelated.Name = "unrelated"
+		was := testutil.ToFloat64(p.feed.config.Metrics.Evaluations)
+		p.put(unrelated)
+		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was {
+			t.Errorf("an unreferenced file caused %v evaluations, want 0", now-was)
+		}
+		p.put(other.checkpoint)
+		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was+1 {
+			t.Errorf("updating one checkpoint caused %v evaluations, want 1", now-was)
+		}
+	})
+}
+
+func TestFeed_NewIntentMakesCheckpointUnrecoverable(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		moved := p.fixture.retained.DeepCopy()
+		moved.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.ReplaceAll(
+			moved.Annotations[v1alpha1.AnnotationDeploymentIntent], p.fixture.checksum, "0123456789abcdef")
+		p.put(moved)
+		p.expect(viewStatus{"True", "Verified", "False", "NotIntended"})
+		checkpointed := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionCheckpointed)
+		if checkpointed.Status != metav1.ConditionFalse || checkpointed.Reason != "CheckpointMissing" {
+			t.Errorf("Checkpointed = %+v", checkpointed)
+		}
+	})
+}
+
+func TestFeed_DeletedAndRestoredFile(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		p.remove(p.fixture.page)
+		p.expect(viewStatus{"False", "ChildMissing", "False", "NotVerified"})
+		p.put(p.fixture.page)
+		p.expect(recoverableStatus)
+		p.remove(p.fixture.checkpoint)
+		if p.views.Checkpoints.Peek(namespace, checkpoint.ViewName(p.fixture.checkpoint.Name)) != nil {
+			t.Error("a deleted checkpoint still has a view")
+		}
+	})
+}
+
+func TestFeed_LateFileIsNotReportedAsDamage(t *testing.T) {
+	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
+		for _, obj := range f.all() {
+			c.put(obj)
+		}
+	}, func(p *pipeline) {
+		p.remove(p.fixture.checkpoint)
+		p.remove(p.fixture.page)
+		hold := make(chan struct{})
+		p.cluster.hold = hold
+		p.put(p.fixture.checkpoint)
+		p.expect(viewStatus{"Unknown", "Verifying", "Unknown", "Verifying"})
+		p.put(p.fixture.page)
+		close(hold)
+		synctest.Wait()
+		p.expect(recoverableStatus)
+	})
+}
+
+func TestReady_WaitsForInitialVerification(t *testing.T) {
+	hold := make(chan struct{})
+	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
+		for _, obj := range f.all() {
+			c.put(obj)
+		}
+		c.hold = make(chan struct{})
+		hold = c.hold
+	}, func(p *pipeline) {
+		if err := p.feed.Ready(); err == nil || !strings.Contains(err.Error(), "verifying") {
+			t.Errorf("Ready = %v, want an error about pending verification", err)
+		}
+		close(hold)
+		synctest.Wait()
+		if err := p.feed.Ready(); err != nil {
+			t.Errorf("Ready = %v after the initial verification", err)
+		}
+		p.expect(recoverableStatus)
+	})
+}
+
+func TestFeed_CatchesUpAfterBrokenWatches(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		p.cluster.breakWatches()
+		p.cluster.put(p.fixture.tampered())
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+
+		p.cluster.breakWatches()
+		p.cluster.remove(p.fixture.page)
+		p.cluster.put(p.fixture.hosts)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		p.expect(viewStatus{"False", "ChildMissing", "False", "NotVerified"})
+	})
+}
+
+func TestFeed_ViewsContainNoContentOrSecrets(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		p.put(p.fixture.tampered())
+		for _, v := range []any{p.checkpoint(), p.intent()} {
+			text, err := json.Marshal(v)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, secret := range []string{"PRIVATE KEY", "Zm9ydHkgY2hhcmFjdGVycyBvZiBhIHByaXZhdGUga2V5", "maxconn", "a.example", "SECRETCLAIM"} {
+				if strings.Contains(string(text), secret) {
+					t.Errorf("%T contains %q", v, secret)
+				}
+			}
+		}
+	})
+}
+
+func TestFeed_UnpromotedCheckpointCannotReplaceViewWithSameName(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		forged := p.fixture.checkpoint.DeepCopy()
+		forged.Name, forged.UID = "forged", "forged"
+		// Simulate a hash collision by storing the real view under the forged object's view name.
+		genuine := p.checkpoint()
+		genuine.Name = checkpoint.ViewName(forged.Name)
+		p.views.Checkpoints.Set(genuine)
+		for _, step := range []func(object){p.put, p.remove} {
+			step(forged)
+			if got := p.views.Checkpoints.Peek(namespace, genuine.Name); got != genuine {
+				t.Errorf("the view is now %+v", got)
+			}
+		}
+	})
+}

@@ -1,0 +1,250 @@
+package viewfeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// liveReadWorkers is the number of concurrent live reads. Each holds one file in memory at a
+	// time, and only one of them decodes at a time.
+	liveReadWorkers = 4
+	// readTimeout limits one task, including all files that it reads.
+	readTimeout = 2 * time.Minute
+	// recheckInterval is how often a referenced object that is not in any stream is fetched again.
+	recheckInterval = 30 * time.Second
+	// retryMin and retryMax bound the exponential backoff after a failed read.
+	retryMin, retryMax = 100 * time.Millisecond, 30 * time.Second
+)
+
+// task is a live read. Its kind determines the work: for a HAProxyCfg, compute the content
+// checksum; for a Lease, check whether it has expired; for a template, end the wait for a file of
+// its ordinary output; otherwise, fetch one file object.
+type task struct {
+	namespace string
+	inventory.File
+}
+
+// processTask runs a task and requeues it if it failed or must be repeated.
+func (f *Feed) processTask(ctx context.Context, t task) {
+	defer f.tasks.Done(t)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	err := f.runTask(ctx, t)
+	if err != nil {
+		logger := klog.FromContext(ctx)
+		if !apierrors.IsForbidden(err) {
+			logger = logger.V(2)
+		}
+		logger.Info("Live read failed, will retry", "kind", t.Kind, "object", klog.KRef(t.namespace, t.Name), "err", err)
+		f.tasks.AddRateLimited(t)
+	} else {
+		f.tasks.Forget(t)
+		if _, again := f.needsRead(t); again {
+			f.tasks.AddAfter(t, recheckInterval)
+		}
+	}
+	f.markAttempted(t)
+}
+
+// runTask performs a live read and records its result in the metrics.
+func (f *Feed) runTask(ctx context.Context, t task) (err error) {
+	label, outcome := "child", "ok"
+	switch t.Kind {
+	case v1alpha1.KindCfg:
+		label, err = "checkpoint", f.computeChecksum(ctx, t)
+	case v1alpha1.KindTemplateConfig:
+		f.checkAwaitedFile(t)
+		return nil // nothing was read
+	case inventory.KindLease:
+		label, err = "lease", f.checkLeaseExpiry(ctx, t)
+	default:
+		err = f.readChild(ctx, t)
+	}
+	switch {
+	case err == nil:
+	case apierrors.IsNotFound(err):
+		// Do not retry. The stream will report the deletion as well.
+		outcome, err = "absent", nil
+	case errors.Is(err, inventory.ErrChanged):
+		outcome = "changed"
+	default:
+		outcome = "failed"
+	}
+	f.config.Metrics.LiveReads.WithLabelValues(label, outcome).Inc()
+	return err
+}
+
+// computeChecksum computes the content checksum of a checkpoint, if the inventory still needs it.
+func (f *Feed) computeChecksum(ctx context.Context, t task) error {
+	var request *inventory.ChecksumRequest
+	f.withInventory(t.namespace, func(stored *inventory.Namespace) { request = stored.PendingChecksum(t.Name) })
+	if request == nil {
+		return nil
+	}
+	checksum, err := f.contentChecksum(ctx, t, request)
+	if err == nil {
+		f.withInventory(t.namespace, func(stored *inventory.Namespace) { stored.SetContentChecksum(t.Name, request, checksum) })
+	}
+	return err
+}
+
+// contentChecksum fetches and hashes the configuration and the files, one at a time.
+func (f *Feed) contentChecksum(ctx context.Context, t task, request *inventory.ChecksumRequest) (string, error) {
+	text, compressed, err := f.fetchStoredText(ctx, t)
+	if err != nil {
+		return "", err
+	}
+	decodeMu.Lock()
+	defer decodeMu.Unlock()
+	configuration, err := checkpoint.DecodeContent(text, compressed, nil)
+	if err != nil {
+		return "", fmt.Errorf("decoding the configuration of %s: %w", t.Name, err)
+	}
+	return request.Compute(configuration, func(file inventory.File) ([]byte, error) {
+		decodeMu.Unlock() // the previous file is hashed; do not hold the lock during the request
+		text, compressed, err := f.fetchStoredText(ctx, task{t.namespace, file})
+		decodeMu.Lock()
+		if err != nil {
+			return nil, err
+		}
+		return checkpoint.DecodeContent(text, compressed, nil)
+	})
+}
+
+// fetchStoredText fetches a configuration or file without decoding it.
+func (f *Feed) fetchStoredText(ctx context.Context, t task) (text string, compressed bool, err error) {
+	obj, err := f.config.Client.Get(ctx, t.Kind, t.namespace, t.Name)
+	if err != nil {
+		return "", false, err
+	}
+	if cfg, ok := obj.(*v1alpha1.HAProxyCfg); ok {
+		return cfg.Spec.Content, cfg.Spec.Compressed, nil
+	}
+	if _, child := inventory.Child(obj); child != nil {
+		return child.Text, child.Compressed, nil
+	}
+	return "", false, fmt.Errorf("%s %s has unexpected type %T", t.Kind, t.Name, obj)
+}
+
+// Content fetches and decodes the configuration or file that an object stores. size limits the
+// decoded content, in bytes. Content returns a Forbidden error for Secrets.
+func (f *Feed) Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error) {
+	if kind == v1alpha1.KindSecret {
+		return nil, apierrors.NewForbidden(corev1.Resource("secrets"), object, errors.New("content of Secrets is never served"))
+	}
+	text, compressed, err := f.fetchStoredText(ctx, task{namespace, inventory.File{Kind: kind, Name: object}})
+	if err != nil {
+		return nil, err
+	}
+	content, err := checkpoint.DecodeContent(text, compressed, checkpoint.NewBudgetWithLimit(size))
+	if err != nil {
+		return nil, fmt.Errorf("decoding %s %s: %w", kind, object, err)
+	}
+	return content, nil
+}
+
+// fetchObject fetches an object and returns only its metadata and digests.
+func (f *Feed) fetchObject(ctx context.Context, t task) (*inventory.Object, error) {
+	obj, err := f.config.Client.Get(ctx, t.Kind, t.namespace, t.Name)
+	if err != nil {
+		return nil, err
+	}
+	return ingest(obj)
+}
+
+// readChild fetches a file object that a checkpoint references but no stream has delivered.
+func (f *Feed) readChild(ctx context.Context, t task) error {
+	if wanted, _ := f.needsRead(t); !wanted {
+		return nil
+	}
+	o, err := f.fetchObject(ctx, t)
+	if apierrors.IsNotFound(err) {
+		f.withInventory(t.namespace, func(stored *inventory.Namespace) {
+			if !stored.IsListed(t.File) { // if the stream delivered it in the meantime, trust the stream
+				stored.Remove(t.Kind, t.Name)
+			}
+		})
+	}
+	if err != nil {
+		return err
+	}
+	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.PutFetched(o) })
+	return nil
+}
+
+// needsRead reports in wanted whether a file is referenced but not in its stream. It reports in
+// again whether the file must also be polled, because its changes may never reach the stream. That
+// applies to a file known only from a live read, and to a missing Secret, which may be recreated
+// without the watched label.
+func (f *Feed) needsRead(t task) (wanted, again bool) {
+	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
+		wanted = stored.IsReferenced(t.File) && !stored.IsListed(t.File)
+		again = wanted && (t.Kind == v1alpha1.KindSecret || stored.IsKnown(t.File))
+	})
+	return wanted, again
+}
+
+// minLeaseTimeout is the minimum time without a renewal before a Lease counts as expired. A
+// released Lease has a duration of one second, and should not be reported as expired while the
+// next leader takes over.
+const minLeaseTimeout = 15 * time.Second
+
+// renewal is the last observed renewal of a Lease.
+type renewal struct {
+	at      time.Time
+	timeout time.Duration
+	// observedAt is the local time at which the renewal arrived. The holder's clock may be wrong.
+	observedAt time.Time
+	expired    bool
+}
+
+// trackRenewal records a Lease's renewal and schedules an expiry check. It returns o, or a copy
+// marked as expired if this renewal has already timed out. Other kinds are returned unchanged.
+func (f *Feed) trackRenewal(o *inventory.Object) *inventory.Object {
+	if o.Kind != inventory.KindLease || o.Renewed.IsZero() {
+		return o
+	}
+	t := task{o.Namespace, inventory.File{Kind: o.Kind, Name: o.Name}}
+	last := f.renewals[t]
+	if last == nil || !last.at.Equal(o.Renewed) {
+		last = &renewal{at: o.Renewed, timeout: max(o.Duration, minLeaseTimeout), observedAt: time.Now()}
+		f.renewals[t] = last
+		f.tasks.AddAfter(t, last.timeout)
+	}
+	if last.expired {
+		return o.Expired()
+	}
+	return o
+}
+
+// checkLeaseExpiry marks a Lease as expired if it was not renewed in time. It fetches the Lease
+// first, because the watch may have stalled.
+func (f *Feed) checkLeaseExpiry(ctx context.Context, t task) error {
+	f.mu.Lock()
+	last := f.renewals[t]
+	f.mu.Unlock()
+	if remaining := last.timeout - time.Since(last.observedAt); remaining > 0 {
+		f.tasks.AddAfter(t, remaining)
+		return nil
+	}
+	current, err := f.fetchObject(ctx, t)
+	if err != nil {
+		return err
+	}
+	f.mu.Lock()
+	last.expired = last.at.Equal(current.Renewed)
+	f.mu.Unlock()
+	f.put(current)
+	return nil
+}

@@ -1,0 +1,70 @@
+package viewfeed
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Metrics holds the Prometheus metrics of a Feed. Create one per process.
+type Metrics struct {
+	// Checkpoints counts checkpoints by the state of their verdict.
+	Checkpoints *prometheus.GaugeVec
+	// Intents has one series with the value 1 for each condition of each DeploymentIntent, labeled
+	// with its status.
+	Intents *prometheus.GaugeVec
+	// Evaluations counts computed checkpoint verdicts.
+	Evaluations prometheus.Counter
+	// LiveReads counts live reads by task and outcome.
+	LiveReads *prometheus.CounterVec
+	// Streams counts streams by kind and state.
+	Streams *prometheus.GaugeVec
+	// Failing holds the Unix time at which a stream started failing.
+	Failing *prometheus.GaugeVec
+	// Ready is 1 once the initial verification has finished.
+	Ready prometheus.Gauge
+	// SlowWatchers counts watches that were closed because their clients did not read.
+	SlowWatchers prometheus.Counter
+
+	recoverable *recoverableTime
+}
+
+// NewMetrics creates the metrics and registers them with reg.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	const namespace, subsystem = "holdfast", "apiserver"
+	gauge := func(name, help string) prometheus.GaugeOpts {
+		return prometheus.GaugeOpts{Namespace: namespace, Subsystem: subsystem, Name: name, Help: help}
+	}
+	counter := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Namespace: namespace, Subsystem: subsystem, Name: name, Help: help}
+	}
+	auto := promauto.With(reg)
+	recoverable := newRecoverableTime()
+	if reg != nil {
+		reg.MustRegister(recoverable)
+	}
+	return &Metrics{
+		recoverable:  recoverable,
+		Checkpoints:  auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
+		Intents:      auto.NewGaugeVec(gauge("intent_condition", "Conditions of DeploymentIntents. The series with the current status has the value 1."), []string{"template_namespace", "template", "condition", "status"}),
+		Evaluations:  auto.NewCounter(counter("judgements_total", "Number of checkpoint evaluations, including those that did not change a view.")),
+		LiveReads:    auto.NewCounterVec(counter("live_reads_total", "Number of reads made in addition to the watches, by task (checkpoint, child or lease) and outcome (ok, absent, changed or failed)."), []string{"task", "outcome"}),
+		Streams:      auto.NewGaugeVec(gauge("stream_state", "Number of watches on stored objects, by kind and state (waiting, streaming, absent or forbidden)."), []string{"kind", "state"}),
+		Failing:      auto.NewGaugeVec(gauge("stream_failing_since_timestamp_seconds", "Unix time at which a watch on stored objects started failing. Absent while the watch is healthy."), []string{"kind", "stream_namespace"}),
+		Ready:        auto.NewGauge(gauge("ready", "1 once the initial verification of all checkpoints has finished, otherwise 0.")),
+		SlowWatchers: auto.NewCounter(counter("slow_watchers_total", "Number of watches closed because the client stopped reading.")),
+	}
+}
+
+// setIntentConditions replaces the condition series of one template.
+func (m *Metrics) setIntentConditions(namespace, template string, conditions []metav1.Condition) {
+	m.recoverable.set(types.NamespacedName{Namespace: namespace, Name: template}, inventory.FindCondition(conditions, views.ConditionRecoverable).Status)
+	m.Intents.DeletePartialMatch(prometheus.Labels{"template_namespace": namespace, "template": template})
+	for _, c := range conditions {
+		m.Intents.WithLabelValues(namespace, template, c.Type, string(c.Status)).Set(1)
+	}
+}

@@ -1,0 +1,209 @@
+package viewfeed
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// withInventory calls do with the namespace's inventory while holding f.mu, and then updates the
+// affected views.
+func (f *Feed) withInventory(namespace string, do func(stored *inventory.Namespace)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	do(f.inventoryFor(namespace))
+	f.flush(namespace)
+}
+
+func (f *Feed) inventoryFor(namespace string) *inventory.Namespace {
+	if f.inventories[namespace] == nil {
+		f.inventories[namespace] = inventory.New(namespace, func(kind, _ string, _ *checkpoint.Meta) checkpoint.Presence {
+			switch f.stateOf(kind, namespace) {
+			case stateForbidden:
+				return checkpoint.Forbidden
+			case stateAbsent:
+				return checkpoint.Missing
+			}
+			switch kind {
+			case inventory.KindLease, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
+				return checkpoint.Missing
+			}
+			return checkpoint.Pending // the watch may be lagging, or its selector may exclude the object
+		})
+	}
+	return f.inventories[namespace]
+}
+
+// put adds or updates one object.
+func (f *Feed) put(o *inventory.Object) {
+	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.Put(f.trackRenewal(o)) })
+}
+
+// remove handles an object that disappeared from its stream. Secrets are watched with a label
+// selector, so a Secret that lost its label also looks deleted. A referenced Secret is therefore
+// fetched again.
+func (f *Feed) remove(stored *inventory.Namespace, t task) {
+	stored.Remove(t.Kind, t.Name)
+	if t.Kind == v1alpha1.KindSecret && stored.IsReferenced(t.File) {
+		f.enqueue(t)
+	}
+}
+
+// replace sets the state of a source and replaces all its objects. It reports whether the state
+// changed.
+//
+// The objects of an absent or forbidden kind are removed. The exception is a required kind that
+// becomes forbidden: its objects are kept, because removing them would make the API return empty
+// lists.
+func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState) (stateChanged bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if to == stateForbidden && src.required {
+		return f.setState(src, to)
+	}
+	if to != stateStreaming {
+		f.markHealthy(src)
+		if src.state == to {
+			return false
+		}
+	}
+	present := sets.Set[types.NamespacedName]{}
+	for _, o := range objects {
+		present.Insert(types.NamespacedName{Namespace: o.Namespace, Name: o.Name})
+	}
+	for namespace, stored := range f.inventories {
+		if !src.covers(namespace) {
+			continue
+		}
+		for _, name := range stored.Names(src.Kind) {
+			switch {
+			case present.Has(types.NamespacedName{Namespace: namespace, Name: name}):
+			case to != stateStreaming:
+				stored.RemoveUnreadable(src.Kind, name)
+			default:
+				f.remove(stored, task{namespace, inventory.File{Kind: src.Kind, Name: name}})
+			}
+		}
+	}
+	for _, o := range objects {
+		f.inventoryFor(o.Namespace).Put(f.trackRenewal(o))
+	}
+	stateChanged = f.setState(src, to)
+	for namespace, stored := range f.inventories {
+		if !src.covers(namespace) {
+			continue
+		}
+		if stateChanged {
+			// A change in whether a kind is readable can affect every view.
+			stored.MarkAll()
+		}
+		f.flush(namespace)
+	}
+	return stateChanged
+}
+
+// setState sets the state of a source and reports whether it changed. When the last source
+// finishes its initial sync, setState evaluates all views for the first time.
+func (f *Feed) setState(src *source, to streamState) bool {
+	before := src.state
+	if before != "" {
+		f.config.Metrics.Streams.WithLabelValues(src.Kind, string(before)).Dec()
+	}
+	src.state = to
+	f.config.Metrics.Streams.WithLabelValues(src.Kind, string(to)).Inc()
+	src.synced = src.synced || to != stateWaiting && (to != stateForbidden || !src.required)
+
+	if !f.started && !slices.ContainsFunc(f.sources, f.blocksStartup) {
+		f.started = true
+		for namespace, stored := range f.inventories {
+			stored.MarkAll()
+			f.flush(namespace)
+		}
+		f.checkReady()
+	}
+	return before != to
+}
+
+// blocksStartup reports whether the feed must still wait for a source's initial sync. A forbidden
+// source does not block if the same kind has synced in another namespace. Otherwise one tenant
+// could make the API unavailable for all by revoking a permission.
+func (f *Feed) blocksStartup(src *source) bool {
+	return !src.synced && !(src.state == stateForbidden && slices.ContainsFunc(f.sources, func(other *source) bool {
+		return other.Kind == src.Kind && other.synced
+	}))
+}
+
+// stateOf returns the state of the stream of a kind in a namespace.
+func (f *Feed) stateOf(kind, namespace string) streamState {
+	for _, src := range f.sources {
+		if src.Kind == kind && src.covers(namespace) {
+			return src.state
+		}
+	}
+	// The kind is not watched. This applies to Secrets with --without-secrets.
+	return stateForbidden
+}
+
+// flush evaluates the stale views of a namespace. It does nothing before all sources have synced.
+func (f *Feed) flush(namespace string) {
+	if f.started {
+		f.inventories[namespace].Update(
+			func(j *inventory.Evaluation) *views.RetainedCheckpoint { return f.setCheckpoint(namespace, j) },
+			func(template string, v *views.DeploymentIntent) { f.setIntent(namespace, template, v) })
+	}
+}
+
+// setCheckpoint stores a view in the cache and enqueues the live reads that are needed to complete
+// its verification.
+func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *views.RetainedCheckpoint {
+	served, counts := f.config.Views.Checkpoints, f.config.Metrics.Checkpoints
+	name := checkpoint.ViewName(result.Name)
+	if before := served.Peek(namespace, name); before != nil {
+		// Matching a given view name is infeasible, but finding some pair of stored names with the
+		// same view name is not. Only a promoted checkpoint may replace the view of another one.
+		if before.Status.StoredName != result.Name && (result.View == nil || result.View.Status.Position == views.PositionUnpromoted) {
+			return result.View
+		}
+		counts.WithLabelValues(string(inventory.StateOf(before))).Dec()
+	}
+	if result.View == nil {
+		served.Delete(namespace, name)
+		return nil
+	}
+	counts.WithLabelValues(string(inventory.StateOf(result.View))).Inc()
+	f.config.Metrics.Evaluations.Inc()
+	for _, file := range result.UnreadFiles {
+		f.enqueue(task{namespace, file})
+	}
+	if result.PendingChecksum != nil {
+		f.enqueue(task{namespace, inventory.File{Kind: v1alpha1.KindCfg, Name: result.Name}})
+	}
+	served.Set(result.View)
+	// Return the cached view, so that the inventory does not keep a second copy.
+	return served.Peek(namespace, name)
+}
+
+// setIntent stores a DeploymentIntent in the cache, or deletes it if v is nil.
+func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) {
+	f.trackAwaitedFile(namespace, template)
+	if v == nil {
+		f.config.Views.Intents.Delete(namespace, template)
+		f.config.Metrics.setIntentConditions(namespace, template, nil)
+		return
+	}
+	f.config.Metrics.setIntentConditions(namespace, template, v.Status.Conditions)
+	f.config.Views.Intents.Set(v)
+}
+
+func (f *Feed) enqueue(t task) {
+	if !f.ready {
+		f.initialReads.Insert(t)
+	}
+	f.tasks.Add(t)
+}

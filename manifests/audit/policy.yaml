@@ -1,0 +1,21 @@
+# An audit policy for kube-apiserver that records every read of HAProxy configuration text. It is
+# not a Kubernetes object: pass it to --audit-policy-file. If the cluster already has a policy, put
+# these rules first, because the first matching rule wins. See docs/auditing.md.
+#
+# Do not raise the level. Higher levels copy configurations and private keys into the log.
+apiVersion: audit.k8s.io/v1
+kind: Policy
+omitStages: [RequestReceived]
+rules:
+- level: Metadata
+  resources:
+  # The text that the aggregated API serves.
+  - group: retained.haproxy-haptic.org
+    resources: [retainedcheckpoints/config]
+  # Templates, checkpoints and stored files. All verbs and subresources are recorded, because the
+  # response to a write also contains the object.
+  - group: haproxy-haptic.org
+  # Certificates are stored in Secrets. A policy cannot select Secrets by label, and a list of
+  # namespaces would miss requests across all namespaces.
+  - group: ""
+    resources: [secrets]

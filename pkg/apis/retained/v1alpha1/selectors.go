@@ -1,0 +1,98 @@
+package v1alpha1
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// Fields that field selectors support, in addition to metadata.name and metadata.namespace.
+const (
+	FieldState        = "status.state"
+	FieldStoredName   = "status.storedName"
+	FieldTemplateName = "status.template.name"
+	FieldChecksum     = "status.checksum"
+	FieldVerified     = "status.verified"
+	FieldRecoverable  = "status.recoverable"
+)
+
+// fieldValidators maps a selectable field to a function that rejects values that can never match.
+type fieldValidators map[string]func(value string) error
+
+var validateStatus = oneOf(metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown)
+
+// selectableFields lists the selectable fields of each kind.
+var selectableFields = map[string]fieldValidators{
+	"RetainedCheckpoint": {
+		"metadata.name":      validateCheckpointName,
+		"metadata.namespace": validateName,
+		FieldState:           oneOf(CheckpointRecoverable, CheckpointSuperseded, CheckpointUnrecoverable, CheckpointDamaged, CheckpointUnknown),
+		FieldStoredName:      validateName,
+		FieldTemplateName:    validateName,
+		FieldChecksum:        validateChecksum,
+		FieldVerified:        validateStatus,
+		FieldRecoverable:     validateStatus,
+	},
+	"DeploymentIntent": {
+		"metadata.name":      validateName,
+		"metadata.namespace": validateName,
+		FieldState:           oneOf(IntentRecoverable, IntentRecovering, IntentUnrecoverable, IntentUnknown),
+		FieldTemplateName:    validateName,
+		FieldChecksum:        validateChecksum,
+		FieldRecoverable:     validateStatus,
+	},
+}
+
+// validate is a runtime.FieldLabelConversionFunc. The server turns its errors into 400 Bad Request,
+// because an empty list would wrongly suggest that, for example, nothing is damaged.
+func (v fieldValidators) validate(field, value string) (string, string, error) {
+	validate, ok := v[field]
+	if !ok {
+		return "", "", fmt.Errorf("field label not supported: %s; supported fields are %s", field, strings.Join(slices.Sorted(maps.Keys(v)), ", "))
+	}
+	if err := validate(value); err != nil {
+		return "", "", fmt.Errorf("invalid value %q for field selector %s: %w", value, field, err)
+	}
+	return field, value, nil
+}
+
+func oneOf[T ~string](valid ...T) func(string) error {
+	var names []string
+	for _, name := range valid {
+		names = append(names, string(name))
+	}
+	return func(value string) error {
+		if !slices.Contains(names, value) {
+			return fmt.Errorf("valid values are %s", strings.Join(names, ", "))
+		}
+		return nil
+	}
+}
+
+func validateName(value string) error {
+	if value != "" && len(validation.IsDNS1123Subdomain(value)) > 0 {
+		return errors.New("valid values are object names, which consist of lowercase letters, digits, '-' and '.'")
+	}
+	return nil
+}
+
+func validateCheckpointName(value string) error {
+	if strings.Contains(value, "-haproxycfg-retained-") {
+		return errors.New("this is the name of a HAProxyCfg; select it with " + FieldStoredName)
+	}
+	return validateName(value)
+}
+
+// validateChecksum accepts the empty value, which matches views that have no checksum.
+func validateChecksum(value string) error {
+	const digits = 16
+	if value != "" && (len(value) != digits || strings.Trim(value, "0123456789abcdef") != "") {
+		return fmt.Errorf("valid values have %d lowercase hex digits", digits)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+func (in *installation) template() *v1alpha1.HAProxyTemplateConfig {
+	in.t.Helper()
+	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(in.t.Context(), tplName, metav1.GetOptions{})
+	in.must(err)
+	return template
+}
+
+func TestStatus_LeaderRestoresEditedConditions(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		edited := s.template()
+		edited.Status.Conditions = nil
+		_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).UpdateStatus(t.Context(), edited, metav1.UpdateOptions{})
+		s.must(err)
+		pass(2 * time.Second)
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+	})
+}
+
+func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.putYAML("Service", "edge/proxy", `spec: {externalIPs: [192.0.2.1]}`)
+		var patched atomic.Bool
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if strings.Contains(string(c.Object), `"ingress":[{"ip":"192.0.2.1"}]`) {
+				patched.Store(true)
+			}
+			return nil
+		}})
+		s.restart()
+		if !patched.Load() {
+			t.Error("the address was not written")
+		}
+	})
+}
+
+func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		s.fleet.mu.Lock()
+		clear(s.fleet.all)
+		s.fleet.mu.Unlock()
+		for n := range 50 {
+			s.setEndpoint(fmt.Sprint("10.0.1.", n))
+			pass(100 * time.Millisecond)
+			if got := s.warnings(eventPodFailed); n < 15 && len(got) > 0 {
+				t.Fatalf("events %q after %d outputs, want none while the pod may be restarting", got, n)
+			}
+		}
+		if events, failing := s.warnings(eventPodFailed), testutil.ToFloat64(s.leader.metrics.Failing); len(events) != 1 || failing != 1 {
+			t.Errorf("events = %q, failing pods = %v; want one of each", events, failing)
+		}
+	})
+}

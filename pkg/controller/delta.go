@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// deltaInputs is everything that the server delta of an output depends on.
+type deltaInputs struct {
+	output *fleet.Prepared
+	// newest is the newest checkpoint that this term promoted, or nil.
+	newest *checkpoint.Base
+	deltaSettings
+}
+
+// deltaSettings says whether and how server deltas are recorded.
+type deltaSettings struct {
+	// strict is spec.recovery.strict, which disables deltas.
+	strict bool
+	// key signs the delta. It is nil if it could not be read or stored.
+	key []byte
+}
+
+func (in deltaInputs) equal(other deltaInputs) bool {
+	return in.output == other.output && in.newest == other.newest && in.strict == other.strict && bytes.Equal(in.key, other.key)
+}
+
+// recoverySource says how a successor would restore an output.
+type recoverySource struct {
+	output checkpoint.OutputID
+	// base is the checkpoint that the output is restored from. If none fits, it is the last one
+	// that did, because the inputs may change back. It may be nil.
+	base *checkpoint.Base
+	// delta is nil if base holds the output itself, or if no checkpoint fits.
+	delta *checkpoint.ServerDelta
+}
+
+// chooseSource returns the recovery source for in.output. It prefers the newest checkpoint to the
+// base of previous, the source in the current intent. If the output is unchanged and no other
+// source can be computed, it keeps previous, which may be inherited from an earlier leader.
+func chooseSource(templateUID string, in deltaInputs, previous recoverySource) recoverySource {
+	id := in.output.OutputID()
+	if in.strict {
+		return recoverySource{output: id}
+	}
+	for _, base := range slices.Compact([]*checkpoint.Base{in.newest, previous.base}) {
+		switch {
+		case base == nil:
+		case base.ID == id:
+			return recoverySource{output: id, base: base}
+		case in.key != nil:
+			if delta, err := base.Delta(in.output.Output, checkpoint.DeltaTarget{TemplateUID: templateUID, Output: id}, in.key); err == nil {
+				return recoverySource{output: id, base: base, delta: delta}
+			}
+		}
+	}
+	if previous.output == id {
+		return previous
+	}
+	return recoverySource{output: id, base: previous.base}
+}

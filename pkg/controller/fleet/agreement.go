@@ -1,0 +1,228 @@
+package fleet
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+// startGrace is how long a newly discovered pod may be unreachable before that is reported. Its
+// containers start one after another.
+const startGrace = 10 * time.Second
+
+// observation is the state that one pod's agent reported.
+type observation struct {
+	pod Pod
+	// state is nil if the request failed with err.
+	state *api.State
+	err   error
+	// age is the time since this term discovered the pod.
+	age time.Duration
+	// starting is true while the checkpoint is being applied to the pod.
+	starting bool
+	// notReadyFor is how long the pod has been marked not Ready.
+	notReadyFor time.Duration
+	// plan is the pod's applied plan, or nil if it has not been fetched.
+	plan *plan.Plan
+	// strict is spec.recovery.strict at the time of the observation.
+	strict bool
+	// ignored is the reason why the pod does not block recovery, or empty. See ignore.go.
+	ignored string
+}
+
+// validate returns nil if the pod is a bootstrap pod, or a configured pod whose reported state is
+// reliable enough to compare with a checkpoint. Otherwise it returns the reason to refuse
+// recovery.
+func (o observation) validate(templateUID string) *selection.Refusal {
+	if o.state == nil {
+		if c := conflictFromError(o.err); c.Reason == api.ReasonWrongTemplate {
+			return o.foreignRefusal(templateUID, c.TemplateUID)
+		}
+		return o.unreachableRefusal()
+	}
+	st, replace := o.state, fmt.Sprintf("Delete pod %s once the other pods can handle its traffic", o.pod.Name)
+	switch {
+	case st.TemplateUID != "" && st.TemplateUID != templateUID:
+		refusal := o.foreignRefusal(templateUID, st.TemplateUID)
+		if st.TemplateName != "" { // The agent answered, so the name is that of this template.
+			refusal.Remedy = "Fix rendering. The template was recreated, and it takes over the pod with its first output"
+		}
+		return refusal
+	case !st.Verified:
+		return o.pod.newRefusal(checkpoint.ReasonPodUnverified, "Check the agent's log",
+			"the agent did not verify its state against its files and the HAProxy worker")
+	case st.InvariantViolation != "":
+		return o.pod.newRefusal(checkpoint.ReasonPodViolating, replace,
+			"the agent reports invariant violation %q", truncateDetail(st.InvariantViolation))
+	case st.Phase == api.PhaseDisowned:
+		return o.pod.newRefusal(checkpoint.ReasonPodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
+			"expected phase %q or %q, found %q, so the configuration that its HAProxy worker runs is unknown", api.PhaseBootstrap, api.PhaseConfigured, st.Phase)
+	case st.ReloadPendingAt != nil:
+		return o.pod.newRefusal(checkpoint.ReasonPodPending, "Wait for the reload to finish", "it has a pending reload")
+	case st.WorkerStatus != api.WorkerOwned || !st.HAProxy.HasWorker():
+		r := o.pod.newRefusal(checkpoint.ReasonPodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
+			"expected an identifiable HAProxy worker with status %q, found status %q", api.WorkerOwned, st.WorkerStatus)
+		r.Transient = o.age < startGrace
+		return r
+	case st.Phase == api.PhaseConfigured && st.AppliedPlanID != "", st.IsBootstrap():
+		return nil
+	}
+	return o.pod.newRefusal(checkpoint.ReasonPodContradictory, replace,
+		"phase %q is inconsistent with applied plan %q, running plan %q and token %d/%d",
+		st.Phase, st.AppliedPlanID, st.RunningPlanID, st.AppliedToken.LeaderEpoch, st.AppliedToken.RenderSeq)
+}
+
+// newRefusal returns a refusal whose message starts with the pod's name.
+func (p Pod) newRefusal(reason checkpoint.Reason, remedy, format string, args ...any) *selection.Refusal {
+	return &selection.Refusal{Reason: reason, Remedy: remedy, Message: "pod " + p.Name + ": " + fmt.Sprintf(format, args...)}
+}
+
+// foreignRefusal returns the refusal for a pod that belongs to another template. Such an agent may
+// not even report its state to this controller.
+func (o observation) foreignRefusal(expected, found string) *selection.Refusal {
+	return o.pod.newRefusal(checkpoint.ReasonPodForeign, "Delete the pod, or change the pod selectors so that only one template selects it",
+		"expected template UID %q, found %q", expected, found)
+}
+
+// unreachableRefusal returns the refusal for a pod whose agent did not return its state.
+func (o observation) unreachableRefusal() *selection.Refusal {
+	refusal := &selection.Refusal{Reason: checkpoint.ReasonPodUnreachable,
+		Message: fmt.Sprintf("pod %s at %s: cannot read the agent's state: %s", o.pod.Name, o.pod.Address, describeError(o.err)),
+		Remedy:  o.pod.forceDeleteAdvice() + "; otherwise check the agent's log"}
+	switch {
+	case o.starting:
+		// The agent responds once the apply has finished. Do not advise deleting the pod, because
+		// that would undo the recovery.
+		refusal.Reason, refusal.Remedy = checkpoint.ReasonPodStarting, "Wait for the pod to load the checkpoint"
+	case o.age < startGrace:
+		refusal.Reason, refusal.Transient, refusal.Remedy = checkpoint.ReasonPodStarting, true, "Wait for the pod's agent to start"
+	case !o.strict && o.pod.Status.NotReady:
+		// Transient refusals are retried often, so recovery continues as soon as the pod is ignored.
+		refusal.Transient, refusal.Remedy = true, fmt.Sprintf("Wait until the pod has been not Ready for %s", notReadyGrace)
+	}
+	return refusal
+}
+
+// describeError formats err without details that change between attempts, such as the local port
+// of a connection.
+func describeError(err error) string {
+	var refused *client.StatusError
+	var operation *net.OpError
+	var timeout net.Error
+	switch {
+	case err == nil:
+		return "no response"
+	case errors.As(err, &refused):
+		return fmt.Sprintf("status %d at stage %q: %s", refused.Status, refused.Detail.Stage, truncateDetail(refused.Detail.Message))
+	case errors.As(err, &timeout) && timeout.Timeout():
+		return "request timed out"
+	case errors.As(err, &operation):
+		return truncateDetail(operation.Op + ": " + operation.Err.Error())
+	}
+	// Use the innermost error, which lacks the variable details that callers added.
+	for next := err; next != nil; next = errors.Unwrap(next) {
+		err = next
+	}
+	return truncateDetail(err.Error())
+}
+
+// truncateDetail limits text from another program to 200 bytes, for use in a message.
+func truncateDetail(text string) string { return Truncate(text, 200) }
+
+// checkMatches returns a refusal unless the configured pod runs exactly this output.
+func (o *Prepared) checkMatches(pod Pod, s *api.State) *selection.Refusal {
+	if diff := o.planDifference(s); diff != "" {
+		return pod.newRefusal(checkpoint.ReasonPodOnAnotherPlan,
+			fmt.Sprintf("Fix rendering. Delete pod %s only if you know that its configuration is wrong", pod.Name), "%s", diff)
+	}
+	if diff := o.fileDifference(s.Files); diff != "" {
+		return pod.newRefusal(checkpoint.ReasonPodFilesDiffer,
+			fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", pod.Name), "%s", diff)
+	}
+	return nil
+}
+
+// checkAgreement checks that every configured pod runs the target checkpoint. It returns the
+// bootstrap pods, which may be started, and a refusal for every pod that blocks recovery, sorted
+// by reason and then by pod name. Ignored pods do not block.
+//
+// If there are no configured pods, the checkpoint's receipt takes the place of their agreement. If
+// target is nil, it only checks that the reported states are reliable.
+func checkAgreement(fleet []observation, templateUID string, target *Prepared) (bootstrap []observation, refusals []*selection.Refusal) {
+	sorted := slices.SortedFunc(slices.Values(fleet), func(a, b observation) int { return cmp.Compare(a.pod.Name, b.pod.Name) })
+	for _, o := range sorted {
+		refusal := o.validate(templateUID)
+		switch {
+		case refusal == nil && o.state.IsBootstrap():
+			bootstrap = append(bootstrap, o)
+		case refusal == nil && target != nil:
+			refusal = target.checkMatches(o.pod, o.state)
+		}
+		if refusal != nil && o.ignored == "" {
+			if image := o.pod.Status.MissingImage; image != "" {
+				refusal.Remedy = fmt.Sprintf("The pod cannot pull image %s. Correct the image or its pull secret. For details, run: kubectl describe pod -n %s %s",
+					image, o.pod.Namespace, o.pod.Name)
+			}
+			if target != nil {
+				refusal.Checksum = target.Checksum()
+			}
+			refusal.Transient, refusal.Pods = refusal.Transient || o.starting, []string{o.pod.Name}
+			refusals = append(refusals, refusal)
+		}
+	}
+	slices.SortStableFunc(refusals, func(a, b *selection.Refusal) int { return refusalRank(a) - refusalRank(b) })
+	return bootstrap, refusals
+}
+
+// podReasons lists the pod refusal reasons in reporting order. Reasons that leave a pod's
+// configuration unknown come first, then mismatches, then transient conditions.
+var podReasons = []checkpoint.Reason{
+	checkpoint.ReasonPodUnreachable, checkpoint.ReasonPodForeign, checkpoint.ReasonPodUnverified, checkpoint.ReasonPodViolating, checkpoint.ReasonPodDisowned,
+	checkpoint.ReasonPodContradictory, checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodFilesDiffer, checkpoint.ReasonPodWorkerUnknown, checkpoint.ReasonPodPending,
+	checkpoint.ReasonPodStarting,
+}
+
+func refusalRank(refusal *selection.Refusal) int {
+	position := slices.Index(podReasons, refusal.Reason)
+	if refusal.Transient {
+		position += len(podReasons)
+	}
+	return position
+}
+
+// mergeRefusals returns a copy of the first refusal that also lists the other pods. It returns nil
+// if there are no refusals.
+func mergeRefusals(refusals []*selection.Refusal) *selection.Refusal {
+	if len(refusals) == 0 {
+		return nil
+	}
+	first := *refusals[0]
+	for i, refusal := range refusals[1:] {
+		if !refusal.Transient && len(first.Pods) < maxListedPods {
+			first.Pods = append(first.Pods, refusal.Pods...)
+		}
+		if i < maxDetailedPods {
+			first.OtherPods = append(first.OtherPods, fmt.Sprintf("%s: %s", refusal.Reason, refusal.Message))
+		}
+	}
+	if more := len(refusals) - 1 - maxDetailedPods; more > 0 {
+		first.OtherPods = append(first.OtherPods, fmt.Sprintf("and %d more", more))
+	}
+	return &first
+}
+
+const (
+	// maxDetailedPods limits the additional pods whose messages a merged refusal includes.
+	maxDetailedPods = 8
+	// maxListedPods limits the pod names in a refusal or rehearsal.
+	maxListedPods = 10
+)

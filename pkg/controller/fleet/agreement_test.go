@@ -1,0 +1,245 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+func TestCheckAgreement_SinglePod(t *testing.T) {
+	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	target := prepared(t, one, 0)
+	configured := configuredState(t, one)
+	soon := time.Now()
+	tests := []struct {
+		name  string
+		state *api.State
+		err   error
+		age   time.Duration
+		// starting is true if the checkpoint is being applied to the pod.
+		starting bool
+		// want is the refusal reason, or empty if the pod agrees. mentions is a substring of the
+		// message.
+		want     checkpoint.Reason
+		mentions string
+		quiet    bool
+	}{
+		{name: "a pod that runs exactly the checkpoint agrees", state: configured},
+		{name: "a pod updated by runtime operations agrees", state: modifiedState(configured, func(s *api.State) {
+			s.WorkerOpsPlanID, s.WorkerOpsPlanProof = s.RunningPlanID, s.RunningPlanProof
+			s.RunningPlanID, s.RunningPlanProof = two.Plan.ID, "sha256:00"
+		})},
+		{name: "a bootstrap pod does not block recovery", state: bootstrapState()},
+		{name: "another plan", state: configuredState(t, two), want: checkpoint.ReasonPodOnAnotherPlan, mentions: two.Plan.ID},
+		{name: "another plan under the same ID", state: modifiedState(configured, func(s *api.State) {
+			s.AppliedPlanProof = "sha256:00"
+		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "proof"},
+		{name: "a worker that still runs another plan", state: modifiedState(configured, func(s *api.State) {
+			s.RunningPlanID, s.RunningPlanProof = two.Plan.ID, "sha256:00"
+		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "running plan"},
+		{name: "a worker whose plan has another proof", state: modifiedState(configured, func(s *api.State) {
+			s.RunningPlanProof = "sha256:00"
+		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "running plan"},
+		{name: "a file with different content", state: modifiedState(configured, func(s *api.State) {
+			s.Files["ssl/site.pem"] = api.FileState{Digest: "0000000000000000", Size: 4}
+		}), want: checkpoint.ReasonPodFilesDiffer, mentions: `"ssl/site.pem"`},
+		{name: "a file with the same digest and another proof", state: modifiedState(configured, func(s *api.State) {
+			f := s.Files["ssl/site.pem"]
+			f.Proof = "sha256:00"
+			s.Files["ssl/site.pem"] = f
+		}), want: checkpoint.ReasonPodFilesDiffer, mentions: `"ssl/site.pem"`},
+		{name: "a missing file", state: modifiedState(configured, func(s *api.State) {
+			delete(s.Files, "maps/hosts.map")
+		}), want: checkpoint.ReasonPodFilesDiffer, mentions: `"maps/hosts.map"`},
+		{name: "an extra file", state: modifiedState(configured, func(s *api.State) {
+			s.Files["maps/old.map"] = api.FileState{Size: 7}
+		}), want: checkpoint.ReasonPodFilesDiffer, mentions: "unexpected file \"maps/old.map\" (7 bytes)"},
+		{name: "a pending reload", state: modifiedState(configured, func(s *api.State) {
+			s.ReloadPendingAt = &soon
+		}), want: checkpoint.ReasonPodPending},
+		{name: "an invariant violation", state: modifiedState(configured, func(s *api.State) {
+			s.InvariantViolation = "disk_is_the_desired_set"
+		}), want: checkpoint.ReasonPodViolating, mentions: "disk_is_the_desired_set"},
+		{name: "a bootstrap pod with an invariant violation", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.InvariantViolation = "x"
+		}), want: checkpoint.ReasonPodViolating},
+		{name: "a disowned pod", state: modifiedState(configured, func(s *api.State) {
+			s.Phase, s.Plans = api.PhaseDisowned, api.Plans{}
+		}), want: checkpoint.ReasonPodDisowned},
+		{name: "a foreign worker", state: modifiedState(configured, func(s *api.State) {
+			s.WorkerStatus = api.WorkerForeign
+		}), age: time.Minute, want: checkpoint.ReasonPodWorkerUnknown, mentions: `"foreign"`},
+		{name: "a bootstrap pod without a worker", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.WorkerStatus = api.WorkerAbsent
+		}), age: time.Minute, want: checkpoint.ReasonPodWorkerUnknown},
+		{name: "a bootstrap pod whose worker is still starting", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.WorkerStatus = api.WorkerAbsent
+		}), age: time.Second, want: checkpoint.ReasonPodWorkerUnknown, quiet: true},
+		{name: "a state that was not verified", state: modifiedState(configured, func(s *api.State) {
+			s.Verified = false
+		}), want: checkpoint.ReasonPodUnverified},
+		{name: "a bootstrap state that was not verified", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.Verified = false
+		}), want: checkpoint.ReasonPodUnverified},
+		{name: "another template's pod", state: modifiedState(configured, func(s *api.State) {
+			s.TemplateUID = "other-uid"
+		}), want: checkpoint.ReasonPodForeign, mentions: "other-uid"},
+		{name: "another template's pod that rejects the state request", err: fmt.Errorf("reading: %w", &client.ConflictError{
+			Pod: "a", Conflict: api.Conflict{Reason: api.ReasonWrongTemplate, TemplateUID: "other-uid"},
+		}), age: time.Second, want: checkpoint.ReasonPodForeign, mentions: "other-uid"},
+		{name: "another template's bootstrap pod", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.TemplateUID = "other-uid"
+		}), want: checkpoint.ReasonPodForeign},
+		{name: "a bootstrap phase with a token", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.AppliedToken = api.Token{LeaderEpoch: 1}
+		}), want: checkpoint.ReasonPodContradictory},
+		{name: "a bootstrap phase with a last good plan", state: modifiedState(bootstrapState(), func(s *api.State) {
+			s.LKGPlanID = "x"
+		}), want: checkpoint.ReasonPodContradictory},
+		{name: "a configured phase without a plan", state: modifiedState(configured, func(s *api.State) {
+			s.Plans = api.Plans{}
+		}), want: checkpoint.ReasonPodContradictory},
+		{name: "an unknown phase", state: modifiedState(configured, func(s *api.State) {
+			s.Phase = "draining"
+		}), want: checkpoint.ReasonPodContradictory, mentions: "draining"},
+		{name: "an unreachable pod", err: errors.New("no route to host"), age: time.Minute,
+			want: checkpoint.ReasonPodUnreachable, mentions: "kubectl delete pod -n ns a --force"},
+		{name: "a pod that is unreachable while it loads the checkpoint", err: context.DeadlineExceeded, age: time.Minute, starting: true,
+			want: checkpoint.ReasonPodStarting, mentions: "Wait for the pod to load", quiet: true},
+		{name: "a pod that scheduled a reload for the checkpoint", state: modifiedState(configured, func(s *api.State) {
+			s.ReloadPendingAt = &soon
+		}), age: time.Minute, starting: true, want: checkpoint.ReasonPodPending, quiet: true},
+		{name: "an unreachable pod that was just discovered", err: errors.New("connection refused"), age: time.Second,
+			want: checkpoint.ReasonPodStarting, quiet: true},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			fleet := []observation{{pod: Pod{Namespace: "ns", Name: "a", UID: "a-uid"}, state: tc.state, err: tc.err, age: tc.age, starting: tc.starting}}
+			_, refusals := checkAgreement(fleet, web.UID, target)
+			got := mergeRefusals(refusals)
+			if tc.want == "" {
+				if got != nil {
+					t.Fatalf("got refusal %v, want none", got)
+				}
+				return
+			}
+			if got == nil {
+				t.Fatalf("got no refusal, want %s", tc.want)
+			}
+			if got.Reason != tc.want || got.Transient != tc.quiet || got.Checksum != target.Checksum() || got.Remedy == "" {
+				t.Errorf("refusal = %+v, want %s, quiet %v, with checksum and advice", got, tc.want, tc.quiet)
+			}
+			if text := got.Error(); !strings.Contains(text, "pod a") || !strings.Contains(text, tc.mentions) {
+				t.Errorf("refusal %q does not mention pod a and %q", text, tc.mentions)
+			}
+		})
+	}
+}
+
+func TestCheckAgreement_MultiplePods(t *testing.T) {
+	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	target := prepared(t, one, 0)
+	at := func(name string, s *api.State) observation {
+		return observation{pod: Pod{Name: name, UID: name}, state: s, age: time.Minute}
+	}
+	tests := []struct {
+		name      string
+		fleet     []observation
+		bootstrap []string
+		refusals  []checkpoint.Reason
+	}{
+		{name: "no pod", bootstrap: []string{}, refusals: []checkpoint.Reason{}},
+		{name: "only bootstrap pods",
+			fleet:     []observation{at("b", bootstrapState()), at("a", bootstrapState())},
+			bootstrap: []string{"a", "b"}, refusals: []checkpoint.Reason{}},
+		{name: "agreeing pods beside a bootstrap pod",
+			fleet:     []observation{at("a", configuredState(t, one)), at("b", bootstrapState())},
+			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{}},
+		{name: "mixed plans",
+			fleet:     []observation{at("a", configuredState(t, one)), at("b", bootstrapState()), at("c", configuredState(t, two))},
+			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{checkpoint.ReasonPodOnAnotherPlan}},
+		{name: "unreachable pods are reported before mismatches",
+			fleet: []observation{
+				at("a", configuredState(t, two)), at("b", bootstrapState()), {pod: Pod{Name: "c", UID: "c"}, age: time.Minute},
+				{pod: Pod{Name: "d", UID: "d"}, age: time.Second},
+			},
+			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{checkpoint.ReasonPodUnreachable, checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodStarting}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			bootstrap, refusals := checkAgreement(tc.fleet, web.UID, target)
+			if diff := cmp.Diff(tc.bootstrap, names(bootstrap)); diff != "" {
+				t.Errorf("bootstrap pods (-want +got):\n%s", diff)
+			}
+			if diff := cmp.Diff(tc.refusals, reasons(refusals)); diff != "" {
+				t.Errorf("refusals (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestMergeRefusals_ListsOtherPods(t *testing.T) {
+	var fleet []observation
+	for i := range maxDetailedPods + 3 {
+		fleet = append(fleet, observation{pod: Pod{Name: fmt.Sprintf("pod-%02d", i), UID: fmt.Sprint(i)}, age: time.Minute})
+	}
+	_, refusals := checkAgreement(fleet, web.UID, nil)
+	f := mergeRefusals(refusals)
+	if len(f.OtherPods) != maxDetailedPods+1 || !strings.Contains(f.OtherPods[0], "pod-01") || f.OtherPods[maxDetailedPods] != "and 2 more" {
+		t.Errorf("also = %q, want %d pods from pod-01 on, and 2 more", f.OtherPods, maxDetailedPods)
+	}
+}
+
+func TestRefusalRank_IsUniqueAndOnlyForPodReasons(t *testing.T) {
+	seen := map[checkpoint.Reason]bool{}
+	for _, reason := range podReasons {
+		if seen[reason] {
+			t.Errorf("%s is ranked twice", reason)
+		}
+		seen[reason] = true
+	}
+	if refusalRank(&selection.Refusal{Reason: checkpoint.ReasonGateRefused}) >= 0 {
+		t.Errorf("a reason that is not about pods has a rank")
+	}
+}
+
+func TestDescribeError_OmitsVariableDetails(t *testing.T) {
+	dial := func(port int) error {
+		return fmt.Errorf("GET /v1/state: %w", &net.OpError{
+			Op: "read", Net: "tcp", Source: &net.TCPAddr{Port: port}, Err: syscall.ECONNRESET,
+		})
+	}
+	tests := []struct {
+		name string
+		err  error
+		want string
+	}{
+		{name: "the local port is omitted", err: dial(40001), want: "read: connection reset by peer"},
+		{name: "a different local port gives the same text", err: dial(40002), want: "read: connection reset by peer"},
+		{name: "a timeout", err: fmt.Errorf("x: %w", context.DeadlineExceeded), want: "request timed out"},
+		{name: "an error response",
+			err:  fmt.Errorf("x: %w", &client.StatusError{Status: 503, Detail: api.ErrorDetail{Stage: "startup", Message: "not yet"}}),
+			want: `status 503 at stage "startup": not yet`},
+		{name: "any other error is unwrapped", err: fmt.Errorf("after 3.14 s: %w", errors.New("handshake")), want: "handshake"},
+		{name: "no error", want: "no response"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := describeError(tc.err); got != tc.want {
+				t.Errorf("describeError() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}

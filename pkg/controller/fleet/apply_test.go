@@ -1,0 +1,339 @@
+package fleet
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+func TestApply_RetriesAfterStateChange(t *testing.T) {
+	move := func(a *fakeAgent) { a.state.AppliedToken.RenderSeq++ }
+	t.Run("once", func(t *testing.T) {
+		f := newEnvWithPods(t, "a")
+		f.agent("a").before = move
+		inTerm(t, f, func(t *testing.T, d *Fleet) {
+			d.Deploy(rendered(t, 1, "one"))
+			synctest.Wait()
+			if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
+				t.Errorf("reports (-want +got):\n%s", diff)
+			}
+		})
+	})
+	t.Run("gives up after maxAttempts", func(t *testing.T) {
+		f := newEnvWithPods(t, "a")
+		var again func(*fakeAgent)
+		again = func(a *fakeAgent) { move(a); a.before = again }
+		f.agent("a").before = again
+		inTerm(t, f, func(t *testing.T, d *Fleet) {
+			d.Deploy(rendered(t, 1, "one"))
+			synctest.Wait()
+			if got := f.entries()["a"]; !strings.Contains(got, "gave up after 3 attempts") {
+				t.Errorf("report = %q, want one that gave up", got)
+			}
+		})
+	})
+}
+
+func TestApply_ResolvesLostResponseFromState(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").dropResponse = true
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if diff := cmp.Diff(map[string]string{"a": "noop receipt"}, f.entries()); diff != "" {
+			t.Errorf("reports (-want +got):\n%s", diff)
+		}
+		if applies := f.agent("a").applyCount(); applies != 1 {
+			t.Errorf("%d applies, want 1", applies)
+		}
+	})
+}
+
+// Sending the same output again would cost another reload.
+func TestApply_ResolvesLostRejectionFromState(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").dropResponse, f.agent("a").reject = true, "cannot bind socket"
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if diff := cmp.Diff(map[string]string{"a": "rejected: rejected at stage reload: cannot bind socket"}, f.entries()); diff != "" {
+			t.Errorf("reports (-want +got):\n%s", diff)
+		}
+		if applies := f.agent("a").applyCount(); applies != 1 {
+			t.Errorf("%d applies, want 1", applies)
+		}
+	})
+}
+
+func TestApply_RetriesRejectionAtNextDriftCheck(t *testing.T) {
+	f := newEnvWithPods(t, "a", "b")
+	f.agent("a").reject = "cannot bind socket"
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		advanceTime(DefaultDriftInterval - time.Second)
+		want := map[string]string{"a": "rejected: rejected at stage reload: cannot bind socket", "b": "reload receipt"}
+		if diff := cmp.Diff(want, f.entries()); diff != "" {
+			t.Errorf("reports (-want +got):\n%s", diff)
+		}
+		if applies := f.agent("a").applyCount(); applies != 1 {
+			t.Errorf("%d applies before the drift check, want 1", applies)
+		}
+		a := f.agent("a")
+		a.mu.Lock()
+		a.reject = "" // the port is free again
+		a.mu.Unlock()
+		advanceTime(DefaultDriftInterval)
+		if diff := cmp.Diff("reload receipt", f.entries()["a"]); diff != "" {
+			t.Errorf("report after HAProxy accepts the output (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		first := rendered(t, 1, "one")
+		d.Deploy(first)
+		synctest.Wait()
+		a := f.agent("a")
+		a.mu.Lock()
+		a.down = errors.New("connection refused")
+		a.mu.Unlock()
+		d.Deploy(rendered(t, 2, "two"))
+		synctest.Wait()
+		report := f.lastReport()
+		want := checkpoint.PodEntry{
+			PodName: "a", PodUID: "a-uid", PodRuntimeID: "2000-11", Checksum: first.Checksum(),
+			AppliedPlanID: first.Plan.ID, RunningPlanID: first.Plan.ID, Mode: "reload", LastError: "connection refused",
+		}
+		if diff := cmp.Diff(want, report.Entry); diff != "" || report.Receipt {
+			t.Errorf("entry (-want +got), receipt %t:\n%s", report.Receipt, diff)
+		}
+	})
+}
+
+func TestEpoch_RaisedAboveHigherFloor(t *testing.T) {
+	f := newEnvWithPods(t, "a", "b")
+	f.agent("a").fence = api.Token{LeaderEpoch: 20}
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		synctest.Wait()
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if diff := cmp.Diff([]uint64{20}, f.reclaims); diff != "" {
+			t.Errorf("reclaims (-want +got):\n%s", diff)
+		}
+		for _, name := range []string{"a", "b"} {
+			if got := f.agent(name).token(); got != (api.Token{LeaderEpoch: 21, RenderSeq: 1}) {
+				t.Errorf("pod %s is at token %+v, want epoch 21", name, got)
+			}
+		}
+	})
+}
+
+// A pod that was unreachable when the term started has the same epoch from another term.
+func TestEpoch_RaisedAboveEqualFloor(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").fence, f.agent("a").term = api.Token{LeaderEpoch: f.epoch}, "another claim"
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if got, want := f.agent("a").token(), (api.Token{LeaderEpoch: f.reclaims[0] + 1, RenderSeq: 1}); got != want {
+			t.Errorf("the pod is at token %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
+	f := newEnvWithPods(t, "a", "b", "c")
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		synctest.Wait()
+		b, c := f.agent("b"), f.agent("c")
+		b.with(func() { b.announceDelay = 2 * time.Second })
+		f.add("d", bootstrapState()).fence = api.Token{LeaderEpoch: 20}
+		d.Wake()
+		synctest.Wait()
+		d.Deploy(rendered(t, 1, "one"))
+		advanceTime(time.Second)
+		if got := c.applyCount(); got > 0 {
+			t.Errorf("%d applies to pod c before the epoch was announced to pod b", got)
+		}
+		advanceTime(5 * time.Second)
+		if got := c.token(); got != (api.Token{LeaderEpoch: 21, RenderSeq: 1}) {
+			t.Errorf("pod c is at token %+v, want epoch 21", got)
+		}
+	})
+}
+
+// A pod with an excessive floor is ignored and does not hide a valid floor, whether that is
+// reported for an announcement or for an apply.
+func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
+	f := newEnvWithPods(t, "a", "b")
+	f.agent("a").fence = api.Token{LeaderEpoch: 1 << 40}
+	f.agent("b").fence = api.Token{LeaderEpoch: 20}
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if diff := cmp.Diff([]uint64{20}, f.reclaims); diff != "" {
+			t.Errorf("reclaims (-want +got):\n%s", diff)
+		}
+		if got := f.agent("b").token(); got != (api.Token{LeaderEpoch: 21, RenderSeq: 1}) {
+			t.Errorf("pod b is at token %+v, want epoch 21", got)
+		}
+		b := f.agent("b")
+		b.mu.Lock()
+		b.fence = api.Token{LeaderEpoch: 30}
+		b.mu.Unlock()
+		d.Deploy(rendered(t, 2, "two"))
+		advanceTime(5 * initialRetryDelay)
+		if diff := cmp.Diff([]uint64{20, 30}, f.reclaims); diff != "" {
+			t.Errorf("reclaims (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// The address may have been reused by a pod of another template, whose epochs are unrelated.
+func TestAnnounce_IgnoresFloorOfWrongPod(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").fence = api.Token{LeaderEpoch: 20}
+	meant := f.agent("a").pod
+	f.agent("a").pod.UID = "another-uid"
+	if floors := Announce(t.Context(), f, f, web, []Pod{meant}); len(floors) > 0 {
+		t.Errorf("Announce() = %v, want no floors", floors)
+	}
+	meant.UID = "another-uid"
+	if diff := cmp.Diff([]uint64{20}, Announce(t.Context(), f, f, web, []Pod{meant})); diff != "" {
+		t.Errorf("Announce() (-want +got):\n%s", diff)
+	}
+}
+
+func TestApply_FailsForWrongPodUID(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	a := f.agent("a")
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		a.with(func() { a.state.PodUID = "new-uid" })
+		synctest.Wait()
+		stale := &member{pod: Pod{Name: "a", UID: "old-uid", Address: a.pod.Address}}
+		_, err := d.applyOutput(t.Context(), stale, stale.pod, rendered(t, 1, "one"))
+		if err == nil || !strings.Contains(err.Error(), string(api.ReasonWrongPod)) {
+			t.Errorf("applyOutput() error = %v, want %s", err, api.ReasonWrongPod)
+		}
+	})
+}
+
+func TestPrepare_RejectsInvalidOutput(t *testing.T) {
+	c := rendered(t, 1, "one")
+	c.Plan.Files[0].Digest = "0000000000000000"
+	if _, err := Prepare(c.Output, 1, nil, nil); err == nil {
+		t.Error("Prepare() accepted a plan with a wrong file digest")
+	}
+	big := rendered(t, 1, "one")
+	big.Output.Artifacts[0].RuntimePath = strings.Repeat("a", 300)
+	big.Plan.Files[1].Path = strings.Repeat("a", 300)
+	if _, err := Prepare(big.Output, 1, nil, nil); !errors.Is(err, errTooLarge) {
+		t.Errorf("Prepare() error = %v, want %v", err, errTooLarge)
+	}
+}
+
+// Agents cannot distinguish two terms with the same epoch, which can happen after both Leases were
+// deleted. The later term must raise its epoch.
+func TestEpoch_RaisedIfAnotherTermUsedIt(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").fence = api.Token{LeaderEpoch: f.epoch, RenderSeq: 9}
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		advanceTime(2 * initialRetryDelay)
+		if diff := cmp.Diff([]uint64{7}, f.reclaims); diff != "" {
+			t.Errorf("reclaims (-want +got):\n%s", diff)
+		}
+		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
+			t.Errorf("reports (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// One extra apply repairs drift. A violation that persists is caused by the output itself, and
+// reloading on every drift check would only drop connections.
+func TestApply_RepairsInvariantViolationOnce(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	a := f.agent("a")
+	violate := func(what string) { a.with(func() { a.state.InvariantViolation = what }) }
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		violate("worker_maps_are_the_files")
+		advanceTime(5 * DefaultDriftInterval)
+		if a.applyCount() != 2 {
+			t.Errorf("%d applies in five drift intervals, want 2", a.applyCount())
+		}
+		if got := f.entries()["a"]; !strings.Contains(got, "worker_maps_are_the_files") || f.lastReport().Receipt {
+			t.Errorf("report = %q, want the violation and no receipt", got)
+		}
+		violate("")
+		advanceTime(2 * DefaultDriftInterval)
+		violate("disk_is_the_desired_set")
+		advanceTime(DefaultDriftInterval)
+		if a.applyCount() != 3 {
+			t.Errorf("%d applies after another violation, want one more", a.applyCount())
+		}
+	})
+}
+
+// The term can raise its epoch because of one pod while an announcement or apply to another pod is
+// in flight. The rejection of that request must not raise the epoch again.
+func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	a := f.agent("a")
+	a.announceDelay = time.Second
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		synctest.Wait()
+		f.with(func() { f.epoch = 8 })
+		a.with(func() { a.fence, a.term = api.Token{LeaderEpoch: 8}, ownClaim })
+		advanceTime(5 * time.Second)
+		a.before = func(a *fakeAgent) {
+			f.with(func() { f.epoch = 9 })
+			a.fence = api.Token{LeaderEpoch: 9}
+		}
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		if len(f.reclaims) > 0 {
+			t.Errorf("reclaims = %v, want none", f.reclaims)
+		}
+		if got := a.token(); got != (api.Token{LeaderEpoch: 9, RenderSeq: 1}) {
+			t.Errorf("pod a is at token %+v, want epoch 9 and sequence 1", got)
+		}
+	})
+}
+
+func TestApply_RetriesReloadCanceledByNewerEpoch(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	a := f.agent("a")
+	a.schedule, a.cancelReload = time.Second, true
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(rendered(t, 1, "one"))
+		synctest.Wait()
+		a.with(func() { a.schedule = 0 })
+		advanceTime(2 * time.Second)
+		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" || a.applyCount() != 2 {
+			t.Errorf("%d applies, want 2; reports (-want +got):\n%s", a.applyCount(), diff)
+		}
+	})
+}
+
+// Reusing digests from the previous output must give the same result as computing them.
+func TestPrepare_ReusesDigestsOfUnchangedFiles(t *testing.T) {
+	before, next := rendered(t, 1, "one"), rendered(t, 2, "two")
+	again, err := Prepare(next.Output, 2, before, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(next.files, again.files); diff != "" {
+		t.Errorf("files (-computed +reused):\n%s", diff)
+	}
+}

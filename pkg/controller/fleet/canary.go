@@ -1,0 +1,318 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+)
+
+// canaryStateTimeout limits a state request before a canary. It is short, because another pod can
+// be tried.
+const canaryStateTimeout = 3 * time.Second
+
+var (
+	// ErrNoCanaryPod means that no pod can test an output now. The caller should try again later.
+	ErrNoCanaryPod = errors.New("no proxy pod is available for a canary")
+	// ErrNothingServed means that no Ready pod has a configuration and that the term has none to
+	// give it. A canary would have nothing to compare with, and no traffic to protect.
+	ErrNothingServed = errors.New("no proxy pod serves traffic")
+)
+
+// Canary is the trial of an output on one pod.
+type Canary struct {
+	Pod Pod
+	// Output.Sequence must be above that of the deployed output. The next number is used to reset
+	// the pod, so outputs that are prepared later must skip both.
+	Output *Prepared
+	Probes []api.Probe
+}
+
+// canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards result.
+type canaryRun struct {
+	Canary
+	// result is nil until the canary has ended.
+	result *fencing.CanaryResult
+}
+
+// ChooseCanaryPod returns the pod for the next canary. It prefers pods that are Ready, run the deployed
+// output, and have not failed to start a canary, in that order. Among those it takes the newest, which
+// has the newest image during an upgrade. The error is ErrNoCanaryPod or ErrNothingServed.
+//
+// If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
+// or the canary pod of an earlier term, therefore runs that output before it is probed.
+func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
+	pods, deployed := f.canaryCandidates()
+	if deployed {
+		if len(pods) == 0 {
+			return Pod{}, ErrNoCanaryPod
+		}
+		return pods[0], nil
+	}
+	result := ErrNothingServed
+	for _, pod := range pods {
+		switch state, err := f.stateForCanary(ctx, pod); {
+		case conflictFromError(err).Reason == api.ReasonWrongTemplate:
+		case err != nil:
+			result = ErrNoCanaryPod // the pod may be serving
+		case state.Phase != api.PhaseBootstrap:
+			return pod, nil
+		}
+	}
+	return Pod{}, result
+}
+
+// canaryCandidates returns the pods to consider, best first.
+func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
+	// Discovery is used instead of the members, which a new term may not have created yet.
+	pods, _ = f.deps.Pods()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	deployed = f.deployed != nil
+	var candidates []canaryCandidate
+	awaited := false
+	for _, pod := range pods {
+		m := f.members[pod.UID]
+		if m == nil {
+			m = &member{}
+		}
+		switch {
+		case pod.Terminating: // HAProxy will close its listeners, which would fail the probes
+		case deployed && !m.responded && m.failures == 0 && !pod.Status.NotReady:
+			awaited = true
+		case deployed && m.responded, !deployed && !pod.Status.NotReady:
+			candidates = append(candidates, canaryCandidate{pod, m.failures > 0 || m.lastGood == nil, m.canariesNotStarted})
+		}
+	}
+	slices.SortStableFunc(candidates, canaryCandidate.compare)
+	pods = nil
+	for _, c := range candidates {
+		// Few probes count on a pod that is not Ready, so wait for a Ready pod's first response.
+		if !c.pod.Status.NotReady || !awaited {
+			pods = append(pods, c.pod)
+		}
+	}
+	return pods, deployed
+}
+
+type canaryCandidate struct {
+	pod        Pod
+	failing    bool
+	notStarted int
+}
+
+// compare sorts the better candidate first.
+func (c canaryCandidate) compare(other canaryCandidate) int {
+	switch {
+	case c.pod.Status.NotReady != other.pod.Status.NotReady:
+		return lastIf(c.pod.Status.NotReady)
+	case c.failing != other.failing:
+		return lastIf(c.failing)
+	}
+	return cmp.Or(cmp.Compare(c.notStarted, other.notStarted), other.pod.Created.Compare(c.pod.Created))
+}
+
+func lastIf(worse bool) int {
+	if worse {
+		return 1
+	}
+	return -1
+}
+
+func (f *Fleet) stateForCanary(ctx context.Context, pod Pod) (*api.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, canaryStateTimeout)
+	defer cancel()
+	return f.deps.Agents.State(ctx, f.target(pod), client.StateOptions{WithoutPlan: true})
+}
+
+// StartCanary applies an output to one pod, without waiting for the result. The caller must first
+// record the canary in the intent. CanaryEnded is raised when CanaryResult has the result.
+//
+// The pod returns no receipt for the output. If the canary passes, the pod receives no other output
+// until EndCanary is called.
+func (f *Fleet) StartCanary(c Canary) {
+	f.plans.Add(c.Output.planProof, c.Output.Plan)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.endCanary()
+	f.canary = &canaryRun{Canary: c}
+	m := f.members[c.Pod.UID]
+	if m == nil || f.draining {
+		f.finishCanary(f.canary, notStarted(ErrNoCanaryPod))
+		return
+	}
+	m.pendingCanary = f.canary
+	m.wake.Raise()
+}
+
+// CanaryResult returns the result of the last canary. ok is false while it runs, and after EndCanary.
+func (f *Fleet) CanaryResult() (result fencing.CanaryResult, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.canary == nil || f.canary.result == nil {
+		return fencing.CanaryResult{}, false
+	}
+	return *f.canary.result, true
+}
+
+// EndCanary returns the canary pod, if there is one, to the deployed output. An apply that has
+// begun is completed first.
+func (f *Fleet) EndCanary() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.endCanary()
+}
+
+// endCanary requires f.mu.
+func (f *Fleet) endCanary() {
+	if f.canary == nil {
+		return
+	}
+	if m := f.members[f.canary.Pod.UID]; m != nil {
+		m.pendingCanary = nil
+		m.wake.Raise()
+	}
+	f.canary = nil
+}
+
+// finishCanary requires f.mu.
+func (f *Fleet) finishCanary(run *canaryRun, result fencing.CanaryResult) {
+	run.result = &result
+	f.CanaryEnded.Raise()
+}
+
+// holdsCanary reports whether the pod must keep the output of a canary that passed. The caller must
+// hold f.mu.
+func (f *Fleet) holdsCanary(pod Pod) bool {
+	c := f.canary
+	return c != nil && c.Pod.UID == pod.UID && c.result != nil && c.result.Outcome == fencing.CanaryPassed
+}
+
+// takeCanary returns the canary that the pod's worker must run now, or nil. An earlier output goes
+// first, because the probes compare the canary with it. The caller must hold f.mu.
+func (f *Fleet) takeCanary(m *member) *canaryRun {
+	run := m.pendingCanary
+	if run == nil {
+		return nil
+	}
+	m.wake.Raise() // either the canary or the deployed output follows
+	if o := f.deployed; o != nil && o != m.output && o.Sequence < run.Output.Sequence {
+		return nil
+	}
+	m.pendingCanary, m.output, m.confirmed, m.scheduled = nil, nil, false, false
+	return run
+}
+
+// runCanary applies a canary and stores its result. Only the pod's worker calls it, so the pod has no
+// other apply of this term in flight.
+func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun) {
+	m.lastState = nil
+	result := f.applyCanary(ctx, m, pod, run.Canary)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if result.Outcome == fencing.CanaryNotStarted {
+		m.canariesNotStarted++
+	}
+	f.finishCanary(run, result)
+}
+
+// applyCanary sends the canary once. It is never repeated, because every attempt can harm traffic.
+func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) fencing.CanaryResult {
+	state, err := f.stateForCanary(ctx, pod)
+	switch {
+	case err != nil:
+		return notStarted(err)
+	case !slices.Contains(state.Features, api.FeatureCanary):
+		return fencing.CanaryResult{Outcome: fencing.CanarySkipped, Detail: "the agent does not support canaries"}
+	}
+	o, target := c.Output, f.target(pod)
+	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
+	defer cancel()
+	if err := f.verifyTakeover(applyCtx, state, target); err != nil {
+		return notStarted(err)
+	}
+	request := f.newApplyRequest(o, state, f.currentEpoch(applyCtx))
+	request.Manifest.Canary = &api.Canary{Probes: c.Probes}
+	m.minSequence = o.Sequence + 1
+	response, err := f.sendApply(applyCtx, target, request)
+	if err == nil {
+		return o.canaryResult(pod, response)
+	}
+	if !mayHaveBegun(err) {
+		if floor, outranked := f.floorFromError(err, request.Manifest.Token.LeaderEpoch); outranked {
+			f.raiseEpoch(ctx, floor)
+		}
+		return notStarted(err)
+	}
+
+	// Only the pod's state can prove a result now. The agent commits a canary after its probes.
+	readCtx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	after, readErr := f.deps.Agents.State(readCtx, target, verifiedState)
+	switch {
+	case readErr != nil:
+	case after.AppliedToken == request.Manifest.Token && o.runsOn(after) && after.InvariantViolation == "":
+		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
+	case o.rejectionFromState(after, state.LastApply) != nil:
+		return o.canaryResult(pod, after.LastApply)
+	case isStatusError(err) && after.HAProxy == state.HAProxy && after.AppliedToken == state.AppliedToken:
+		return notStarted(err) // the agent failed before the reload, for example on a full disk
+	}
+	m.needsApply = true // the request may still arrive
+	return fencing.CanaryResult{Outcome: fencing.CanaryRejected, Reason: fencing.CanaryNoResult, Detail: describeError(err)}
+}
+
+func notStarted(err error) fencing.CanaryResult {
+	return fencing.CanaryResult{Outcome: fencing.CanaryNotStarted, Detail: describeError(err)}
+}
+
+// mayHaveBegun reports whether the agent may have started an apply that returned err.
+func mayHaveBegun(err error) bool {
+	if refused, ok := errors.AsType[*client.StatusError](err); ok {
+		return refused.Status >= http.StatusInternalServerError && refused.Status != http.StatusServiceUnavailable
+	}
+	_, unanswered := errors.AsType[*client.NoResponseError](err)
+	return unanswered
+}
+
+func isStatusError(err error) bool {
+	_, ok := errors.AsType[*client.StatusError](err)
+	return ok
+}
+
+// canaryResult converts the agent's response to a canary.
+func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryResult {
+	applied, err := o.parseResponse(pod, response)
+	result := fencing.CanaryResult{Outcome: fencing.CanaryRejected, Reason: fencing.CanaryNoResult}
+	if err == nil {
+		if applied.isScheduled() { // no probe has run
+			return result
+		}
+		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
+	}
+	result.Detail = Truncate(o.redact(err.Error()), maxErrorBytes)
+	if detail := response.Error; detail != nil && detail.Stage == api.StageProbe {
+		// The message is built from the probe and a status code, so it quotes no output.
+		result.Reason, result.Probe, result.Detail = fencing.CanaryProbeFailed, truncateDetail(response.FailedProbe), Truncate(detail.Message, maxErrorBytes)
+	} else if detail != nil && detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
+		result.Reason = fencing.CanaryLoadFailed
+	}
+	return result
+}
+
+// ignoreCanaryPod marks the pod that runs the output of the intent's canary. No later output has
+// reset it, and it says nothing about what the fleet should run.
+func ignoreCanaryPod(fleet []observation, templateUID string, record *fencing.Canary) {
+	for i := range fleet {
+		o := &fleet[i]
+		if record != nil && !o.strict && o.pod.UID == record.PodUID && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
+			o.ignored = ignoredCanary
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
+	one := siteOutput(t, "one")
+	long := strings.Repeat("ä€𝄞", 400)
+	excluded := []string{"old-1 (has ended)", "old-2 (past its deletion grace)"}
+	tests := []struct {
+		name, note string
+		start      string
+		mentions   []string
+	}{
+		{
+			name: "a checkpoint in use",
+			note: activeNote(checkpointInUse{checksum: one.Checksum()}, renderError{reason: "RenderFailed", message: "line 3"}, excluded),
+			start: "Checkpoint " + one.Checksum() +
+				" is used to start new pods because rendering failed: RenderFailed: line 3",
+			mentions: []string{"old-1 (has ended), old-2 (past its deletion grace)"},
+		},
+		{
+			name: "a checkpoint in use, with a long render error and damage elsewhere",
+			note: activeNote(checkpointInUse{checksum: one.Checksum(), damaged: []string{"web-x (NameMismatch)"}},
+				renderError{reason: "RenderFailed", message: long}, excluded),
+			start:    "Checkpoint " + one.Checksum() + " is used to start new pods because rendering failed: RenderFailed: ä€",
+			mentions: []string{"web-x (NameMismatch)", "old-1 (has ended)"},
+		},
+		{
+			name: "a refusal with long texts everywhere",
+			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonPodUnreachable, Checksum: "0123456789abcdef", Message: "pod a: silent",
+				Remedy: "Delete it", OtherPods: []string{long}}, renderError{reason: "RenderFailed", message: long}, excluded),
+			start:    "Checkpoint 0123456789abcdef: PodUnreachable: pod a: silent. Delete it",
+			mentions: []string{"old-1 (has ended)", "Render error: RenderFailed: ä€"},
+		},
+		{
+			name: "a refusal whose own message is too long",
+			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonGateRefused, Checksum: "0123456789abcdef", Message: long},
+				renderError{reason: "x"}, nil),
+			start: "Checkpoint 0123456789abcdef: GateRefused: ä€",
+		},
+		{
+			name:  "a refusal without a checkpoint",
+			note:  unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonNoIntent, Message: "no intent"}, renderError{reason: "x"}, nil),
+			start: "Checkpoint none: NoIntent: no intent",
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			if len(tc.note) > 1024 || !utf8.ValidString(tc.note) {
+				t.Errorf("note has %d bytes, valid %v, want at most 1024 and valid", len(tc.note), utf8.ValidString(tc.note))
+			}
+			if !strings.HasPrefix(tc.note, tc.start) {
+				t.Errorf("note %q does not begin with %q", tc.note, tc.start)
+			}
+			for _, text := range tc.mentions {
+				if !strings.Contains(tc.note, text) {
+					t.Errorf("note %q does not mention %q", tc.note, text)
+				}
+			}
+		})
+	}
+}
+
+func TestTruncate_KeepsValidUTF8(t *testing.T) {
+	text := strings.Repeat("a€", 20)
+	for limit := 3; limit < len(text)+3; limit++ {
+		got := Truncate(text, limit)
+		if len(got) > limit || !utf8.ValidString(got) {
+			t.Errorf("Truncate(%d) = %q with %d bytes", limit, got, len(got))
+		}
+		if trimmed := strings.TrimSuffix(got, "…"); !strings.HasPrefix(text, trimmed) || len(got) < min(limit, len(text))-3 {
+			t.Errorf("Truncate(%d) = %q, want the longest piece that fits", limit, got)
+		}
+	}
+	if got := Truncate("a\xffb", 10); got != "a?b" {
+		t.Errorf("Truncate() of invalid UTF-8 = %q, want %q", got, "a?b")
+	}
+}
+
+func TestEmitEvent_Deduplicates(t *testing.T) {
+	env := newTestEnv(t)
+	f := New(Settings{Template: web}, Dependencies{Sink: env}, NewMetrics(prometheus.NewRegistry()))
+	for _, step := range []struct {
+		reason, cause, text string
+		want                bool
+	}{
+		{selection.EventUnavailable, "a", "1", true}, {selection.EventUnavailable, "a", "2", false}, {selection.EventUnavailable, "b", "1", true},
+		{selection.EventUnavailable, "a", "1", false}, {selection.EventActive, "a", "1", true},
+	} {
+		if got := f.emitEvent(step.reason, step.cause, step.text); got != step.want {
+			t.Errorf("emitEvent(%s, %s, %s) = %v, want %v", step.reason, step.cause, step.text, got, step.want)
+		}
+	}
+}
+
+func TestRedact_RemovesSecretsFromHAProxyMessages(t *testing.T) {
+	one := siteOutput(t, "one")
+	text := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + keyLine + " in 'ssl/site.pem'"
+	want := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near '[redacted]'; bad PEM [redacted] in 'ssl/site.pem'"
+	if got := selection.Redact(one, text); got != want {
+		t.Errorf("selection.Redact() = %q, want %q", got, want)
+	}
+}
+
+func TestAlerts_NormalizesHAProxyMessages(t *testing.T) {
+	tests := []struct{ name, output, want string }{
+		{
+			name: "keeps only alerts and removes process IDs",
+			output: "[NOTICE]   (15001) : haproxy version is 2.6.12\n[ALERT]    (15001) : config : parsing [haproxy.cfg:3] : unknown keyword 'x'\n" +
+				"[ALERT]    (15001) : config : Fatal errors found in configuration.\n",
+			want: "parsing [haproxy.cfg:3] : unknown keyword 'x'; Fatal errors found in configuration.",
+		},
+		{name: "keeps text in another format", output: "cannot bind socket\n", want: "cannot bind socket"},
+		{name: "keeps notices if there are no alerts", output: "[NOTICE]   (1) : a\n\n[WARNING]  (2) : b\n", want: "a; b"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := selection.SummarizeAlerts(tc.output); got != tc.want {
+				t.Errorf("selection.Alerts() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}

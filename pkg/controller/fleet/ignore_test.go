@@ -1,0 +1,270 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// outputWithServer returns siteOutput with a backend whose only server has the given address.
+func outputWithServer(t *testing.T, version, address string) *checkpoint.Output {
+	t.Helper()
+	o := siteOutput(t, version)
+	text := "backend app\n    server s1 " + address + ":80\n"
+	backend := plan.Backend{
+		Name: "app", Shape: plan.ShapeDynamic, Servers: []plan.Server{{Name: "s1", Address: address, Port: 80}},
+		BodyDigest: plan.LinesDigest(nil), CommentsDigest: plan.LinesDigest(nil), TextDigest: plan.DigestString(text),
+	}
+	var err error
+	if backend.RecordDigest, err = backend.ComputeRecordDigest(); err != nil {
+		t.Fatal(err)
+	}
+	o.Configuration, o.Backends["app"], o.Plan.Backends["app"] = append(o.Configuration, text...), checkpoint.BackendText{}, backend
+	o.Plan.Sections = append(o.Plan.Sections, plan.Section{Kind: plan.SectionBackend, Name: "app", TextDigest: backend.TextDigest, Length: int64(len(text))})
+	o.Plan.Files[0].Digest, o.Plan.Files[0].Size = plan.Digest(o.Configuration), int64(len(o.Configuration))
+	if o.Plan.ID, err = o.Plan.ComputeID(); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// addRunning adds a pod that received the output with the given token.
+func (e *testEnv) addRunning(name string, o *checkpoint.Output, epoch, sequence uint64) *fakeAgent {
+	state := configuredState(e.t, o)
+	state.AppliedToken, state.AppliedPlan = api.Token{LeaderEpoch: epoch, RenderSeq: sequence}, prepared(e.t, o, 0).blob
+	return e.add(name, state)
+}
+
+// addSilent adds a pod whose agent never responds.
+func (e *testEnv) addSilent(name string, status PodStatus) *fakeAgent {
+	a := e.add(name, bootstrapState())
+	a.hang, a.pod.Status = true, status
+	return a
+}
+
+func notReadyNow() PodStatus { return PodStatus{NotReady: true, NotReadySince: time.Now()} }
+
+func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
+	const image = "example.com/haproxy:typo"
+	intended, earlier := outputWithServer(t, "one", "10.0.0.2"), outputWithServer(t, "one", "10.0.0.1")
+	stuck := PodStatus{NotReady: true, NeverStarted: true, MissingImage: image}
+	tests := []struct {
+		name string
+		// add adds the pod "odd". The intent was recorded at epoch 3 and sequence 10.
+		add func(env *testEnv)
+		// ignored is why the default mode ignores the pod, or empty if it blocks.
+		ignored string
+		// refusal is the reason when the pod blocks, and mentions is a part of its text.
+		refusal  checkpoint.Reason
+		mentions string
+	}{
+		{name: "no container can be pulled", add: func(env *testEnv) { env.addSilent("odd", stuck) },
+			ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodUnreachable,
+			mentions: "cannot pull image " + image + ". Correct the image or its pull secret. For details, run: kubectl describe pod -n ns odd"},
+		{name: "only the agent runs", add: func(env *testEnv) {
+			env.add("odd", modifiedState(bootstrapState(), func(s *api.State) { s.WorkerStatus, s.HAProxy = api.WorkerAbsent, api.HAProxy{} })).pod.Status = stuck
+		}, ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodWorkerUnknown, mentions: image},
+		{name: "HAProxy runs although the status says that it never started", add: func(env *testEnv) {
+			env.addRunning("odd", earlier, 3, 11).pod.Status = PodStatus{NotReady: true, NeverStarted: true}
+		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "lost node", add: func(env *testEnv) { env.addSilent("odd", notReadyNow()) },
+			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable, mentions: "kubectl delete pod -n ns odd --force"},
+		{name: "not Ready without a transition time", add: func(env *testEnv) { env.addSilent("odd", PodStatus{NotReady: true}) },
+			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
+		{name: "not Ready according to a clock that is ahead", add: func(env *testEnv) {
+			env.addSilent("odd", PodStatus{NotReady: true, NotReadySince: time.Now().Add(time.Hour)})
+		}, ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
+		{name: "Ready and silent", add: func(env *testEnv) { env.addSilent("odd", PodStatus{}) }, refusal: checkpoint.ReasonPodUnreachable},
+		{name: "not Ready and responding", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11).pod.Status = notReadyNow() },
+			refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "not Ready and foreign", add: func(env *testEnv) {
+			a := env.addRunning("odd", intended, 3, 10)
+			a.pod.Status, a.state.TemplateUID = notReadyNow(), "other"
+		}, refusal: checkpoint.ReasonPodForeign},
+		{name: "earlier sequence", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) },
+			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "earlier epoch", add: func(env *testEnv) { env.addRunning("odd", earlier, 2, 99) },
+			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "started from an earlier checkpoint", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 0) },
+			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "same token", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 10) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "ahead of a restored store", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "started from a checkpoint that a restore lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 4, 0) },
+			refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "intent without a position", add: func(env *testEnv) {
+			env.addRunning("odd", earlier, 3, 9)
+			env.intent.Recorded = fencing.Position{}
+		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "more than servers differ", add: func(env *testEnv) {
+			env.addRunning("odd", outputWithServer(env.t, "one", "host.example"), 3, 9)
+		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "earlier output with a modified file", add: func(env *testEnv) {
+			env.addRunning("odd", earlier, 3, 9).state.Files["ssl/site.pem"] = api.FileState{Size: 1}
+		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "earlier output that the worker does not run", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.RunningPlanID = "other" },
+			refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "earlier output that is not verified", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.Verified = false },
+			refusal: checkpoint.ReasonPodUnverified},
+		{name: "earlier output whose plan is lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.AppliedPlanStored = false },
+			refusal: checkpoint.ReasonPodOnAnotherPlan},
+	}
+	for _, tc := range tests {
+		for _, strict := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, strict %t", tc.name, strict), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					env := newTestEnv(t, publish(t, intended))
+					env.strict.Store(strict)
+					env.intent.Recorded = fencing.Position{Epoch: 3, Sequence: 10}
+					fresh := env.add("new", bootstrapState())
+					tc.add(env)
+					env.runBlocked(t, func(running *runningFleet) {
+						env.advanceTime(time.Minute)
+						running.rehearseOnce(t.Context())
+						event, answer, applies := string(tc.refusal)+": pod odd", fencing.RehearsalFalse, 0
+						var ignored []string
+						if tc.ignored != "" && !strict {
+							ignored = []string{"odd (" + tc.ignored + ")"}
+							event, answer, applies = "Ignored pods: "+ignored[0], fencing.RehearsalTrue, 1
+						}
+						if got, odd := fresh.applyCount(), env.agent("odd").applyCount(); got != applies || odd != 0 {
+							t.Errorf("%d applies to the new pod and %d to the other, want %d and 0", got, odd, applies)
+						}
+						if events := strings.Join(env.recordedEvents(), "\n"); !strings.Contains(events, event) || applies == 0 && !strings.Contains(events, tc.mentions) {
+							t.Errorf("events = %q, want %q, and %q in a refusal", events, event, tc.mentions)
+						}
+						if len(env.rehearsals) != 1 || env.rehearsals[0].Answer != answer || !cmp.Equal(ignored, env.rehearsals[0].Ignored) {
+							t.Errorf("rehearsals = %+v, want %s with ignored pods %q", env.rehearsals, answer, ignored)
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
+	for _, hang := range []bool{false, true} {
+		for marked := range 15 {
+			synctest.Test(t, func(t *testing.T) {
+				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+				fresh, lost := env.add("new", bootstrapState()), env.addSilent("lost", PodStatus{})
+				lost.hang, lost.down = hang, errors.New("no route to host")
+				env.runBlocked(t, func(running *runningFleet) {
+					env.advanceTime(time.Minute + time.Duration(marked)*time.Second)
+					env.with(func() { lost.pod.Status = notReadyNow() })
+					running.Wake()
+					env.advanceTime(notReadyGrace - time.Millisecond)
+					if fresh.applyCount() != 0 {
+						t.Error("a pod was started while the lost pod could still receive traffic")
+					}
+					wait := time.Second
+					if hang {
+						wait += notReadyTimeout
+					}
+					env.advanceTime(wait)
+					if fresh.applyCount() != 1 {
+						t.Errorf("no pod was started %s after the lost pod could be ignored (hang %t, offset %d s)", wait, hang, marked)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRecovery_WaitsOnceForIgnoredPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		fresh := env.add("new", bootstrapState())
+		env.addSilent("lost", PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
+		env.runBlocked(t, func(*runningFleet) {
+			env.advanceTime(notReadyTimeout + time.Millisecond)
+			if fresh.applyCount() != 1 {
+				t.Errorf("no pod was started after %s", notReadyTimeout)
+			}
+		})
+	})
+}
+
+func TestRecovery_RechecksIgnoredPod(t *testing.T) {
+	changes := map[string]func(env *testEnv){
+		"it becomes Ready":   func(env *testEnv) { env.with(func() { env.agents["lost:9444"].pod.Status = PodStatus{} }) },
+		"strict mode is set": func(env *testEnv) { env.strict.Store(true) },
+	}
+	for name, change := range changes {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+				fresh := env.add("new", bootstrapState())
+				env.addSilent("lost", PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
+				env.duringCheck = func() { change(env) }
+				env.runBlocked(t, func(*runningFleet) {
+					env.advanceTime(time.Minute)
+					if env.checks != 1 || fresh.applyCount() != 0 {
+						t.Errorf("%d checks and %d applies, want 1 and 0", env.checks, fresh.applyCount())
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		late := env.add("late", bootstrapState())
+		late.down, late.pod.Status = errors.New("connection refused"), PodStatus{NotReady: true, NeverStarted: true}
+		env.runBlocked(t, func(*runningFleet) {
+			env.advanceTime(3 * time.Second)
+			late.with(func() { late.down = nil })
+			env.advanceTime(time.Second)
+			if late.applyCount() != 1 {
+				t.Error("the pod was not started within a second")
+			}
+		})
+	})
+}
+
+func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		lost := env.addSilent("lost", PodStatus{})
+		refused, accepted := "False PodUnreachable "+one.Checksum()+" [lost]", "True Recoverable "+one.Checksum()+" []"
+		env.runRehearsing(t, func(running *runningFleet) {
+			env.advanceTime(40 * time.Second)
+			env.with(func() { lost.pod.Status = notReadyNow() })
+			running.Wake()
+			env.advanceTime(20 * time.Second)
+			env.wantRehearsals(t, "after the pod was marked", refused, accepted)
+			env.strict.Store(true)
+			running.Wake()
+			env.advanceTime(20 * time.Second)
+			env.wantRehearsals(t, "in strict mode", refused, accepted, refused)
+		})
+	})
+}
+
+func TestDeploy_ReadinessChangeSyncsNoPod(t *testing.T) {
+	env := newEnvWithPods(t, "a")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "one"))
+		env.advanceTime(time.Second)
+		a := env.agent("a")
+		env.with(func() { a.pod.Status = notReadyNow() })
+		f.Wake()
+		env.advanceTime(time.Second)
+		if len(env.reports) != 1 {
+			t.Errorf("%d reports, want 1", len(env.reports))
+		}
+	})
+}

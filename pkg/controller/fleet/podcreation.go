@@ -1,0 +1,194 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	resourcehelper "k8s.io/component-helpers/resource"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+// checkPodCreation checks whether Kubernetes could create another pod like the named one. It
+// returns a refusal if the pod's ReplicaSet is failing to create pods or if a ResourceQuota would
+// reject the next pod. The error reports objects that could not be read.
+func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection.Refusal, readErr error) {
+	pod, err := f.deps.Core.CoreV1().Pods(f.settings.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("getting pod %s: %w", name, err)
+	}
+	// Only the ReplicaSet's condition is useful. A StatefulSet has no ReplicaFailure condition,
+	// and a Deployment's may refer to another revision while pods of this revision can still be
+	// replaced.
+	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "ReplicaSet" {
+		set, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).Get(ctx, owner.Name, metav1.GetOptions{})
+		if err != nil {
+			readErr = fmt.Errorf("getting ReplicaSet %s: %w", owner.Name, err)
+		} else if refusal := replicaFailure(set); refusal != nil {
+			return refusal, nil
+		}
+	}
+	quotas, err := f.deps.Core.CoreV1().ResourceQuotas(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, errors.Join(readErr, fmt.Errorf("listing ResourceQuotas: %w", err))
+	}
+	for _, quota := range quotas.Items {
+		if shortage := quotaShortage(&quota, pod); shortage != "" {
+			return &selection.Refusal{Reason: checkpoint.ReasonQuotaExceeded, Message: "ResourceQuota/" + quota.Name + ": " + shortage,
+				Remedy: "Raise the quota, or adjust the resource requests and limits of the proxy pods"}, nil
+		}
+	}
+	return nil, readErr
+}
+
+// replicaFailure returns a refusal if the ReplicaSet has the ReplicaFailure condition.
+func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
+	for _, c := range set.Status.Conditions {
+		if c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue {
+			return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
+				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, Truncate(c.Message, maxVerdictBytes)),
+				Remedy:  "Fix the cause, which is usually a ResourceQuota or an admission policy"}
+		}
+	}
+	return nil
+}
+
+// pendingGrace is how long a pod may normally wait for scheduling, volumes and networking.
+const pendingGrace = time.Minute
+
+// checkPendingPods returns a refusal if a selected pod has been Pending without an IP address for
+// longer than pendingGrace. If no pod is running, it also checks the matching ReplicaSets for
+// ReplicaFailure.
+func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
+	selector := f.deps.Selector()
+	counted, excluded := f.deps.Pods()
+	if len(counted) > 0 && len(excluded) == 0 || labels.MatchesNothing(selector) {
+		return nil, nil
+	}
+	pods, err := f.deps.Core.CoreV1().Pods(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector.String()})
+	if err != nil {
+		return nil, fmt.Errorf("listing pods: %w", err)
+	}
+	for _, pod := range pods.Items {
+		if pod.Status.Phase != corev1.PodPending || pod.Status.PodIP != "" || pod.DeletionTimestamp != nil || time.Since(pod.CreationTimestamp.Time) < pendingGrace {
+			continue
+		}
+		reason := "it is waiting for its volumes or its network"
+		for _, c := range pod.Status.Conditions {
+			if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
+				reason = c.Message
+			}
+		}
+		return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure, Pods: []string{pod.Name},
+			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, Truncate(reason, maxVerdictBytes)),
+			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
+	}
+	if len(counted) > 0 {
+		return nil, nil
+	}
+	sets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing ReplicaSets: %w", err)
+	}
+	for i := range sets.Items {
+		if refusal := replicaFailure(&sets.Items[i]); refusal != nil && selector.Matches(labels.Set(sets.Items[i].Spec.Template.Labels)) {
+			return refusal, nil
+		}
+	}
+	return nil, nil
+}
+
+// quotaApplies reports whether the quota's scopes match the pod.
+func quotaApplies(quota *corev1.ResourceQuota, pod *corev1.Pod) bool {
+	var all []corev1.ScopedResourceSelectorRequirement
+	for _, scope := range quota.Spec.Scopes {
+		all = append(all, corev1.ScopedResourceSelectorRequirement{ScopeName: scope, Operator: corev1.ScopeSelectorOpExists})
+	}
+	if quota.Spec.ScopeSelector != nil {
+		all = append(all, quota.Spec.ScopeSelector.MatchExpressions...)
+	}
+	return !slices.ContainsFunc(all, func(r corev1.ScopedResourceSelectorRequirement) bool {
+		switch r.ScopeName {
+		case corev1.ResourceQuotaScopeTerminating:
+			return pod.Spec.ActiveDeadlineSeconds == nil
+		case corev1.ResourceQuotaScopeNotTerminating:
+			return pod.Spec.ActiveDeadlineSeconds != nil
+		case corev1.ResourceQuotaScopeBestEffort:
+			return pod.Status.QOSClass != corev1.PodQOSBestEffort
+		case corev1.ResourceQuotaScopeNotBestEffort:
+			return pod.Status.QOSClass == corev1.PodQOSBestEffort
+		case corev1.ResourceQuotaScopePriorityClass:
+			class := pod.Spec.PriorityClassName
+			switch named := slices.Contains(r.Values, class); r.Operator {
+			case corev1.ScopeSelectorOpIn:
+				return !named
+			case corev1.ScopeSelectorOpNotIn:
+				return named
+			case corev1.ScopeSelectorOpExists:
+				return class == ""
+			case corev1.ScopeSelectorOpDoesNotExist:
+				return class != ""
+			}
+		}
+		return true // unsupported scope: skip the quota and rely on the ReplicaFailure condition
+	})
+}
+
+// quotaShortage returns why the quota would reject another pod like this one, or "" if it would
+// not.
+func quotaShortage(quota *corev1.ResourceQuota, pod *corev1.Pod) string {
+	if !quotaApplies(quota, pod) {
+		return ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(quota.Status.Hard)) {
+		need, unset := podUsage(pod, name)
+		hard, used := quota.Status.Hard[name], quota.Status.Used[name]
+		total := used.DeepCopy()
+		total.Add(need)
+		switch {
+		case unset != "":
+			return fmt.Sprintf("the quota requires %s on every container, but container %s of pod %s does not set it", name, unset, pod.Name)
+		case need.Sign() > 0 && total.Cmp(hard) > 0:
+			return fmt.Sprintf("another pod would exceed %s: requested %s, used %s, limit %s", name, need.String(), used.String(), hard.String())
+		}
+	}
+	return ""
+}
+
+// podUsage returns how much of a quota resource the pod consumes. CPU and memory quotas reject a
+// pod if any container does not set that resource. In that case unset is the name of the
+// container.
+func podUsage(pod *corev1.Pod, name corev1.ResourceName) (sum resource.Quantity, unset string) {
+	if name == corev1.ResourcePods || name == "count/pods" {
+		return *resource.NewQuantity(1, resource.DecimalSI), ""
+	}
+	key, isLimit := strings.CutPrefix(string(name), "limits.")
+	key = strings.TrimPrefix(key, "requests.")
+	resourceName := corev1.ResourceName(key)
+	if (resourceName == corev1.ResourceCPU || resourceName == corev1.ResourceMemory) && !resourcehelper.IsPodLevelResourcesSet(pod) {
+		for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
+			amounts := c.Resources.Requests
+			if isLimit {
+				amounts = c.Resources.Limits
+			}
+			if _, declared := amounts[resourceName]; !declared {
+				return sum, c.Name
+			}
+		}
+	}
+	if isLimit {
+		return resourcehelper.PodLimits(pod, resourcehelper.PodResourcesOptions{})[resourceName], ""
+	}
+	return resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})[resourceName], ""
+}

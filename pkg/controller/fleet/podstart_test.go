@@ -1,0 +1,100 @@
+package fleet
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+func TestStartPod(t *testing.T) {
+	tests := []struct {
+		name  string
+		setup func(env *testEnv, a *fakeAgent)
+		// sent is the number of applies sent, and landed the number that the agent performed.
+		sent, landed int
+		// refusal is a substring of the event that explains why the pod was not started.
+		refusal string
+	}{
+		{name: "a single apply", sent: 1, landed: 1},
+		{name: "a pod that was just configured is not started", sent: 1,
+			setup: func(env *testEnv, a *fakeAgent) {
+				a.before = func(a *fakeAgent) { a.state = configuredState(env.t, siteOutput(env.t, "two")) }
+			}},
+		{name: "a lost apply is retried after another check", sent: 2, landed: 1,
+			setup: func(env *testEnv, a *fakeAgent) { a.dropApplies = 1 }},
+		{name: "an earlier rejection is not attributed to a lost apply", sent: 2, landed: 1, setup: func(env *testEnv, a *fakeAgent) {
+			a.dropApplies = 1
+			a.state.LastApply = &api.Result{PlanID: siteOutput(env.t, "one").Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload}}
+		}},
+		{name: "a lost response is resolved by reading the state", sent: 1, landed: 1,
+			setup: func(env *testEnv, a *fakeAgent) { a.dropResponse = true }},
+		{name: "a lost response is resolved once the pod responds again", sent: 1, landed: 1,
+			setup: func(env *testEnv, a *fakeAgent) { a.dropResponse, a.failReads = true, 5 }},
+		{name: "a scheduled reload is awaited", sent: 1, landed: 1,
+			setup: func(env *testEnv, a *fakeAgent) { a.schedule = 3 * time.Second }},
+		{name: "a rejected scheduled reload is reported", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: unknown keyword",
+			setup: func(env *testEnv, a *fakeAgent) { a.schedule, a.rejectLater = 3*time.Second, "unknown keyword" }},
+		{name: "a rejection is not retried immediately", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: cannot bind socket",
+			setup: func(env *testEnv, a *fakeAgent) { a.reject = "cannot bind socket" }},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+				env.t = t
+				a := env.add("a", bootstrapState())
+				if tc.setup != nil {
+					tc.setup(env, a)
+				}
+				env.runBlocked(t, func(running *runningFleet) {
+					env.advanceTime(20 * time.Second)
+					moved := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(checkpoint.ReasonPodMoved)))
+					if want := float64(max(tc.sent-1, 1-tc.landed)); moved != want {
+						t.Errorf("%v PodMoved refusals, want %v", moved, want)
+					}
+					if len(a.manifests) != tc.sent || a.applies != tc.landed {
+						t.Errorf("%d applies sent and %d carried out, want %d and %d", len(a.manifests), a.applies, tc.sent, tc.landed)
+					}
+					unavailable := slices.DeleteFunc(env.recordedEvents(), func(event string) bool { return strings.HasPrefix(event, "RetainedConfigActive") })
+					if tc.refusal == "" && len(unavailable) > 0 || !strings.Contains(strings.Join(unavailable, "\n"), tc.refusal) {
+						t.Errorf("refusal events = %q, want %q", unavailable, tc.refusal)
+					}
+					// Every apply must directly follow a check of the intent.
+					order := slices.DeleteFunc(env.callOrder(), func(line string) bool { return strings.HasPrefix(line, "announce") })
+					for i, line := range order {
+						if strings.HasPrefix(line, "apply") && !strings.HasPrefix(order[i-1], "confirm") {
+							t.Errorf("%q followed %q, want it to follow an intent check", line, order[i-1])
+						}
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestStartPod_RequiresBootstrapState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		a := env.add("a", bootstrapState())
+		env.runBlocked(t, func(*runningFleet) {
+			env.advanceTime(time.Second)
+			o := prepared(t, one, 0)
+			want := api.Manifest{
+				IdentityVersion: api.IdentityVersion, PlanID: one.Plan.ID, PlanProof: o.planProof, PlanSchemaVersion: api.PlanSchemaVersion,
+				Token: api.Token{LeaderEpoch: 5}, ExpectedPhase: api.PhaseBootstrap, Files: o.files, Mode: api.ModeAuto,
+			}
+			if diff := cmp.Diff([]api.Manifest{want}, a.manifests); diff != "" {
+				t.Errorf("manifests (-want +got):\n%s", diff)
+			}
+		})
+	})
+}

@@ -1,0 +1,190 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+const (
+	// minRehearsalInterval is the minimum time between two rehearsals, because each one reads all
+	// stored objects. It is also the delay before a term's first rehearsal.
+	minRehearsalInterval = 5 * time.Second
+	// checkpointGrace is the time that pods and the publisher may normally take from a deployment
+	// to its checkpoint, in addition to Settings.PublishInterval.
+	checkpointGrace = 10 * time.Second
+)
+
+// Rehearse runs dry runs of recovery until ctx is canceled at the end of the term. Each one
+// determines whether a replacement pod would start if rendering failed now. Call it in a separate
+// goroutine from Run, so that it never delays a deployment or a recovery.
+func (f *Fleet) Rehearse(ctx context.Context) {
+	defer f.metrics.Ready.Reset()
+	defer f.metrics.StaleEndpoints.Reset()
+	delay := minRehearsalInterval // use a timer for the first rehearsal, because an empty fleet never changes
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(minRehearsalInterval):
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.podsChanged:
+		case <-f.deps.Promoted:
+		case <-time.After(delay - minRehearsalInterval):
+		}
+		delay = f.rehearseOnce(ctx)
+	}
+}
+
+// rehearseOnce runs the recovery checks without applying anything and records the result. It
+// returns the time until the next rehearsal if nothing changes.
+func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
+	// 1. Determine what recovery would do with the current pods and stored objects.
+	fleet := f.observePods(ctx)
+	frozen := f.countFrozenEndpoints(ctx, fleet)
+	result, err := f.dryRunRecovery(ctx, fleet)
+	refusal, refused := errors.AsType[*selection.Refusal](err)
+	if ctx.Err() != nil || err != nil && !refused {
+		return f.settings.DriftInterval // a fenced term shuts itself down
+	}
+
+	// 2. Keep the previous result if the refusal is transient, for example because a pod is
+	//    starting or the checkpoint of a recent deployment is not yet overdue.
+	if !refused {
+		f.refusedSince = time.Time{}
+	} else if wait := f.untilOverdue(); wait > 0 || refusal.Transient || refusal.Reason == checkpoint.ReasonSnapshotChanged {
+		return max(wait, minRehearsalInterval)
+	}
+
+	// 3. Record the result. A read error or an incomplete check makes it Unknown, because another
+	//    leader might succeed.
+	result.Ignored = describeIgnored(fleet)
+	result.Since, result.Frozen = time.Now().UTC().Truncate(time.Second), frozen
+	if refused {
+		refusal.Remedy = f.rehearsalRemedy(refusal)
+		result.Answer, result.Reason, result.Pods = fencing.RehearsalFalse, string(refusal.Reason), refusal.Pods
+		result.Checksum, result.Message = refusal.Checksum, Truncate(refusal.Text()+formatOtherRefusals(refusal), MaxNoteBytes)
+		switch refusal.Reason {
+		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonGateUnknown:
+			result.Answer = fencing.RehearsalUnknown
+		}
+	}
+	if refused && refusal.Unrestorable {
+		f.deps.Sink.OnStoredOutputChecked(refusal.Error())
+	} else if result.Answer != fencing.RehearsalUnknown && result.Reason != string(checkpoint.ReasonNoIntent) {
+		f.deps.Sink.OnStoredOutputChecked("") // pods and HAProxy are checked after the stored objects
+	}
+	switch result.Answer {
+	case fencing.RehearsalTrue:
+		f.metrics.Ready.WithLabelValues().Set(1)
+	case fencing.RehearsalFalse:
+		f.metrics.Ready.WithLabelValues().Set(0)
+	default:
+		f.metrics.Ready.Reset()
+	}
+	if err := f.deps.Term.RecordRehearsal(ctx, result); err != nil && ctx.Err() == nil {
+		klog.FromContext(ctx).Info("Could not record the recovery rehearsal result", "answer", result.Answer, "reason", result.Reason, "err", err)
+		return minRehearsalInterval
+	}
+	return f.settings.DriftInterval
+}
+
+// untilOverdue returns for how much longer a deployment in progress can explain a refusal. That
+// ends when the last deployment has had its time to reach the pods and a checkpoint, or when
+// rehearsals have been refused for that long while deployments continued.
+func (f *Fleet) untilOverdue() time.Duration {
+	if f.refusedSince.IsZero() {
+		f.refusedSince = time.Now()
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	grace := f.settings.PublishInterval + checkpointGrace
+	return min(time.Until(f.deployedAt.Add(grace)), time.Until(f.refusedSince.Add(grace)))
+}
+
+// dryRunRecovery returns a positive result if a replacement pod would start now. The message lists
+// any caveats, such as objects that could not be read, after "; but ", which kubectl-retained
+// looks for. The error is a *selection.Refusal or wraps fencing.ErrFenced.
+func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencing.Rehearsal, error) {
+	d, err := f.selectCheckpoint(ctx, fleet, haproxycheck.Rehearsal)
+	if err != nil {
+		return fencing.Rehearsal{}, err
+	}
+	fleet = slices.DeleteFunc(slices.Clone(fleet), func(o observation) bool { return o.state == nil }) // ignored pods
+	samplePod := ""                                                                                    // any pod can serve as a model for the replacement
+	for _, o := range fleet {
+		// If a bootstrap pod has rejected the checkpoint, the next pod would reject it too.
+		if rejected, ok := errors.AsType[*rejectedError](d.rejectionFromState(o.state, nil)); ok && o.state.IsBootstrap() {
+			return fencing.Rehearsal{}, d.rejectionRefusal(o.pod, rejected)
+		}
+		samplePod = max(samplePod, o.pod.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	pending, readErr := f.checkPendingPods(ctx)
+	refusal := pending
+	if samplePod != "" {
+		// While other pods are running, a pending pod is only a caveat. A replacement would get
+		// the capacity of the pod it replaces.
+		refusal, err = f.checkPodCreation(ctx, samplePod)
+		readErr = errors.Join(readErr, err)
+	}
+	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
+	if delta := d.choice.Delta; delta != nil {
+		result.Checksum = delta.Base.Checksum // the result holds while only servers change
+	}
+	caveat := ""
+	switch {
+	case refusal != nil:
+		refusal.Checksum = d.Checksum()
+		return fencing.Rehearsal{}, refusal
+	case pending != nil:
+		result.Pods, caveat = pending.Pods, "; but "+pending.Message
+	case readErr != nil:
+		caveat = "; but checking whether they can be created failed: " + truncateDetail(readErr.Error())
+	case samplePod == "":
+		caveat = "; but no pod is running, so it is unknown whether pods can be created"
+	}
+	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name)
+	if d.choice.Delta != nil {
+		result.Message += " and the server delta"
+	}
+	result.Message += caveat
+	if pods, text := d.findVersionMismatch(fleet); len(pods) > 0 {
+		result.Reason, result.Pods, result.Message = string(checkpoint.ReasonHAProxyDiffers), pods, text+caveat
+	}
+	return result, nil
+}
+
+// findVersionMismatch returns up to maxListedPods pods whose HAProxy version differs from the
+// controller's, and a message. Those pods may reject an output that passed the check. The build
+// suffix of the controller's version is ignored.
+func (d *decision) findVersionMismatch(fleet []observation) (pods []string, text string) {
+	controllerVersion, _, _ := strings.Cut(d.haproxyVersion, "-")
+	podVersions := map[string]string{}
+	for _, o := range fleet {
+		if version := o.state.HAProxy.Version; version != "" && version != controllerVersion {
+			podVersions[o.pod.Name] = version
+		}
+	}
+	if len(podVersions) == 0 {
+		return nil, ""
+	}
+	pods = slices.Sorted(maps.Keys(podVersions))
+	return pods[:min(len(pods), maxListedPods)], fmt.Sprintf("%d of %d pods run a different HAProxy version than the controller, which validates outputs with %s: %s runs %s",
+		len(pods), len(fleet), controllerVersion, pods[0], podVersions[pods[0]])
+}

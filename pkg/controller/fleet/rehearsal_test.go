@@ -1,0 +1,187 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+)
+
+// runRehearsing runs a test during a term in which Fleet.Rehearse is running.
+func (e *testEnv) runRehearsing(t *testing.T, test func(running *runningFleet)) {
+	t.Helper()
+	e.promoted = make(chan struct{}, 1)
+	running := e.startFleet()
+	ctx, end := context.WithCancel(t.Context())
+	ended := make(chan struct{})
+	go func() { defer close(ended); running.Rehearse(ctx) }()
+	test(running)
+	end()
+	<-ended
+	if got := readyMetric(running.metrics); got != "" {
+		t.Errorf("holdfast_recovery_ready = %s after the term, want it to be absent", got)
+	}
+	running.stop()
+}
+
+// rehearsalSummaries returns one line for each recorded rehearsal.
+func (e *testEnv) rehearsalSummaries() (all []string) {
+	e.with(func() {
+		for _, r := range e.rehearsals {
+			all = append(all, fmt.Sprintf("%s %s %s %v", r.Answer, r.Reason, r.Checksum, r.Pods))
+		}
+	})
+	return all
+}
+
+// wantRehearsals compares the recorded rehearsals, ignoring consecutive duplicates. Two
+// simultaneous changes can trigger either one rehearsal or two.
+func (e *testEnv) wantRehearsals(t *testing.T, when string, want ...string) {
+	t.Helper()
+	if diff := cmp.Diff(want, slices.Compact(e.rehearsalSummaries())); diff != "" {
+		t.Errorf("rehearsals %s (-want +got):\n%s", when, diff)
+	}
+}
+
+func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
+	for _, inTime := range []bool{true, false} {
+		t.Run(fmt.Sprintf("promoted in time: %t", inTime), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				one := siteOutput(t, "one")
+				next, err := Prepare(siteOutput(t, "two"), 1, nil, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				env := newTestEnv(t, publish(t, one))
+				env.add("a", bootstrapState())
+				yes := "True Recoverable " + one.Checksum() + " []"
+				env.runRehearsing(t, func(running *runningFleet) {
+					env.advanceTime(minRehearsalInterval)
+					env.wantRehearsals(t, "at first", yes)
+					env.with(func() { env.intent = intentFor(next.Output) })
+					running.Deploy(next)
+					env.advanceTime(checkpointGrace / 2)
+					if inTime {
+						env.store.promote(t, publish(t, next.Output))
+						env.promoted <- struct{}{}
+						env.advanceTime(minRehearsalInterval)
+						env.wantRehearsals(t, "after the promotion", yes, "True Recoverable "+next.Checksum()+" []")
+						return
+					}
+					env.promoted <- struct{}{} // an unrelated checkpoint
+					env.advanceTime(checkpointGrace/2 - time.Second)
+					env.wantRehearsals(t, "before the checkpoint is overdue", yes)
+					env.advanceTime(minRehearsalInterval + 2*time.Second)
+					env.wantRehearsals(t, "after the checkpoint is overdue", yes, "False IntentOutranCheckpoint "+next.Checksum()+" []")
+				})
+			})
+		})
+	}
+}
+
+func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		env.add("a", configuredState(t, one))
+		yes := "True Recoverable " + one.Checksum() + " []"
+		env.runRehearsing(t, func(running *runningFleet) {
+			env.advanceTime(minRehearsalInterval)
+			reads := env.store.reads
+			env.advanceTime(10 * DefaultDriftInterval)
+			if rounds := len(env.rehearsalSummaries()) - 1; rounds != 10 || env.store.reads != 11*reads {
+				t.Errorf("%d rehearsals with %d reads in ten idle drift intervals, want 10 with %d each", rounds, env.store.reads-reads, reads)
+			}
+			env.with(func() { env.rehearsals = nil })
+
+			// A starting pod is transient and is not reported. A pod that rejects the checkpoint
+			// is.
+			late := env.add("late", bootstrapState())
+			late.down = errors.New("connection refused")
+			running.Wake()
+			env.advanceTime(startGrace - 2*time.Second)
+			env.wantRehearsals(t, "while a pod starts")
+			late.with(func() {
+				late.down = nil
+				late.state = modifiedState(bootstrapState(), func(s *api.State) {
+					s.LastApply = &api.Result{PlanID: one.Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload, Message: "cannot bind socket"}}
+				})
+			})
+			env.advanceTime(minRehearsalInterval)
+			env.wantRehearsals(t, "after a pod rejected the checkpoint", "False PodRejected "+one.Checksum()+" [late]")
+			env.remove("late")
+			running.Wake()
+			env.advanceTime(minRehearsalInterval)
+			env.wantRehearsals(t, "after that pod was removed", "False PodRejected "+one.Checksum()+" [late]", yes)
+		})
+	})
+}
+
+func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		env.add("a", configuredState(t, one))
+		env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
+		env.runRehearsing(t, func(*runningFleet) {
+			env.advanceTime(minRehearsalInterval)
+			env.wantRehearsals(t, "when HAProxy rejects the checkpoint", "False GateRefused "+one.Checksum()+" []")
+			if diff := cmp.Diff([]haproxycheck.Priority{haproxycheck.Rehearsal}, env.priorities); diff != "" {
+				t.Errorf("priorities of checks (-want +got):\n%s", diff)
+			}
+			// A preempted check does not change the result.
+			env.with(func() { env.checkErr = context.Canceled })
+			env.advanceTime(2 * DefaultDriftInterval)
+			env.wantRehearsals(t, "with preempted checks", "False GateRefused "+one.Checksum()+" []")
+		})
+	})
+}
+
+func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		for name, version := range map[string]string{"a": "3.2.4", "b": "3.0.11", "c": ""} {
+			env.add(name, modifiedState(configuredState(t, one), func(s *api.State) { s.HAProxy.Version = version }))
+		}
+		env.verdict.Version = "3.2.4-1+deb14u1"
+		env.runRehearsing(t, func(running *runningFleet) {
+			env.advanceTime(minRehearsalInterval)
+			differs := "True HAProxyDiffers " + one.Checksum() + " [b]"
+			env.wantRehearsals(t, "with two versions", differs)
+			env.with(func() {
+				want := "1 of 3 pods run a different HAProxy version than the controller, which validates outputs with 3.2.4: b runs 3.0.11"
+				if got := env.rehearsals[0].Message; !strings.HasPrefix(got, want) {
+					t.Errorf("message %q, want %q", got, want)
+				}
+			})
+			env.remove("b")
+			running.Wake()
+			env.advanceTime(minRehearsalInterval)
+			env.wantRehearsals(t, "with one version", differs, "True Recoverable "+one.Checksum()+" []")
+		})
+	})
+}
+
+func TestRehearsal_RunsWithoutPodsAndRetriesFailedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := siteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		env.rehearsalErr = errors.New("connection reset")
+		env.runRehearsing(t, func(*runningFleet) {
+			env.advanceTime(minRehearsalInterval + time.Second)
+			env.with(func() { env.rehearsalErr = nil })
+			env.advanceTime(minRehearsalInterval)
+			env.wantRehearsals(t, "after the second rehearsal", "True Recoverable "+one.Checksum()+" []")
+		})
+	})
+}

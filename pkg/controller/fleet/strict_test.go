@@ -1,0 +1,83 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			old, newest := publish(t, siteOutput(t, "one")), siteOutput(t, "two")
+			old.checkpoint.Spec.Content += "# more"
+			env := newTestEnv(t, publish(t, newest), old)
+			env.intent = intentFor(newest)
+			env.strict.Store(strict)
+			fresh := env.add("new", bootstrapState())
+			env.runBlocked(t, func(*runningFleet) {
+				env.advanceTime(time.Minute)
+				events := strings.Join(env.recordedEvents(), "\n")
+				if refused := strings.Contains(events, string(checkpoint.ReasonCheckpointDamaged)); refused != strict || (fresh.applyCount() == 0) != strict {
+					t.Errorf("strict = %t: %d applies, events:\n%s", strict, fresh.applyCount(), events)
+				}
+				if !strings.Contains(events, old.checkpoint.Name) {
+					t.Errorf("strict = %t: no event names the damaged checkpoint:\n%s", strict, events)
+				}
+			})
+		})
+	}
+}
+
+func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
+	tests := []struct {
+		name           string
+		strict, outrun bool
+		events         int
+	}{
+		{name: "strict mode without a checkpoint", strict: true, outrun: true, events: 1},
+		{name: "strict mode with a checkpoint", strict: true},
+		{name: "default mode without a checkpoint", outrun: true},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				running := siteOutput(t, "one")
+				env := newTestEnv(t, publish(t, running))
+				if tc.outrun {
+					running = siteOutput(t, "two")
+				}
+				env.intent = intentFor(running)
+				env.strict.Store(tc.strict)
+				env.add("a", configuredState(t, running))
+				env.runBlocked(t, func(*runningFleet) {
+					env.advanceTime(3 * eventRepeatInterval)
+					want := selection.EventUnavailable + ": Checkpoint " + env.intent.Checksum + ": " + string(checkpoint.ReasonIntentOutranCheckpoint)
+					if events := env.recordedEvents(); len(events) != tc.events || tc.events > 0 && !strings.HasPrefix(events[0], want) {
+						t.Errorf("events = %q, want %d with the prefix %q", events, tc.events, want)
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestEmitEvent_RepeatsUnlessStrict(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			deps := Dependencies{Sink: newTestEnv(t), Strict: func() bool { return strict }}
+			f := New(Settings{Template: web}, deps, NewMetrics(prometheus.NewRegistry()))
+			f.emitEvent(selection.EventActive, "key", "note")
+			time.Sleep(eventRepeatInterval)
+			if repeated := f.emitEvent(selection.EventActive, "key", "note"); repeated == strict {
+				t.Errorf("strict = %t, but the event was repeated = %t", strict, repeated)
+			}
+		})
+	}
+}

@@ -1,0 +1,102 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// addForeign adds a pod that runs the output for a template with another UID.
+func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor uint64) *fakeAgent {
+	state := configuredState(e.t, o)
+	state.TemplateUID, state.TemplateName = "other-uid", templateName
+	a := e.add("a", state)
+	a.fence, a.term = api.Token{LeaderEpoch: floor}, "other-claim"
+	for _, artifact := range o.Artifacts {
+		a.contents[artifact.RuntimePath] = artifact.Content
+	}
+	a.contents[api.ConfigPath] = o.Configuration
+	return a
+}
+
+// A GitOps tool may delete a template and create it again. Its Leases are deleted with it, so the
+// new template starts at epoch 1.
+func TestTakeover_Deploy(t *testing.T) {
+	tests := []struct {
+		name, storedName, version string
+		schedule                  time.Duration
+		wantTakeover              bool
+	}{
+		{name: "same output", storedName: web.Name, version: "1", wantTakeover: true},
+		{name: "new output", storedName: web.Name, version: "2", wantTakeover: true},
+		{name: "scheduled reload", storedName: web.Name, version: "2", schedule: 2 * time.Second, wantTakeover: true},
+		{name: "template with another name", storedName: "other", version: "1"},
+		{name: "no name stored", version: "1"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			env := newTestEnv(t)
+			env.epoch = 1
+			a := env.addForeign(tc.storedName, siteOutput(t, "1"), 40)
+			a.schedule = tc.schedule
+			inTerm(t, env, func(t *testing.T, f *Fleet) {
+				f.Deploy(prepared(t, siteOutput(t, tc.version), 1))
+				env.advanceTime(2 * DefaultDriftInterval)
+				wantUID, wantEpoch, wantApplies := "other-uid", uint64(1), 0
+				if tc.wantTakeover {
+					wantUID, wantEpoch, wantApplies = web.UID, 41, 1
+				}
+				var uid string
+				a.with(func() { uid = a.state.TemplateUID })
+				if uid != wantUID || env.Epoch() != wantEpoch || a.applyCount() != wantApplies || env.lastReport().Receipt != tc.wantTakeover {
+					t.Errorf("template UID %s, epoch %d, %d applies, report %q; want %s, %d and %d",
+						uid, env.Epoch(), a.applyCount(), env.entries()["a"], wantUID, wantEpoch, wantApplies)
+				}
+			})
+		})
+	}
+}
+
+// A pod that only ever belonged to the recreated template can have a floor below the epoch of the
+// deleted template's paused leader.
+func TestTakeover_PausedLeaderTakesNothing(t *testing.T) {
+	env := newTestEnv(t)
+	env.epoch, env.fenced = 40, true
+	a := env.addForeign(web.Name, siteOutput(t, "2"), 3)
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(prepared(t, siteOutput(t, "1"), 1))
+		env.advanceTime(time.Minute)
+		if a.applyCount() != 0 {
+			t.Error("a leader without Leases applied its output to a pod of another template UID")
+		}
+	})
+}
+
+func TestTakeover_NeverByRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		output := siteOutput(t, "1")
+		env := newTestEnv(t, publish(t, output))
+		a, b := env.addForeign(web.Name, output, 3), env.add("b", bootstrapState())
+		env.runBlocked(t, func(*runningFleet) {
+			env.advanceTime(time.Minute)
+			events := strings.Join(env.recordedEvents(), "\n")
+			if applies := a.applyCount() + b.applyCount(); applies != 0 || !strings.Contains(events, string(checkpoint.ReasonPodForeign)) {
+				t.Errorf("%d applies and events %q, want no apply and a PodForeign refusal", applies, events)
+			}
+		})
+	})
+}
+
+func TestMissingRoutes_IgnoresPodsOfAnotherTemplate(t *testing.T) {
+	env := newTestEnv(t)
+	env.addForeign("other", siteOutput(t, "1"), 3)
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		if missing, err := f.MissingRoutes(t.Context(), routingPlan("")); len(missing) > 0 || err != nil {
+			t.Errorf("MissingRoutes() = %q, %v, want nothing", missing, err)
+		}
+	})
+}

@@ -1,0 +1,435 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+)
+
+// testEnv fakes all dependencies of a Fleet: the term, the agents, the Sink and the HAProxy check.
+// The fakes enforce the same preconditions as the real implementations.
+type testEnv struct {
+	t *testing.T
+
+	mu       sync.Mutex
+	agents   map[string]*fakeAgent // by address
+	excluded []string
+	strict   atomic.Bool
+
+	epoch    uint64
+	fenced   bool
+	intent   fencing.Intent
+	leaseErr error
+	// activations records the active recovery values written to the Lease.
+	activations []*fencing.ActiveRecovery
+	activateErr error
+	rehearsals  []fencing.Rehearsal
+	// rehearsalErr makes writing a rehearsal fail.
+	rehearsalErr error
+	promoted     chan struct{}
+	reclaimErr   error
+	reclaims     []uint64
+	// decided is true after HAProxy accepted a checkpoint for recovery, which makes the next read
+	// of the intent the final confirmation. beforeConfirm runs before that read.
+	decided       atomic.Bool
+	beforeConfirm func()
+
+	store    *hookedStore
+	verdict  haproxycheck.Verdict
+	checkErr error
+	checks   int
+	// priorities records the priority of each HAProxy check.
+	priorities []haproxycheck.Priority
+	// duringCheck runs during each HAProxy check.
+	duringCheck func()
+
+	reports  []Report
+	podLists [][]Pod
+	events   []string
+	health   string
+	// order logs announcements, intent confirmations and applies.
+	order []string
+}
+
+// newEnvWithPods returns an environment with the named bootstrap pods and no checkpoints.
+func newEnvWithPods(t *testing.T, names ...string) *testEnv {
+	env := newTestEnv(t)
+	env.epoch = 7
+	for i, name := range names {
+		env.join(Pod{Name: name, UID: name + "-uid", Address: fmt.Sprintf("10.244.0.%d:9444", i+1)}, bootstrapState())
+	}
+	return env
+}
+
+func (e *testEnv) join(pod Pod, state *api.State) *fakeAgent {
+	a := &fakeAgent{pod: pod, state: state, contents: map[string][]byte{}}
+	e.with(func() { e.agents[pod.Address] = a })
+	return a
+}
+
+// add adds a pod in the given state.
+func (e *testEnv) add(name string, state *api.State) *fakeAgent {
+	return e.join(Pod{Namespace: web.Namespace, Name: name, UID: name + "-uid", Address: name + ":9444", Incarnation: "1"}, state)
+}
+
+func (e *testEnv) remove(name string) {
+	e.with(func() { maps.DeleteFunc(e.agents, func(_ string, a *fakeAgent) bool { return a.pod.Name == name }) })
+}
+
+func (e *testEnv) agent(name string) (found *fakeAgent) {
+	e.with(func() {
+		for _, a := range e.agents {
+			if a.pod.Name == name {
+				found = a
+			}
+		}
+	})
+	return found
+}
+
+// with runs do while holding the environment's lock.
+func (e *testEnv) with(do func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	do()
+}
+
+func (e *testEnv) note(format string, args ...any) {
+	e.with(func() { e.order = append(e.order, fmt.Sprintf(format, args...)) })
+}
+
+func (e *testEnv) discovered() ([]Pod, []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var out []Pod
+	for _, a := range e.agents {
+		out = append(out, a.pod)
+	}
+	slices.SortFunc(out, func(a, b Pod) int { return strings.Compare(a.Name, b.Name) })
+	return out, e.excluded
+}
+
+func (e *testEnv) lockAgent(ctx context.Context, target client.Target) (*fakeAgent, error) {
+	e.mu.Lock()
+	a := e.agents[target.Address]
+	e.mu.Unlock()
+	if a == nil {
+		return nil, errors.New("no route to host")
+	}
+	a.mu.Lock()
+	if err := a.check(ctx, target); err != nil {
+		a.mu.Unlock()
+		return nil, err
+	}
+	return a, nil
+}
+
+func (e *testEnv) State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
+	a, err := e.lockAgent(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	defer a.mu.Unlock()
+	return a.read(opts.Verify)
+}
+
+func (e *testEnv) Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
+	a, err := e.lockAgent(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	defer a.mu.Unlock()
+	e.note("apply %s %s", target.PodName, request.Manifest.PlanID)
+	a.manifests = append(a.manifests, request.Manifest)
+	if a.dropApplies > 0 {
+		a.dropApplies--
+		return nil, &client.NoResponseError{Pod: a.pod.Name, Err: errors.New("connection reset")}
+	}
+	if a.delay > 0 {
+		delay := a.delay
+		a.mu.Unlock()
+		select {
+		case <-time.After(delay):
+			a.mu.Lock()
+		case <-ctx.Done():
+			a.mu.Lock()
+			return nil, &client.NoResponseError{Pod: target.PodName, Err: ctx.Err()}
+		}
+	}
+	a.term = target.Term
+	return a.apply(target, request)
+}
+
+func (e *testEnv) Announce(ctx context.Context, target client.Target, epoch uint64) (api.Floor, error) {
+	a, err := e.lockAgent(ctx, target)
+	if err != nil {
+		return api.Floor{}, err
+	}
+	defer a.mu.Unlock()
+	announceDelay := a.announceDelay
+	a.mu.Unlock()
+	time.Sleep(announceDelay)
+	a.mu.Lock()
+	if epoch < a.fence.LeaderEpoch || epoch == a.fence.LeaderEpoch && target.Term != a.term {
+		return api.Floor{}, a.conflict(api.ReasonStaleEpoch)
+	}
+	a.term = target.Term
+	e.note("announce %s %d", target.PodName, epoch)
+	a.announced = append(a.announced, epoch)
+	if epoch > a.fence.LeaderEpoch {
+		a.fence = api.Token{LeaderEpoch: epoch}
+	}
+	return api.Floor{Floor: epoch}, nil
+}
+
+func (e *testEnv) Close() {}
+
+func (e *testEnv) termError() error {
+	switch {
+	case e.fenced:
+		return fmt.Errorf("verifying leadership: %w", fencing.ErrFenced)
+	case e.leaseErr != nil:
+		return e.leaseErr
+	}
+	return nil
+}
+
+func (e *testEnv) Intent(context.Context) (fencing.Intent, error) {
+	confirms := e.decided.Swap(false)
+	if confirms && e.beforeConfirm != nil {
+		e.beforeConfirm()
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if confirms && e.termError() == nil {
+		e.order = append(e.order, "confirm "+e.intent.PlanID)
+	}
+	return e.intent, e.termError()
+}
+
+func (e *testEnv) SetActiveRecovery(_ context.Context, active *fencing.ActiveRecovery) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.termError(); err != nil {
+		return err
+	}
+	if e.activateErr != nil {
+		return e.activateErr
+	}
+	e.activations = append(e.activations, active)
+	e.intent.Active = active
+	return nil
+}
+
+func (e *testEnv) RecordRehearsal(_ context.Context, result fencing.Rehearsal) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := cmp.Or(e.termError(), e.rehearsalErr); err != nil {
+		return err
+	}
+	e.rehearsals = append(e.rehearsals, result)
+	return nil
+}
+
+func (e *testEnv) Reclaim(_ context.Context, floor uint64) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.reclaimErr != nil {
+		return e.reclaimErr
+	}
+	if floor > e.epoch+fencing.MaxEpochRaise {
+		return fencing.ErrEpochJump
+	}
+	e.reclaims = append(e.reclaims, floor)
+	e.epoch = max(e.epoch, floor+1)
+	return nil
+}
+
+func (e *testEnv) Epoch() uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.epoch
+}
+
+// ownClaim is the claim of the term under test.
+const ownClaim = "claim"
+
+func (e *testEnv) Claim() string { return ownClaim }
+
+func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
+	if e.duringCheck != nil {
+		e.duringCheck()
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.checks++
+	e.priorities = append(e.priorities, priority)
+	if err := ctx.Err(); err != nil {
+		return haproxycheck.Verdict{}, err
+	}
+	e.decided.Store(priority == haproxycheck.Recovery && e.verdict.Outcome == haproxycheck.Valid && e.checkErr == nil)
+	return e.verdict, e.checkErr
+}
+
+func (e *testEnv) OnReport(report Report) { e.with(func() { e.reports = append(e.reports, report) }) }
+
+func (e *testEnv) OnPodsChanged(pods []Pod) { e.with(func() { e.podLists = append(e.podLists, pods) }) }
+
+func (e *testEnv) Event(reason, note string) {
+	e.with(func() { e.events = append(e.events, reason+": "+note) })
+}
+
+func (e *testEnv) OnStoredOutputChecked(string) {}
+
+func (e *testEnv) Health(text string) { e.with(func() { e.health = text }) }
+
+// confirmed returns the number of intent checks that allowed an apply.
+func (e *testEnv) confirmed() (n int) {
+	for _, line := range e.callOrder() {
+		if strings.HasPrefix(line, "confirm ") {
+			n++
+		}
+	}
+	return n
+}
+
+func (e *testEnv) recordedEvents() []string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.events)
+}
+
+func (e *testEnv) callOrder() []string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.order)
+}
+
+// entries returns a one-line summary of the latest report for each pod.
+func (e *testEnv) entries() map[string]string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	out := map[string]string{}
+	for _, r := range e.reports {
+		line := r.Entry.Mode
+		if r.Receipt {
+			line += " receipt"
+		}
+		if r.Entry.LastError != "" {
+			line += ": " + r.Entry.LastError
+		}
+		out[r.Pod.Name] = line
+	}
+	return out
+}
+
+func (e *testEnv) lastReport() Report {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.reports[len(e.reports)-1]
+}
+
+// runningFleet is a Fleet whose Run method is running.
+type runningFleet struct {
+	*Fleet
+	metrics *Metrics
+	end     context.CancelFunc
+	ended   chan struct{}
+}
+
+// readyMetric returns the value of holdfast_recovery_ready, or "" if it is absent.
+func readyMetric(m *Metrics) string {
+	if testutil.CollectAndCount(m.Ready) == 0 {
+		return ""
+	}
+	return fmt.Sprint(testutil.ToFloat64(m.Ready))
+}
+
+func (e *testEnv) startFleet() *runningFleet {
+	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logr.Discard()))
+	metrics := NewMetrics(prometheus.NewRegistry())
+	running := &runningFleet{metrics: metrics, end: cancel, ended: make(chan struct{}), Fleet: New(Settings{Template: web}, Dependencies{
+		Agents: e, Term: e, Haptic: e.store.haptic, Core: e.store.core, Sink: e, Pods: e.discovered, Selector: labels.Everything, Check: e.checkOutput, Promoted: e.promoted,
+		Strict:    e.strict.Load,
+		Addresses: func(context.Context) *Addresses { return nil },
+	}, metrics)}
+	go func() {
+		defer close(running.ended)
+		running.Run(ctx)
+	}()
+	return running
+}
+
+func (r *runningFleet) stop() {
+	r.end()
+	<-r.ended
+}
+
+func (r *runningFleet) gauge() float64 { return testutil.ToFloat64(r.metrics.Active) }
+
+// inTerm runs a test during one term, in a new synctest bubble.
+func inTerm(t *testing.T, env *testEnv, test func(t *testing.T, f *Fleet)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		running := env.startFleet()
+		test(t, running.Fleet)
+		env.syncLocks()
+		running.stop()
+	})
+}
+
+// runBlocked runs a test during one term in which rendering fails. Call it inside a synctest
+// bubble.
+func (e *testEnv) runBlocked(t *testing.T, test func(running *runningFleet)) {
+	t.Helper()
+	running := e.startFleet()
+	running.SetRenderError("RenderFailed", "line 3: missing key")
+	test(running)
+	e.syncLocks()
+	running.stop()
+	synctest.Wait()
+}
+
+// advanceTime advances the fake clock and waits until all goroutines are blocked.
+func advanceTime(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// advanceTime is like the function of the same name. It first takes all locks, so that the race
+// detector orders the test's earlier reads before later writes.
+func (e *testEnv) advanceTime(d time.Duration) {
+	e.syncLocks()
+	advanceTime(d)
+}
+
+func (e *testEnv) syncLocks() {
+	var agents []*fakeAgent
+	e.with(func() { agents = slices.Collect(maps.Values(e.agents)) })
+	for _, a := range agents {
+		a.with(func() {})
+	}
+	e.store.mu.Lock()
+	defer e.store.mu.Unlock()
+}

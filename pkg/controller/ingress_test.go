@@ -1,0 +1,158 @@
+package controller
+
+import (
+	"encoding/base64"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+// useIngressLibrary selects the shipped Ingress template and creates the site shop.example.
+// Both defaultCertificate and tls are YAML.
+func (s *scenario) useIngressLibrary(defaultCertificate, tls string) {
+	s.t.Helper()
+	raw, err := os.ReadFile("../../manifests/examples/ingress.yaml")
+	s.must(err)
+	var template v1alpha1.HAProxyTemplateConfig
+	s.must(yaml.Unmarshal([]byte(strings.Replace(string(raw), "defaultCertificate: {}", "defaultCertificate: "+defaultCertificate, 1)), &template))
+	template.Spec.PodSelector = s.spec.PodSelector
+	s.spec = template.Spec
+	s.putYAML("Service", "shop/web", `spec: {ports: [{name: http, port: 80}]}`)
+	s.putYAML("Ingress", "shop/web", `spec: {ingressClassName: holdfast, tls: `+tls+`, rules: [{host: shop.example, http: {paths: [
+		{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`)
+	s.setShopEndpoint("10.0.0.1")
+}
+
+func (s *scenario) putYAML(kind, key, text string) {
+	s.t.Helper()
+	var fields map[string]any
+	s.must(yaml.Unmarshal([]byte(strings.ReplaceAll(text, "\t", " ")), &fields))
+	s.put(kind, key, fields)
+}
+
+func (s *scenario) setShopEndpoint(address string) {
+	s.putYAML("EndpointSlice", "shop/web", `{metadata: {labels: {kubernetes.io/service-name: web}}, addressType: IPv4,
+		ports: [{name: http, port: 8080}], endpoints: [{addresses: [`+address+`]}]}`)
+}
+
+// setCertificate stores a new certificate for shop.example, with the wrong key unless valid is
+// true. It returns a line that identifies the certificate.
+func (s *scenario) setCertificate(key string, valid bool) string {
+	authority := certificates.NewAuthority(s.t, "authority")
+	certificate, privateKey := authority.Issue("shop.example", nil)
+	if !valid {
+		_, privateKey = authority.Issue("shop.example", nil)
+	}
+	encode := base64.StdEncoding.EncodeToString
+	s.put("Secret", key, map[string]any{"type": "kubernetes.io/tls", "data": map[string]any{"tls.crt": encode(certificate), "tls.key": encode(privateKey)}})
+	return strings.Join(strings.Split(string(certificate), "\n")[1:6], "\n")
+}
+
+// See ingress-nginx #2204.
+func TestIngress_DeletedDefaultCertificateFreezesNothing(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{namespace: edge, name: default}", "[]")
+		certificate := s.setCertificate("edge/default", true)
+		s.restart()
+		s.expectServed(certificate, "10.0.0.1")
+		s.remove("Secret", "edge/default")
+		pass(time.Second)
+		s.setShopEndpoint("10.0.0.2")
+		pass(time.Second)
+		s.expectServed("shop.example", "10.0.0.2")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		if s.pod.serves(certificate) {
+			t.Error("the deleted certificate is still served")
+		}
+	})
+}
+
+// See contour #2019.
+func TestIngress_RejectedRenewalKeepsCertificateAcrossLeaders(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
+		certificate := s.setCertificate("shop/tls", true)
+		s.restart()
+		s.setCertificate("shop/tls", false)
+		pass(time.Second)
+		for range 3 {
+			s.expectServed(certificate)
+			s.expectQuarantined("certificates shop/tls")
+			s.restart()
+		}
+		renewed := s.setCertificate("shop/tls", true)
+		pass(10 * time.Second)
+		s.expectServed(renewed)
+		s.expectQuarantined()
+	})
+}
+
+// The search for an invalid object renders without some existing Services. They must not be
+// reported as missing.
+func TestIngress_SearchReportsNoProblems(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		sites := s.spec.WatchedResources["sites"]
+		s.useIngressLibrary("{}", "[]")
+		s.spec.WatchedResources["sites"] = sites
+		s.spec.HAProxyConfig.Template += "\n" + siteTags
+		s.putYAML("Service", "edge/proxy", `spec: {}`)
+		s.remove("Service", "shop/web")
+		s.putYAML("Service", "shop/web", `spec: {ports: [{name: http, port: 80}]}`) // newer than its Ingress
+		for i := range 20 {
+			s.setSite(fmt.Sprint("n", i, "/site"), []string{"fine", "faulty"}[i%2])
+		}
+		s.haproxy.setDelay(time.Second)
+		s.launch()
+		pass(3 * time.Minute)
+		s.expectServed("shop.example", "10.0.0.1")
+		reason := string(ingress.ReasonServiceNotFound)
+		if events, count := s.warnings(reason), testutil.ToFloat64(s.leader.metrics.Problems.WithLabelValues(reason)); len(events) > 0 || count != 0 {
+			t.Errorf("events = %q, gauge = %v; want no problems", events, count)
+		}
+	})
+}
+
+func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		const open, closed = "shop.example/ shop_web_80", "shop.example/ " + ingress.Forbidden
+		setAnnotations := func(annotations string) {
+			s.putYAML("Ingress", "shop/web", `{metadata: {annotations: {`+annotations+`}}, spec: {ingressClassName: holdfast, rules: [{host: shop.example, http: {paths: [
+				{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`)
+			pass(10 * time.Second)
+		}
+		s.useIngressLibrary("{}", "[]")
+		s.spec.HAProxyConfig.Template += `{{ range resources "ingresses" }}  log-tag '{{ dig "metadata" "annotations" "tag" "none" . }}'` + "\n{{ end }}"
+		s.restart()
+		setAnnotations("tag: faulty")
+		s.expectQuarantined("ingresses shop/web")
+		s.expectServed(open)
+
+		setAnnotations("tag: faulty, nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24")
+		for range 3 {
+			s.expectQuarantined("ingresses shop/web")
+			s.expectServed(closed)
+			s.restart()
+		}
+		if len(s.warnings(string(ingress.ReasonAccessRuleRejected))) == 0 {
+			t.Error("no event explains the closed route")
+		}
+
+		setAnnotations("tag: faulty")
+		s.expectServed(open)
+		s.restart(func() { setAnnotations("tag: faulty, nginx.ingress.kubernetes.io/auth-type: basic") })
+		s.expectServed(closed)
+
+		setAnnotations("nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24")
+		s.expectQuarantined()
+		s.expectServed("192.0.2.0/24", "10.0.0.1")
+	})
+}

@@ -1,0 +1,163 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/httpsource"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+)
+
+// syncGrace is how long the watches and first fetches of a template revision may take
+// before they count as a failure.
+const syncGrace = 10 * time.Second
+
+// inputs runs the watches and HTTP fetches of the newest template and, on the leader, of
+// the last known good template. It outlives terms, so a new leader has its HTTP resources.
+type inputs struct {
+	watches   *render.Inputs
+	documents *httpsource.Sources
+
+	mu               sync.Mutex
+	newest, lastGood v1alpha1.HAProxyTemplateConfigSpec
+}
+
+// setNewest follows the inputs of the newest template. spec is nil if there is none.
+func (in *inputs) setNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.set(ctx, &in.newest, spec)
+}
+
+// setLastGood follows the inputs of the last known good template. spec may be nil.
+func (in *inputs) setLastGood(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.set(ctx, &in.lastGood, spec)
+}
+
+func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if *field = (v1alpha1.HAProxyTemplateConfigSpec{}); spec != nil {
+		*field = *spec
+	}
+	err := errors.Join(
+		in.watches.Update(in.newest.WatchedResources, in.lastGood.WatchedResources),
+		in.documents.Update(in.newest.HTTPResources, in.lastGood.HTTPResources))
+	if err != nil {
+		// The leader reports the same error when it compiles the template.
+		klog.FromContext(ctx).V(2).Info("Ignoring invalid inputs of the template", "err", err)
+	}
+}
+
+// revision is one compiled revision of the template.
+type revision struct {
+	// spec and hash are the result of lastgood.RenderSpec.
+	spec *v1alpha1.HAProxyTemplateConfigSpec
+	hash string
+	// renderer is nil if err is set.
+	renderer *render.Renderer
+	err      error
+	// firstSeen starts the syncGrace of the revision.
+	firstSeen time.Time
+	// validated is the revision's last output that HAProxy accepted, or nil. During a canary, renders
+	// alternate between two revisions.
+	validated *validOutput
+	// checked is true if `haproxy -c` has accepted an output of the revision.
+	checked bool
+}
+
+// compile compiles spec as a revision of template.
+func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTemplateConfigSpec, hash string) *revision {
+	rev := &revision{spec: spec, hash: hash, firstSeen: time.Now()}
+	if err := httpsource.Validate(spec.HTTPResources); err != nil {
+		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
+		return rev
+	}
+	rev.renderer, rev.err = render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: template.ObjectMeta, Spec: *spec})
+	return rev
+}
+
+// load returns everything that a revision is rendered from. A snapshot is complete or
+// absent, because partial inputs could render a valid configuration that lacks routes.
+func (in *inputs) load(ctx context.Context, rev *revision) quarantine.Source {
+	source := quarantine.Source{Template: rev.hash}
+	err := rev.err
+	if err == nil {
+		source.Objects, err = in.snapshot(ctx, rev.spec)
+	}
+	syncing := errors.Is(err, render.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
+	if source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace; err != nil && !source.Pending {
+		source.Failure = renderFailure(err, nil)
+	}
+	return source
+}
+
+func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
+	objects, err := in.watches.Snapshot(ctx, spec.WatchedResources)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := in.documents.Documents(spec.HTTPResources)
+	if errors.Is(err, httpsource.ErrTooLarge) {
+		return nil, &render.Error{Reason: render.ReasonTooLarge, Err: err}
+	} else if err != nil {
+		return nil, &render.Error{Reason: render.ReasonInputUnavailable, Err: err}
+	}
+	var kind render.Kind
+	for _, d := range documents {
+		kind.Objects = append(kind.Objects, documentObject(d))
+	}
+	objects[render.DocumentResource] = kind
+	return objects, nil
+}
+
+// documentObject wraps an HTTP resource as an object, so that it is quarantined like one.
+func documentObject(d httpsource.Document) *quarantine.Object {
+	o := render.NewDocument(d.Name, d.Text)
+	if d.Critical {
+		render.MarkCritical(o)
+	}
+	o.SetResourceVersion(d.Digest) // empty if it was never fetched
+	return o
+}
+
+// mayRetain reports whether the newest spec allows storing and restoring the body of an
+// HTTP resource of any template revision.
+func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) bool {
+	for otherName, other := range newest.HTTPResources {
+		if (otherName == name || other.URL == url) && other.Retain != nil && !*other.Retain {
+			return false
+		}
+	}
+	return !newest.Recovery.Strict
+}
+
+// restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
+// returns them as accepted objects.
+func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*quarantine.Object) {
+	for name, resource := range spec.HTTPResources {
+		if text, ok := stored[lastgood.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
+			content := in.documents.Restore(resource.URL, text)
+			accepted = append(accepted, documentObject(httpsource.Document{Name: name, Critical: resource.Critical, Content: content}))
+		}
+	}
+	return accepted
+}
+
+// documentsToStore returns the accepted bodies that may be retained, by URL hash.
+func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, accepted []*quarantine.Object) map[string]string {
+	texts := render.Snapshot{render.DocumentResource: {Objects: accepted}}.Documents()
+	bodies := map[string]string{}
+	for _, o := range accepted {
+		name := o.GetName()
+		if url := spec.HTTPResources[name].URL; o.GetResourceVersion() != "" && mayRetain(newest, name, url) {
+			bodies[lastgood.URLHash(url)] = texts[name]
+		}
+	}
+	return bodies
+}

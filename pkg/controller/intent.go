@@ -1,0 +1,167 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+)
+
+// versionsInterval is the minimum time between two intent writes that change only the
+// resourceVersions. Objects that do not affect the output must not cause a write each.
+const versionsInterval = 5 * time.Second
+
+// intentWriter records outputs as the intent and then hands them to the fleet.
+type intentWriter struct {
+	templateUID string
+	term        *election.Term
+	fleet       *fleet.Fleet
+	publisher   *publish.Publisher
+	observer    *observer
+
+	// current is the output that the fleet was last given, or nil.
+	current *fleet.Prepared
+	// inputs are the references in the last confirmed intent, and writtenAt is the time of
+	// that write. Until this term's first write they are the predecessor's.
+	inputs    fencing.Inputs
+	writtenAt time.Time
+	// source is the recovery source of the last confirmed intent, and sourceInputs is what it was
+	// computed from. Until this term's first write, source is the predecessor's.
+	source       recoverySource
+	sourceInputs deltaInputs
+	// unconfirmed means that the last write failed but may have been stored.
+	unconfirmed bool
+	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
+	// may have changed it.
+	canary            *fencing.Canary
+	canaryUnconfirmed bool
+	// checked means that `haproxy -c` has run since the last output was recorded.
+	checked bool
+}
+
+// sync makes output the intent, with the given references, and deploys it. It does nothing
+// if both are already recorded, unless a new checkpoint changes the server delta. A write also
+// stores canary, which may be nil.
+//
+// ctx is the term's context. renderCtx ends earlier, when the term is drained: a write
+// that has begun is completed and its output is deployed.
+func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepared, inputs fencing.Inputs, canary *fencing.Canary, settings deltaSettings) error {
+	newOutput := w.unconfirmed || w.current == nil || w.current.Plan.ID != output.Plan.ID || w.current.Checksum() != output.Checksum()
+	sourceInputs := deltaInputs{output: output, newest: w.publisher.PinNewestBase(), deltaSettings: settings}
+	source := w.sourceFor(sourceInputs)
+	if !newOutput && !w.inputsChanged(inputs) && reflect.DeepEqual(source.delta, w.source.delta) {
+		w.confirmSource(source, sourceInputs)
+		return nil
+	}
+	// No pod may be starting from a checkpoint when another output becomes the intent.
+	if err := w.fleet.StopRecovery(renderCtx); err != nil {
+		return err
+	}
+	described := w.describe(output, inputs, source.delta)
+	described.Canary = canary
+	err := w.term.Record(ctx, described)
+	if w.unconfirmed, w.canaryUnconfirmed = err != nil, err != nil; err != nil {
+		return err
+	}
+	w.inputs, w.canary, w.writtenAt = inputs, canary, time.Now()
+	w.confirmSource(source, sourceInputs)
+	if newOutput {
+		// The publisher must know the output before its first receipt, to see that it can wait.
+		w.publisher.EnqueueOutput(output.Output, output.Sequence)
+		w.fleet.Deploy(output)
+		w.current, w.checked = output, false
+		klog.FromContext(ctx).Info("Recorded and deployed an output",
+			"plan", output.Plan.ID, "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
+	}
+	return nil
+}
+
+// syncCanary stores a canary, which may be nil, unless the intent already has it.
+func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) error {
+	if canary.Equal(w.canary) && !w.canaryUnconfirmed {
+		return nil
+	}
+	err := w.term.SetCanary(ctx, canary)
+	if w.canaryUnconfirmed = err != nil; err == nil {
+		w.canary = canary
+	}
+	return err
+}
+
+// inherit takes over the predecessor's references, canary and server delta. base is the checkpoint that
+// its intent can be recovered from, or nil.
+func (w *intentWriter) inherit(intent fencing.Intent, base *checkpoint.Base) {
+	w.inputs, w.canary, w.source = intent.Inputs, intent.Canary, recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
+}
+
+// sourceFor returns the recovery source to record with in.output.
+func (w *intentWriter) sourceFor(in deltaInputs) recoverySource {
+	if in.equal(w.sourceInputs) {
+		return w.source
+	}
+	return chooseSource(w.templateUID, in, w.source)
+}
+
+func (w *intentWriter) confirmSource(source recoverySource, in deltaInputs) {
+	w.source, w.sourceInputs = source, in
+	w.publisher.ConfirmBase(source.base, source.delta)
+}
+
+// inputsChanged reports whether the references need a write of their own.
+func (w *intentWriter) inputsChanged(inputs fencing.Inputs) bool {
+	if time.Since(w.writtenAt) < versionsInterval && (inputs.ResourceVersions == nil) == (w.inputs.ResourceVersions == nil) {
+		inputs.ResourceVersions = w.inputs.ResourceVersions
+	}
+	return !reflect.DeepEqual(inputs, w.inputs)
+}
+
+// hasVersions reports whether the intent has exactly these resourceVersions.
+func (w *intentWriter) hasVersions(versions map[string]uint64) bool {
+	return maps.Equal(w.inputs.ResourceVersions, versions)
+}
+
+// describe returns an output as the intent and its history store it.
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, delta *checkpoint.ServerDelta) fencing.Output {
+	o := fencing.Output{
+		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs, Delta: delta, Backends: int32(len(output.Plan.Backends)),
+		// Pods receive Term.Epoch, which is behind the Lease's epoch while a raise is incomplete.
+		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},
+		Inherits: !w.checked, Time: time.Now(), Outcomes: w.publisher.Outcomes(),
+	}
+	if checksum := w.observer.rejected.Load(); checksum != nil {
+		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
+	}
+	for _, m := range output.Plan.Maps {
+		for _, row := range m.Entries {
+			if _, isBackend := output.Plan.Backends[row.Value]; isBackend {
+				o.Routes++
+			}
+		}
+	}
+	return o
+}
+
+// withFallbacks returns inputs with the given fallbacks. An input that was already a
+// fallback keeps its time, also across leaders.
+func (w *intentWriter) withFallbacks(inputs fencing.Inputs, fallbacks []fencing.Fallback) fencing.Inputs {
+	listed := min(len(fallbacks), fencing.MaxFallbacks)
+	inputs.MoreFallbacks = len(fallbacks) - listed
+	for _, f := range fallbacks[:listed] {
+		f.Since = time.Now().UTC().Truncate(time.Second)
+		for _, before := range w.inputs.Fallbacks {
+			if before.Input == f.Input {
+				f.Since = before.Since
+			}
+		}
+		inputs.Fallbacks = append(inputs.Fallbacks, f)
+	}
+	return inputs
+}

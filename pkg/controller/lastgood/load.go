@@ -1,0 +1,122 @@
+package lastgood
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+)
+
+// Load reads and verifies the parts that an intent references. A part that is missing or
+// damaged is left out of the state and described in problems. If that part belongs to the
+// quarantine list, State.ResourceVersions is nil. An error means that the API server did
+// not respond, and that Load should be retried.
+func (s *Store) Load(ctx context.Context, refs fencing.Inputs) (state State, problems []string, err error) {
+	l := &loader{store: s, referenced: sets.New[string]()}
+	var spec v1alpha1.HAProxyTemplateConfigSpec
+	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
+		state.Spec = &spec
+	}
+	state.HTTPResources = map[string]string{}
+	for _, url := range slices.Sorted(maps.Keys(refs.HTTPResources)) {
+		if body, ok := l.read(ctx, "an HTTP resource", refs.HTTPResources[url]); ok {
+			state.HTTPResources[url] = string(body)
+		}
+	}
+	if entries, ok := l.quarantined(ctx, refs.Quarantine); ok {
+		state.Quarantined, state.ResourceVersions = entries, refs.ResourceVersions
+	}
+	if l.err != nil {
+		return State{}, nil, l.err
+	}
+	s.recorded = l.referenced
+	return state, l.problems, nil
+}
+
+// loader collects the results of one Load.
+type loader struct {
+	store *Store
+	// referenced are the names of the Secrets that the intent references.
+	referenced sets.Set[string]
+	problems   []string
+	err        error
+}
+
+func (l *loader) read(ctx context.Context, what, reference string) (content []byte, ok bool) {
+	if l.err != nil {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	name := secretName(l.store.template, reference)
+	l.referenced.Insert(name)
+	secret, err := l.store.secrets.Get(ctx, name, metav1.GetOptions{})
+	if err == nil {
+		content, err = verifiedContent(secret, reference)
+	}
+	if errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
+	} else if err != nil {
+		l.err = fmt.Errorf("reading %s from Secret %s: %w", what, name, err)
+	}
+	return content, err == nil
+}
+
+func (l *loader) decode(ctx context.Context, what, reference string, into any) bool {
+	content, ok := l.read(ctx, what, reference)
+	return ok && l.unmarshal(what, content, into)
+}
+
+func (l *loader) unmarshal(what string, content []byte, into any) bool {
+	// The decoder's error could quote the content.
+	if utiljson.Unmarshal(content, into) != nil {
+		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s: the stored content has an unknown format", what))
+		return false
+	}
+	return true
+}
+
+// quarantined reads the quarantine list with its revisions. It is all or nothing, because
+// an entry without its revision would remove the routes of that revision.
+func (l *loader) quarantined(ctx context.Context, reference string) (entries []quarantine.Entry, ok bool) {
+	var list quarantineList
+	if reference != "" && !l.decode(ctx, "the quarantine list", reference, &list) {
+		return nil, false
+	}
+	byNamespace := map[string]revisions{}
+	for _, namespace := range slices.Sorted(maps.Keys(list.Revisions)) {
+		var stored revisions
+		if !l.decode(ctx, describeRevisions(namespace), list.Revisions[namespace], &stored) {
+			return nil, false
+		}
+		byNamespace[namespace] = stored
+	}
+	for _, stored := range list.Entries {
+		e := quarantine.Entry{
+			Key: quarantine.Key{Resource: stored.Resource, Namespace: stored.Namespace, Name: stored.Name},
+			UID: stored.UID, Hash: stored.Hash, Reason: stored.Reason,
+		}
+		if raw := byNamespace[e.Key.Namespace][revisionKey(e.Key)]; raw != nil {
+			e.Accepted = &quarantine.Object{}
+			if !l.unmarshal(describeRevisions(e.Key.Namespace), raw, &e.Accepted.Object) {
+				return nil, false
+			}
+		}
+		entries = append(entries, e)
+	}
+	return entries, true
+}
+
+func describeRevisions(namespace string) string {
+	return fmt.Sprintf("the last accepted revisions in namespace %q", namespace)
+}

@@ -1,0 +1,78 @@
+package lastgood
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// contentKey is the key of the gzip-compressed content in a Secret's data.
+	contentKey = "content.gz"
+	// maxContentBytes bounds the decompressed size of one part.
+	maxContentBytes = 64 << 20
+)
+
+// errDamaged means that a Secret does not hold the content that its name promises.
+var errDamaged = errors.New("content does not match its checksum")
+
+// secretName returns the name of the Secret for a reference. It depends on the template's
+// UID, so a recreated template never reuses Secrets that are being garbage collected.
+func secretName(template *v1alpha1.HAProxyTemplateConfig, reference string) string {
+	return "holdfast-inputs-" + digest([]byte(string(template.UID) + "/" + reference))[:40]
+}
+
+// compressors holds gzip writers for reuse, because each allocates almost a megabyte.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
+// newSecret returns the Secret that stores content. It fails if the content is too large.
+func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev1.Secret, error) {
+	var compressed bytes.Buffer
+	w := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(w)
+	w.Reset(&compressed)
+	_, _ = w.Write(content) // writing to a buffer cannot fail
+	_ = w.Close()
+	if compressed.Len() > corev1.MaxSecretSize || len(content) > maxContentBytes {
+		return nil, fmt.Errorf("%d bytes (%d compressed) do not fit into a Secret", len(content), compressed.Len())
+	}
+	return &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:      secretName(template, digest(content)),
+			Namespace: template.Namespace,
+			Labels:    map[string]string{v1alpha1.LabelInputsFor: string(template.UID)},
+			OwnerReferences: []metav1.OwnerReference{
+				*metav1.NewControllerRef(template, v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig)),
+			},
+		},
+		Type:      corev1.SecretTypeOpaque,
+		Immutable: new(true),
+		Data:      map[string][]byte{contentKey: compressed.Bytes()},
+	}, nil
+}
+
+// verifiedContent returns the content of a Secret, or errDamaged.
+func verifiedContent(secret *corev1.Secret, reference string) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(secret.Data[contentKey]))
+	if err != nil {
+		return nil, errDamaged
+	}
+	content, err := io.ReadAll(io.LimitReader(r, maxContentBytes))
+	if err != nil || digest(content) != reference {
+		return nil, errDamaged
+	}
+	return content, nil
+}
+
+// unchanged returns the options for deleting exactly this revision of a Secret.
+func unchanged(secret *corev1.Secret) metav1.DeleteOptions {
+	return metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &secret.UID, ResourceVersion: &secret.ResourceVersion}}
+}

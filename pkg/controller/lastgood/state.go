@@ -1,0 +1,129 @@
+// Package lastgood stores the last known good inputs, so that a new leader can render what
+// its predecessor rendered even if the template, an HTTP resource or an object has become
+// invalid in the meantime.
+//
+// Each part is a compressed, immutable, content-addressed Secret that the template owns:
+// the template spec, the body of each HTTP resource, the quarantine list, and for each
+// namespace the last accepted revisions of its quarantined objects. The intent references
+// the parts by SHA-256, so they are fenced like the intent. docs/wire-format.md describes
+// the format.
+package lastgood
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+)
+
+// namespaceBudget bounds the stored revisions of one namespace, in bytes of JSON, so that
+// a tenant cannot fill the fleet's namespace.
+const namespaceBudget = 512 << 10
+
+// State is everything that is stored.
+type State struct {
+	// Spec is the result of RenderSpec for the last accepted template. It is nil if that
+	// template is not available.
+	Spec *v1alpha1.HAProxyTemplateConfigSpec
+	// HTTPResources are the last accepted bodies, by URLHash.
+	HTTPResources map[string]string
+	// Quarantined and ResourceVersions are those of quarantine.Record.
+	Quarantined      []quarantine.Entry
+	ResourceVersions map[string]uint64
+}
+
+// sameContent reports whether two states need the same Secrets. It compares pointers, so
+// it is cheap enough to call for every endpoint change.
+func (s State) sameContent(other State) bool {
+	return s.Spec == other.Spec && maps.Equal(s.HTTPResources, other.HTTPResources) &&
+		slices.EqualFunc(s.Quarantined, other.Quarantined, func(a, b quarantine.Entry) bool {
+			return a.Key == b.Key && a.UID == b.UID && a.Hash == b.Hash && a.Reason == b.Reason && a.Accepted == b.Accepted
+		})
+}
+
+// RenderSpec returns the part of a spec that determines the output, and its hash. The
+// other fields always come from the newest spec.
+func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTemplateConfigSpec, hash string) {
+	spec = spec.DeepCopy()
+	spec.PodSelector, spec.Recovery = v1alpha1.PodSelector{}, v1alpha1.RecoverySettings{}
+	spec.Controller, spec.Dataplane = v1alpha1.ControllerSettings{}, v1alpha1.DataplaneSettings{}
+	for name, resource := range spec.HTTPResources {
+		resource.Retain = nil
+		spec.HTTPResources[name] = resource
+	}
+	return spec, digest(encode(spec))
+}
+
+// URLHash returns the key under which the body of an HTTP resource is stored. The URL
+// itself is not stored in the intent, because it can contain a token.
+func URLHash(url string) string { return digest([]byte(url))[:32] }
+
+func digest(content []byte) string {
+	sum := sha256.Sum256(content)
+	return hex.EncodeToString(sum[:])
+}
+
+func encode(value any) []byte {
+	raw, err := json.Marshal(value)
+	if err != nil {
+		panic(fmt.Sprintf("encoding a value that was decoded from JSON: %v", err))
+	}
+	return raw
+}
+
+// quarantineList is the stored form of the quarantine list.
+type quarantineList struct {
+	Entries []storedEntry `json:"entries"`
+	// Revisions references the stored revisions of each namespace.
+	Revisions map[string]string `json:"revisions,omitempty"`
+}
+
+type storedEntry struct {
+	Resource  string    `json:"resource"`
+	Namespace string    `json:"namespace,omitempty"`
+	Name      string    `json:"name"`
+	UID       types.UID `json:"uid,omitempty"`
+	Hash      string    `json:"hash"`
+	Reason    string    `json:"reason"`
+}
+
+// revisions is the stored form of one namespace's last accepted revisions, by revisionKey.
+type revisions map[string]json.RawMessage
+
+func revisionKey(key quarantine.Key) string { return key.Resource + "/" + key.Name }
+
+// groupRevisions encodes the last accepted revisions by namespace. It also returns the
+// keys of those that exceed their namespace's budget.
+func groupRevisions(entries []quarantine.Entry) (byNamespace map[string]revisions, overBudget []quarantine.Key) {
+	byNamespace, used := map[string]revisions{}, map[string]int{}
+	for _, e := range entries {
+		// HTTP resources are stored separately, and only if they may be retained.
+		if e.Accepted == nil || e.Key.Resource == render.DocumentResource {
+			continue
+		}
+		o := e.Accepted.DeepCopy()
+		unstructured.RemoveNestedField(o.Object, "metadata", "managedFields")
+		unstructured.RemoveNestedField(o.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+		raw, namespace := encode(o.Object), e.Key.Namespace
+		if used[namespace]+len(raw) > namespaceBudget {
+			overBudget = append(overBudget, e.Key)
+			continue
+		}
+		if byNamespace[namespace] == nil {
+			byNamespace[namespace] = revisions{}
+		}
+		used[namespace] += len(raw)
+		byNamespace[namespace][revisionKey(e.Key)] = raw
+	}
+	return byNamespace, overBudget
+}

@@ -1,0 +1,371 @@
+package controller
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+func (s *scenario) inputSecrets() []corev1.Secret {
+	s.t.Helper()
+	list, err := s.core.CoreV1().Secrets(namespace).List(s.t.Context(), metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor})
+	s.must(err)
+	return list.Items
+}
+
+// stores reports whether an input Secret contains text.
+func (s *scenario) stores(text string) bool {
+	return slices.ContainsFunc(s.inputSecrets(), func(secret corev1.Secret) bool {
+		r, err := gzip.NewReader(bytes.NewReader(secret.Data["content.gz"]))
+		if err != nil {
+			return false
+		}
+		content, err := io.ReadAll(r)
+		return err == nil && bytes.Contains(content, []byte(text))
+	})
+}
+
+// startSites deploys two sites and an endpoint, and waits for their checkpoint.
+func (s *scenario) startSites() {
+	s.setSite("a/site", "a1")
+	s.setSite("b/site", "b1")
+	s.setEndpoint("10.0.0.1")
+	s.restart()
+}
+
+func (s *scenario) breakTemplate() {
+	s.setConfig(configHead + typo + siteTags + siteBackends)
+	pass(5 * time.Second)
+}
+
+func (s *scenario) repairTemplate() {
+	s.setConfig(configHead + "  maxconn 10\n" + siteTags + siteBackends)
+	pass(time.Second)
+}
+
+func TestLastKnownGood_TypoAndRestartsRemoveNoRoute(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				s.spec.Recovery.Strict = strict
+				s.startSites()
+				s.breakTemplate()
+				s.restart()
+				s.restart()
+				s.expectHistory("a1 b1")
+				s.expectQuarantined()
+				s.expectCondition(v1alpha1.ConditionValidated, "False GateRefused", "sever")
+				fresh := s.addPod()
+				pass(30 * time.Second)
+				if diff := cmp.Diff([]string{"a1 b1"}, fresh.history()); diff != "" {
+					t.Errorf("outputs of a new pod (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+}
+
+// See kubernetes #109414.
+func TestLastKnownGood_EndpointsStayLiveDuringTemplateError(t *testing.T) {
+	for name, config := range map[string]string{"syntax error": "{{ end }}", "render error": `{{ fail "broken" }}`, "typo": configHead + typo} {
+		t.Run(name, func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				s.startSites()
+				s.setConfig(config)
+				pass(time.Second)
+				s.setEndpoint("10.0.0.2")
+				pass(time.Second)
+				s.expectServed("10.0.0.2")
+				s.restart(func() { s.setEndpoint("10.0.0.3") })
+				s.expectServed("10.0.0.3")
+				s.setSite("c/site", "c1")
+				pass(time.Second)
+				s.expectTags("a1 b1 c1")
+			})
+		})
+	}
+}
+
+func TestLastKnownGood_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.breakTemplate()
+		s.restart(func() { s.setEndpoint("10.0.0.2") })
+		s.restart()
+		for i := range 10 {
+			s.setEndpoint(fmt.Sprint("10.0.1.", i))
+			if i == 8 {
+				s.repairTemplate()
+			}
+			pass(2 * time.Second)
+		}
+		s.expectServed("maxconn 10", "10.0.1.9")
+		s.expectTags("a1 b1")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		renders := s.renders()
+		if pass(time.Minute); s.renders() != renders {
+			t.Errorf("got %d renders without a change", s.renders()-renders)
+		}
+	})
+}
+
+func TestLastKnownGood_FallbackIsReported(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		gauge := func() float64 {
+			return testutil.ToFloat64(s.leader.metrics.UsingLastKnownGood.WithLabelValues(fallbackTemplate))
+		}
+		s.startSites()
+		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "False")
+		since := time.Now().UTC().Format(time.RFC3339)
+		s.breakTemplate()
+		if got := s.warnings(reasonUsingLastKnownGood); len(got) != 1 {
+			t.Errorf("events = %q, want one", got)
+		}
+		for range 2 {
+			s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "template (GateRefused, since "+since+")")
+			if problem := s.leader.problem(componentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
+				t.Errorf("/healthz = %q, gauge = %v; want the template's error and 1", problem, gauge())
+			}
+			s.restart()
+		}
+		s.repairTemplate()
+		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "False")
+		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.intent().Inputs.Fallbacks) > 0 {
+			t.Errorf("after the repair: /healthz = %q, gauge = %v, fallbacks = %v", problem, gauge(), s.intent().Inputs.Fallbacks)
+		}
+	})
+}
+
+func TestLastKnownGood_LeasesQuoteNoInput(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useDocuments(true, "private", "b1")
+		s.startSites()
+		s.setSite("a/site", "faulty")
+		pass(time.Second)
+		s.breakTemplate()
+		s.restart(func() { s.web.serve("/a", "") })
+		if got := s.intent().Inputs.Fallbacks; len(got) != 3 {
+			t.Errorf("fallbacks = %v, want the template, an HTTP resource and an object", got)
+		}
+		leases := fmt.Sprint(s.server.Objects("leases"))
+		for _, word := range []string{"private", "faulty", "sever", "secret", "log-tag"} {
+			if strings.Contains(leases, word) {
+				t.Errorf("a Lease contains %q: %s", word, leases)
+			}
+		}
+	})
+}
+
+func TestLastKnownGood_LostSecretRemovesNoRoute(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		t.Run(fmt.Sprint("damaged=", damaged), func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				lose := func() {
+					secrets := s.core.CoreV1().Secrets(namespace)
+					for _, secret := range s.inputSecrets() {
+						s.must(secrets.Delete(t.Context(), secret.Name, metav1.DeleteOptions{}))
+						if damaged {
+							secret.UID, secret.ResourceVersion, secret.Data = "", "", map[string][]byte{"content.gz": []byte("garbage")}
+							_, err := secrets.Create(t.Context(), &secret, metav1.CreateOptions{})
+							s.must(err)
+						}
+					}
+				}
+				s.startSites()
+				s.setSite("a/site", "faulty")
+				pass(time.Second)
+				s.breakTemplate()
+				lose()
+				pass(2 * time.Minute)
+				if !s.stores("haproxyConfig") || !s.stores(`"a1"`) {
+					t.Error("the leader did not rewrite the Secrets")
+				}
+
+				s.restart(lose)
+				s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False "+reasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
+				s.expectHistory("a1 b1")
+				s.repairTemplate()
+				pass(time.Minute)
+				s.expectHistory("a1 b1")
+
+				s.setSite("a/site", "a2")
+				pass(10 * time.Second)
+				s.expectTags("a2 b1")
+				s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "True")
+			})
+		})
+	}
+}
+
+func TestLastKnownGood_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if c.Verb == "create" && c.Resource == "secrets" {
+				return apierrors.NewForbidden(corev1.Resource("secrets"), c.Name, errors.New("exceeded quota"))
+			}
+			return nil
+		}})
+		s.repairTemplate()
+		s.expectServed("maxconn 10")
+		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False "+reasonInputsNotStored, "cannot store the template", "exceeded quota")
+		if reference, events := s.intent().Inputs.Template, s.warnings(reasonInputsNotStored); reference != "" || len(events) != 1 {
+			t.Errorf("reference = %q, events = %q; want no reference and one event", reference, events)
+		}
+		s.server.Hooks(fakeapi.Hooks{})
+		pass(time.Minute)
+		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "True")
+		if s.intent().Inputs.Template == "" {
+			t.Error("the template is not referenced after the quota was raised")
+		}
+	})
+}
+
+func TestLastKnownGood_EndpointChangeWritesNoSecret(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useDocuments(true, "x", "y")
+		s.startSites()
+		s.setSite("a/site", "faulty")
+		pass(time.Second)
+		s.breakTemplate()
+		s.server.ResetRequests()
+		for i := range 40 {
+			s.setEndpoint(fmt.Sprint("10.0.1.", i))
+			pass(2 * time.Second)
+		}
+		s.expectServed("10.0.1.39")
+		for _, r := range s.server.Requests() {
+			if r.Writes() && r.Resource == "secrets" {
+				t.Errorf("unexpected request: %s", text(r))
+			}
+		}
+	})
+}
+
+func TestLastKnownGood_CollectsUnreferencedSecrets(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.setSite("a/site", "faulty")
+		pass(time.Second)
+		if !s.stores(`"a1"`) {
+			t.Error("the last accepted revision is not stored")
+		}
+		s.remove("ConfigMap", "a/site")
+		s.repairTemplate()
+		if got := len(s.inputSecrets()); got != 1 || !s.stores("maxconn 10") {
+			t.Errorf("got %d input Secrets, want only the newest template", got)
+		}
+	})
+}
+
+type openFence struct{}
+
+func (openFence) Check(context.Context) error { return nil }
+
+// A former leader's deletion arrives after its successor has started to use the Secret again.
+func TestLastKnownGood_ReuseDefeatsPendingDeletion(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName, Namespace: namespace, UID: "uid"}}
+		newStore := func() *lastgood.Store {
+			return lastgood.NewStore(s.core.CoreV1().Secrets(namespace), template, openFence{})
+		}
+		first, second := lastgood.State{Spec: new(version(1))}, lastgood.State{Spec: new(version(2))}
+		former := newStore()
+		former.Save(t.Context(), first)
+		s.must(former.Collect(t.Context()))
+		former.Save(t.Context(), second)
+		refs, _ := newStore().Save(t.Context(), first)
+		s.must(former.Collect(t.Context()))
+		if state, problems, err := newStore().Load(t.Context(), refs); state.Spec == nil {
+			t.Errorf("Load() found no template: %q, %v", problems, err)
+		}
+	})
+}
+
+func TestLastKnownGood_BudgetIsPerNamespace(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		for _, name := range []string{"one", "two"} {
+			s.put("ConfigMap", "large/"+name, map[string]any{"data": map[string]any{"v": name, "padding": strings.Repeat("x", 300<<10)}})
+		}
+		s.setSite("small/site", "small1")
+		s.restart()
+		for _, key := range []string{"large/one", "large/two", "small/site"} {
+			s.setSite(key, "faulty")
+		}
+		pass(time.Second)
+		s.expectHistory("one two small1")
+		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False", "sites large/two", "512 KiB")
+		if !s.stores(`"v":"one"`) || s.stores(`"v":"two"`) || !s.stores(`"v":"small1"`) {
+			t.Error("want all revisions stored except large/two")
+		}
+		s.restart()
+		s.expectServed("'one'", "'small1'")
+	})
+}
+
+func TestLastKnownGood_UpgradeWithoutRecordRemovesNoRoute(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.setSite("a/site", "faulty")
+		pass(time.Second)
+		s.restart(func() {
+			intent := s.intent()
+			intent.Inputs = fencing.Inputs{}
+			s.update(convert.WithIntent(s.lease(retainedName), intent))
+		})
+		s.expectHistory("a1 b1")
+		s.expectCondition(v1alpha1.ConditionValidated, "False "+reasonWouldRemoveRoutes, "backend a_site", "sites a/site", v1alpha1.AnnotationForceGeneration+"=1")
+
+		patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:"1"}}}`, v1alpha1.AnnotationForceGeneration)
+		_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Patch(t.Context(), tplName, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
+		s.must(err)
+		pass(10 * time.Second)
+		s.expectHistory("a1 b1", "b1")
+		s.expectQuarantined("sites a/site")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+	})
+}
+
+func TestLastKnownGood_StandbyKeepsAcceptedRevision(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.start("standby")
+		s.setSite("a/site", "faulty")
+		s.setSite("b/site", "b2")
+		pass(time.Minute)
+		var recorded atomic.Bool
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			recorded.CompareAndSwap(false, c.Client == "standby" && isIntentWrite(c))
+			return nil
+		}})
+		s.leader.end()
+		pass(time.Minute)
+		s.setSite("b/site", "b3")
+		pass(time.Second)
+		s.expectHistory("a1 b1", "a1 b2", "a1 b3")
+		if !recorded.Load() {
+			t.Error("the standby did not take over")
+		}
+	})
+}

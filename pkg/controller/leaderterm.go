@@ -1,0 +1,121 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/deltakey"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+)
+
+// flushReserve is the part of a drain that is reserved for publishing receipts, so that one
+// hung pod cannot cost the receipts of the others.
+const flushReserve = 4 * time.Second
+
+// leaderTerm owns everything that exists only during one term.
+type leaderTerm struct {
+	fleet      *fleet.Fleet
+	publisher  *publish.Publisher
+	reporter   *reporter
+	reconciler *reconciler
+	conflicts  *conflictMonitor
+
+	// renderCtx ends when a drain starts, ahead of the term. reconcilerDone is closed when
+	// the reconciler has stopped.
+	renderCtx      context.Context
+	stopRendering  context.CancelFunc
+	reconcilerDone chan struct{}
+}
+
+func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *leaderTerm {
+	t := &leaderTerm{reconcilerDone: make(chan struct{})}
+	t.renderCtx, t.stopRendering = context.WithCancel(ctx)
+	t.reporter = &reporter{
+		template: template, events: c.events, health: c.health, metrics: c.metrics, lastEvent: map[string]string{},
+		status: status.NewTemplateWriter(status.TemplateConfig{Client: c.templateClient, Template: template, Cached: c.templates.current, CheckTerm: term.Check}),
+		ingresses: status.NewIngressWriter(status.IngressConfig{
+			Template: template, Events: c.events, Cached: c.inputs.watches.Ingress, Patch: c.patchIngressStatus, CheckTerm: term.Check,
+		}),
+	}
+	t.conflicts = &conflictMonitor{controller: c, reporter: t.reporter}
+
+	observer := newObserver(t.reporter)
+	settings := publish.SettingsFor(template)
+	t.publisher = publish.New(settings, publish.NewClients(c.haptic, c.kubernetes, template.Namespace), term, observer, c.publishMetrics)
+	observer.publisher = t.publisher
+
+	secrets := c.kubernetes.CoreV1().Secrets(template.Namespace)
+	deltaKeys := deltakey.NewStore(secrets, template, term.Check)
+	dataplane, none := template.Spec.Dataplane, metav1.Duration{}
+	t.fleet = fleet.New(fleet.Settings{
+		Template:          settings.Template,
+		MinReloadInterval: ptr.Deref(dataplane.MinDeploymentInterval, none).Duration,
+		DriftInterval:     ptr.Deref(dataplane.DriftPreventionInterval, none).Duration,
+		Timeout:           ptr.Deref(dataplane.DeploymentTimeout, none).Duration,
+		PublishInterval:   settings.Interval,
+	}, fleet.Dependencies{
+		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: observer, Pods: c.pods.Pods, Selector: c.pods.Selector,
+		Check: c.checker.Check, Promoted: t.publisher.Promoted, Addresses: c.inputs.addresses, DeltaKey: deltaKeys.Read,
+		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
+	}, c.fleetMetrics)
+
+	t.reconciler = &reconciler{
+		templates: c.templates, templateClient: c.templateClient, inputs: c.inputs, checker: c.checker, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
+		store: lastgood.NewStore(secrets, template, term), deltaKeys: deltaKeys,
+		intent: &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
+	}
+	return t
+}
+
+// run works until ctx ends and all goroutines have stopped.
+func (t *leaderTerm) run(ctx context.Context, inputsChanged fleet.Signal) {
+	defer t.reporter.reset()
+	defer t.stopRendering()
+	var wg sync.WaitGroup
+	wg.Go(func() { t.publisher.Run(ctx) })
+	wg.Go(func() { t.fleet.Run(ctx) })
+	wg.Go(func() { t.fleet.Rehearse(ctx) })
+	wg.Go(func() { t.reporter.status.Run(ctx) })
+	wg.Go(func() { t.reporter.ingresses.Run(ctx) })
+	wg.Go(func() { t.conflicts.run(ctx) })
+	wg.Go(func() {
+		defer close(t.reconcilerDone)
+		t.reconciler.run(ctx, t.renderCtx, inputsChanged)
+	})
+	wg.Wait()
+}
+
+// drain stops rendering and recovery, waits for the last deployment as long as time allows,
+// and publishes the newest receipt.
+func (t *leaderTerm) drain(ctx context.Context) {
+	logger := klog.FromContext(ctx)
+	waitCtx, cancel := context.WithTimeout(ctx, election.DrainTimeout-flushReserve)
+	defer cancel()
+	t.stopRendering()
+	select {
+	case <-t.reconcilerDone:
+	case <-waitCtx.Done():
+	}
+	if err := t.reporter.status.Sync(waitCtx); err != nil {
+		logger.Info("Could not write the template's status", "err", err)
+	}
+	if err := t.fleet.Drain(waitCtx); err != nil {
+		logger.Info("Stopped waiting for pods, so some receipts are missing", "err", err)
+	}
+	if err := t.publisher.Flush(ctx); err != nil {
+		logger.Error(err, "Could not publish the newest receipt")
+		return
+	}
+	logger.Info("Drained the term")
+}

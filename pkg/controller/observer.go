@@ -1,0 +1,104 @@
+package controller
+
+import (
+	"maps"
+	"reflect"
+	"sync/atomic"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+)
+
+// failuresBeforeEvent is how many consecutive applies must fail before an event is emitted.
+// Single failures are normal while pods start and stop.
+const failuresBeforeEvent = 3
+
+// observer receives the results of the fleet and the publisher. It passes receipts to the
+// publisher and problems to the reporter. It implements fleet.Sink and publish.Sink.
+type observer struct {
+	reporter  *reporter
+	publisher *publish.Publisher
+
+	// statuses has the last published status of each pod, and failures the last reported
+	// error of each failing pod, by pod UID. The fleet serializes the calls that use them.
+	statuses map[string]v1alpha1.PodDeploymentStatus
+	failures map[string]string
+	// rejected is the checksum of the last output that a pod rejected.
+	rejected atomic.Pointer[string]
+}
+
+func newObserver(r *reporter) *observer {
+	return &observer{reporter: r, statuses: map[string]v1alpha1.PodDeploymentStatus{}, failures: map[string]string{}}
+}
+
+// OnReport handles the result of one attempt on one pod. A drift check that finds nothing
+// new causes neither a write nor an event.
+func (o *observer) OnReport(r fleet.Report) {
+	o.reporter.metrics.observeDeployment(r)
+	status := convert.PodStatus(r.Entry)
+	status.ConsecutiveErrors = r.Failures
+	if !reflect.DeepEqual(o.statuses[r.Pod.UID], status) {
+		o.statuses[r.Pod.UID] = status
+		o.publisher.EnqueuePodStatus(status)
+	}
+	if r.Receipt {
+		o.publisher.EnqueueReceipt(r.Output.Output, r.Output.Sequence, r.Entry)
+		delete(o.failures, r.Pod.UID)
+	}
+	if r.Rejected {
+		o.rejected.Store(new(r.Output.Checksum()))
+	}
+	if (r.Rejected || r.Failures >= failuresBeforeEvent) && o.failures[r.Pod.UID] != r.Entry.LastError {
+		o.failures[r.Pod.UID] = r.Entry.LastError
+		o.Event(eventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.Plan.ID+": "+r.Entry.LastError)
+	}
+	o.reporter.metrics.Failing.Set(float64(len(o.failures)))
+}
+
+// OnPodsChanged forgets the pods that are gone.
+func (o *observer) OnPodsChanged(pods []fleet.Pod) {
+	names, uids := make(map[string]string, len(pods)), sets.New[string]()
+	for _, pod := range pods {
+		names[pod.Name] = pod.UID
+		uids.Insert(pod.UID)
+	}
+	o.publisher.SetPods(names)
+	maps.DeleteFunc(o.statuses, func(uid string, _ v1alpha1.PodDeploymentStatus) bool { return !uids.Has(uid) })
+	maps.DeleteFunc(o.failures, func(uid, _ string) bool { return !uids.Has(uid) })
+	o.reporter.metrics.Pods.Set(float64(len(pods)))
+	o.reporter.metrics.Failing.Set(float64(len(o.failures)))
+}
+
+// Event emits a Warning event about a deployment or a recovery.
+func (o *observer) Event(reason, note string) {
+	o.reporter.eventWithViews(nil, corev1.EventTypeWarning, reason, note)
+}
+
+// Health sets the recovery component of /healthz. An empty text clears it.
+func (o *observer) Health(text string) { o.reporter.health.set(componentRecovery, text) }
+
+// OnCheckpointDamaged reports that another client modified a checkpoint.
+func (o *observer) OnCheckpointDamaged(stored *v1alpha1.HAProxyCfg, note string) {
+	o.reporter.eventWithViews(stored, corev1.EventTypeWarning, eventDamaged, note)
+}
+
+// OnCheckpointRepaired reports that a damaged checkpoint verifies again.
+func (o *observer) OnCheckpointRepaired(stored *v1alpha1.HAProxyCfg, note string) {
+	o.reporter.eventWithViews(stored, corev1.EventTypeNormal, eventRepaired, note)
+}
+
+// OnCheckpointResult reports a failed checkpoint write. A nil error clears it.
+func (o *observer) OnCheckpointResult(err error) { o.reporter.reportRetention(errorText(err)) }
+
+// OnStoredOutputChecked reports whether a rehearsal could restore the intended output. It keeps the
+// Retained condition current while the publisher verifies nothing.
+func (o *observer) OnStoredOutputChecked(problem string) {
+	if !o.publisher.IsActive() {
+		o.reporter.reportRetention(problem)
+	}
+}

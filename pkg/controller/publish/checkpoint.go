@@ -1,0 +1,253 @@
+package publish
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// checkpointPublication is the state of one attempt to store and promote a checkpoint.
+type checkpointPublication struct {
+	receipt receipt
+	encoded *encodedOutput
+	// ordinary is the ordinary output as read before the first write. Its resourceVersion makes
+	// the promotion fail if another writer has promoted a checkpoint since.
+	ordinary *v1alpha1.HAProxyCfg
+	pointers []checkpoint.Pointer
+	// checkpoint is the stored checkpoint, or nil if there is none. files are the listed file
+	// objects against which it is verified.
+	checkpoint *v1alpha1.HAProxyCfg
+	files      []*storedObject
+	// cause describes the damage to the checkpoint. damagedObject is the affected object, or nil
+	// if it was deleted.
+	cause         string
+	damagedObject metav1.Object
+}
+
+// publishCheckpoint stores an acknowledged output with all its files, reads it back, verifies it,
+// and only then adds it to the pointer list. If it is interrupted at any point, the existing
+// pointers remain usable.
+func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *encodedOutput) (changed bool, err error) {
+	r := &checkpointPublication{receipt: receipt, encoded: e}
+	r.ordinary, err = p.readOrdinary(ctx)
+	if errors.Is(err, errNoOrdinary) {
+		// The ordinary output holds the pointer list. If it is missing, for example because
+		// another client deleted it, publish it from the acknowledged output.
+		if _, err := p.publishOrdinary(ctx, e); err != nil {
+			return true, err
+		}
+		r.ordinary, err = p.readOrdinary(ctx)
+	}
+	if err != nil {
+		return false, err
+	}
+	r.pointers, _ = convert.PointersAndPods(r.ordinary)
+	want := buildCheckpoint(e, p.settings.Template, checkpoint.CheckpointName(p.settings.Template.Name, e.checksum, e.payload))
+	if r.checkpoint, err = p.findCheckpoint(ctx, r.pointers, want); err != nil {
+		return false, err
+	}
+	if r.checkpoint != nil && isPromoted(r.pointers, r.checkpoint) {
+		// Most receipts are for a checkpoint that is already promoted and only needs verification.
+		err := p.verify(ctx, r)
+		if err == nil {
+			return p.promote(ctx, r)
+		}
+		if !errors.Is(err, errNotVerified) {
+			return false, err
+		}
+		p.reportDamage(ctx, r)
+	} else {
+		if r.detectLostPromotion(want.Name) {
+			p.reportDamage(ctx, r)
+		}
+		if r.files, err = listFiles(ctx, p.clients.files, ""); err != nil {
+			return false, err
+		}
+	}
+	if err := p.storeCheckpoint(ctx, r, want); err != nil {
+		return true, err
+	}
+	// Read the checkpoint back, because the stored object may differ from the one that was sent.
+	if r.checkpoint, err = p.getOutput(ctx, want.Name); err != nil {
+		return true, err
+	}
+	if r.checkpoint == nil {
+		return true, fmt.Errorf("%w: the checkpoint no longer exists", errNotVerified)
+	}
+	if err := p.verify(ctx, r); err != nil {
+		return true, err
+	}
+	_, err = p.promote(ctx, r)
+	return true, err
+}
+
+func (p *Publisher) readOrdinary(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
+	ordinary, err := p.getOutput(ctx, checkpoint.OrdinaryName(p.settings.Template.Name))
+	if err != nil {
+		return nil, err
+	}
+	if ordinary == nil {
+		return nil, errNoOrdinary
+	}
+	return ordinary, p.checkUsable(ordinary)
+}
+
+// findCheckpoint returns the stored checkpoint of the output, or nil. A checkpoint's name depends
+// on its compressed payload, so another compressor may have stored the same output under a
+// different name. If such a checkpoint is promoted, it is returned, and want is changed to use its
+// name and payload.
+func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Pointer, want *v1alpha1.HAProxyCfg) (*v1alpha1.HAProxyCfg, error) {
+	for _, pointer := range pointers {
+		if pointer.Checksum != want.Spec.Checksum || pointer.Name == want.Name {
+			continue
+		}
+		cfg, err := p.getOutput(ctx, pointer.Name)
+		if err != nil {
+			return nil, err
+		}
+		if cfg == nil || string(cfg.UID) != pointer.UID || p.checkUsable(cfg) != nil ||
+			cfg.Name != checkpoint.CheckpointName(p.settings.Template.Name, want.Spec.Checksum, cfg.Spec.RetainedPlan) {
+			continue
+		}
+		// An unreadable payload is not equal, so that checkpoint is left to garbage collection.
+		if checkpoint.EqualPayload(cfg.Spec.RetainedPlan, want.Spec.RetainedPlan) {
+			want.Name, want.Spec.RetainedPlan = cfg.Name, cfg.Spec.RetainedPlan
+			return cfg, nil
+		}
+	}
+	return p.getOutput(ctx, want.Name)
+}
+
+// storeCheckpoint writes the checkpoint and its files, then commits the references and the receipt
+// in one status update.
+func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublication, want *v1alpha1.HAProxyCfg) error {
+	template, claim := p.settings.Template, rand.Text()
+	// Files of promoted checkpoints keep their claim token, because garbage collection cannot be
+	// deleting them.
+	committed := map[objectKey]bool{}
+	if len(r.pointers) > 0 {
+		stored, err := p.listCheckpoints(ctx)
+		if err != nil {
+			return err
+		}
+		for _, cfg := range stored {
+			if isPromoted(r.pointers, cfg) && p.checkUsable(cfg) == nil {
+				maps.Copy(committed, referencedObjects(cfg))
+			}
+		}
+	}
+	if r.checkpoint != nil && !isPromoted(r.pointers, r.checkpoint) {
+		// An unpromoted checkpoint may be about to be garbage collected. Writing a new claim token
+		// changes its resourceVersion, which makes that deletion fail.
+		want.Annotations[v1alpha1.AnnotationAuxiliaryClaim] = claim
+	}
+	cfg, _, err := p.ensureOutput(ctx, r.checkpoint, want)
+	if err != nil {
+		return err
+	}
+	if field := changedField(cfg, want); field != "" {
+		return fmt.Errorf("%w: HAProxyCfg/%s: the API server did not store %s as written; check that the HAProxyCfg CRD has this field", errNotVerified, cfg.Name, field)
+	}
+	if _, _, err := p.ensureChildren(ctx, r.encoded, childSet{
+		owner: templateOwner(template), labels: sharedLabels(template), claim: claim,
+		name: (*encodedFile).sharedName, committed: committed, listed: r.files,
+	}); err != nil {
+		return err
+	}
+	refs := r.encoded.references(cfg.Namespace, (*encodedFile).sharedName)
+	_, _, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
+		changed := setReferences(c, refs)
+		return setReceipt(c, r.receipt, r.encoded) || changed
+	})
+	return err
+}
+
+// setReceipt makes r the checkpoint's only pod entry and reports whether that changed cfg. An
+// existing entry that proves the output is kept, even if its pod no longer exists.
+func setReceipt(cfg *v1alpha1.HAProxyCfg, r receipt, e *encodedOutput) bool {
+	stored := convert.Checkpoint(cfg).Receipts
+	if len(stored) == 1 && stored[0].Confirms(e.checksum, e.output.Plan.ID) {
+		return false
+	}
+	// A valid receipt has no error message, so it needs no truncation.
+	cfg.Status.DeployedToPods = []v1alpha1.PodDeploymentStatus{convert.PodStatus(r.entry)}
+	return true
+}
+
+func isPromoted(pointers []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) bool {
+	return slices.ContainsFunc(pointers, func(p checkpoint.Pointer) bool { return p.Name == cfg.Name && p.UID == string(cfg.UID) })
+}
+
+func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg, error) {
+	found, err := p.clients.outputs.list(ctx, sharedLabels(p.settings.Template).String())
+	if err != nil {
+		return nil, fmt.Errorf("list checkpoints: %w", err)
+	}
+	checkpoints := make([]*v1alpha1.HAProxyCfg, len(found))
+	for i, c := range found {
+		checkpoints[i] = c.haproxyCfg()
+	}
+	return checkpoints, nil
+}
+
+// verify lists the files from the API server and checks the checkpoint as a reader would after its
+// promotion. It returns errNotVerified unless the checkpoint is complete, intact and acknowledged.
+func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err error) {
+	if r.files, err = listFiles(ctx, p.clients.files, ""); err != nil {
+		return err
+	}
+	var files []*checkpoint.StoredChild
+	for _, c := range r.files {
+		files = append(files, c.file)
+	}
+	cfg := r.checkpoint
+	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
+	verdict, output := checkpoint.Verify(p.settings.Template, convert.Checkpoint(cfg), files, &pointer)
+	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || output == nil {
+		r.recordVerifyFailure(&verdict)
+		return fmt.Errorf("%w: %s", errNotVerified, r.cause)
+	}
+	return nil
+}
+
+// syncCheckpoints publishes the checkpoints of the queued receipts in render order, so that each
+// one finds its predecessor in the pointer list. If a checkpoint is rejected permanently, it falls
+// back to the previous receipt.
+func (p *Publisher) syncCheckpoints(ctx context.Context) error {
+	var rejected error
+	for again := true; again; {
+		p.mu.Lock()
+		wanted := p.receipts.toPublish()
+		p.mu.Unlock()
+		again = false
+		for _, r := range wanted {
+			if err := p.syncCheckpoint(ctx, r); errors.Is(err, errRejected) {
+				rejected, again = err, true
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return rejected
+}
+
+func (p *Publisher) syncCheckpoint(ctx context.Context, r receipt) error {
+	err := p.attempt(ctx, whatCheckpoint, r.output, func(ctx context.Context, e *encodedOutput) (changed bool, err error) {
+		return p.publishCheckpoint(ctx, r, e)
+	})
+	if err != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.receipts.markFailed(r.key, errors.Is(err, errRejected))
+	}
+	return err
+}

@@ -1,0 +1,451 @@
+package quarantine
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// fixDelay is how long a fix may wait for its retry.
+const fixDelay = 5 * time.Second
+
+// forEachLeader runs a test twice. handover does nothing in one run and replaces the leader
+// in the other, so the test checks that a leader change does not affect the result.
+func forEachLeader(t *testing.T, test func(t *testing.T, handover func(*harness))) {
+	t.Run("same leader", func(t *testing.T) { test(t, func(*harness) {}) })
+	t.Run("new leader", func(t *testing.T) { test(t, (*harness).restart) })
+}
+
+func TestMachine_TemplateErrorQuarantinesNoObjects(t *testing.T) {
+	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+		h := newHarness(t, "a/route:x", "b/route:y", "a/ep:1")
+		h.settle()
+		h.template = "v2 rejects=x"
+		handover(h)
+		h.set("a/ep:2", "c/route:x")
+		h.wait(time.Minute)
+		h.wantServed("a/route:x", "b/route:y", "a/ep:2", "c/route:x")
+		h.wantQuarantined()
+		if status := h.machine.Status(); status.TemplateFailure == nil || status.Blocked != nil || h.servedTemplate != "v1" {
+			t.Errorf("Status() = %+v with template %q, want a template failure and v1", status, h.servedTemplate)
+		}
+
+		h.template = "v3"
+		h.settle()
+		if status := h.machine.Status(); status != (Status{}) || h.servedTemplate != "v3" {
+			t.Errorf("after the fix, Status() = %+v with template %q, want no failure and v3", status, h.servedTemplate)
+		}
+	})
+}
+
+func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
+	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+		h := newHarness(t, "a/route:x", "a/ep:1")
+		h.strict = true
+		h.settle()
+		h.template = "v2 rejects=x"
+		handover(h)
+		h.settle()
+		h.set("a/ep:2")
+		h.wait(time.Minute)
+		h.wantServed("a/route:x", "a/ep:1")
+		h.wantBlocked(true)
+
+		h.template = "v1"
+		h.settle()
+		h.wantServed("a/route:x", "a/ep:2")
+		h.wantBlocked(false)
+	})
+}
+
+func TestMachine_RetriesRejectedTemplate(t *testing.T) {
+	tests := []struct {
+		name, template string
+		// before is applied together with the template, and after once it was rejected.
+		before, after []string
+	}{
+		{name: "the object that it failed on is fixed", template: "v2 rejects=x", after: []string{"a/route:y"}},
+		{name: "an invalid object arrived with it", template: "v2", before: []string{"b/route:bad"}},
+		{name: "it needs an object that the old template rejects", template: "v2 needs=b/new", after: []string{"b/new:modern"}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			h := newHarness(t, "a/route:x")
+			h.template = "v1 rejects=modern"
+			h.settle()
+			h.template = tc.template
+			h.set(tc.before...)
+			h.settle()
+			h.set(tc.after...)
+			h.wait(fixDelay)
+			if h.servedTemplate != tc.template {
+				t.Errorf("served template = %q, want %q", h.servedTemplate, tc.template)
+			}
+		})
+	}
+}
+
+func TestMachine_QuarantinesChangedObjects(t *testing.T) {
+	tests := []struct {
+		name                string
+		changes             []string
+		served, quarantined []string
+	}{
+		{
+			name: "an invalid change keeps the accepted revision", changes: []string{"a/route:bad", "b/route:2"},
+			served: []string{"a/route:host=a", "b/route:2"}, quarantined: []string{"a/route"},
+		},
+		{
+			name: "an invalid new object is omitted", changes: []string{"c/route:bad", "d/route:1"},
+			served: []string{"a/route:host=a", "b/route:1", "d/route:1"}, quarantined: []string{"c/route"},
+		},
+		{
+			name: "an unusable change keeps the accepted revision", changes: []string{"b/route:unusable", "c/route:unusable"},
+			served: []string{"a/route:host=a", "b/route:1", "c/route:unusable"}, quarantined: []string{"b/route"},
+		},
+		{
+			name: "a change loses a conflict with an unchanged object", changes: []string{"b/route:host=a"},
+			served: []string{"a/route:host=a", "b/route:1"}, quarantined: []string{"b/route"},
+		},
+		{
+			name: "the newer object loses a conflict even if the error names the older", changes: []string{"c/route:host=c", "d/route:host=c"},
+			served: []string{"a/route:host=a", "b/route:1", "c/route:host=c"}, quarantined: []string{"d/route"},
+		},
+		{
+			name: "an object may depend on a newer one", changes: []string{"c/route:needs=c/config", "d/route:bad", "c/config:1"},
+			served: []string{"a/route:host=a", "b/route:1", "c/route:needs=c/config", "c/config:1"}, quarantined: []string{"d/route"},
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			h := newHarness(t, "a/route:host=a", "b/route:1")
+			h.settle()
+			h.set(tc.changes...)
+			for range 3 {
+				h.settle()
+				h.wantServed(tc.served...)
+				h.wantQuarantined(tc.quarantined...)
+				h.restart()
+			}
+		})
+	}
+}
+
+func TestMachine_NeverServesDeletedObject(t *testing.T) {
+	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+		h := newHarness(t, "a/route:1", "b/route:1")
+		h.settle()
+		h.set("a/route:bad", "b/route:bad")
+		h.settle()
+		clear(h.objects)
+		h.set("b/route:bad") // recreated with another UID
+		handover(h)
+		h.settle()
+		h.wantServed()
+		h.wantQuarantined("b/route")
+	})
+}
+
+func TestMachine_RetriesQuarantinedObject(t *testing.T) {
+	tests := map[string]struct {
+		fix    func(*harness)
+		within time.Duration
+	}{
+		"it changes":           {func(h *harness) { h.set("b/route:fixed") }, fixDelay},
+		"its conflict is over": {func(h *harness) { delete(h.objects, "a/route") }, 5 * time.Minute},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+				h := newHarness(t, "a/route:host=a", "b/route:host=a")
+				h.wait(time.Hour)
+				h.wantQuarantined("b/route")
+				handover(h)
+				h.settle()
+				tc.fix(h)
+				h.wait(tc.within)
+				h.wantQuarantined()
+			})
+		})
+	}
+	t.Run("the template changes", func(t *testing.T) {
+		h := newHarness(t, "a/route:modern")
+		h.template = "v1 rejects=modern"
+		h.settle()
+		h.template = "v2"
+		h.settle()
+		h.wantServed("a/route:modern")
+	})
+	t.Run("not while nothing changes", func(t *testing.T) {
+		h := newHarness(t, "a/route:bad")
+		h.settle()
+		before := h.attempts
+		if h.wait(time.Hour); h.attempts != before {
+			t.Errorf("made %d attempts in an idle hour, want none", h.attempts-before)
+		}
+	})
+}
+
+func TestMachine_DeletionBreaksOnlyItsOwnNamespace(t *testing.T) {
+	h := newHarness(t, "a/config:1", "a/route:needs=a/config", "a/other:1", "b/route:1", "b/old:1")
+	h.settle()
+	delete(h.objects, "a/config")
+	delete(h.objects, "b/old")
+	h.set("b/route:2")
+	for range 2 {
+		h.settle()
+		h.wantServed("a/other:1", "b/route:2")
+		h.wantQuarantined("a/route")
+		h.restart()
+	}
+	h.set("a/config:2")
+	h.wait(fixDelay)
+	h.wantQuarantined()
+}
+
+func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
+	initial := []string{"shared/config:1", "a/route:x needs=shared/config", "a/ep:1", "a/old:1", "b/route:1"}
+	tests := map[string]func(*harness){
+		"new HAProxy":           func(h *harness) { h.haproxy = "rejects=x"; h.set("a/ep:2") },
+		"deleted shared object": func(h *harness) { delete(h.objects, "shared/config") },
+		"deleted shared object and an unrelated deletion in the broken namespace": func(h *harness) {
+			delete(h.objects, "shared/config")
+			delete(h.objects, "a/old")
+		},
+		"deleted shared object and an unrelated invalid object in the broken namespace": func(h *harness) {
+			delete(h.objects, "shared/config")
+			h.set("a/new:bad")
+		},
+	}
+	for name, fault := range tests {
+		t.Run(name, func(t *testing.T) {
+			forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+				h := newHarness(t, initial...)
+				h.settle()
+				handover(h)
+				fault(h)
+				h.wait(time.Minute)
+				h.wantBlocked(true)
+				if h.served["a/route"] == "" {
+					t.Errorf("a served route was removed: %v", h.served)
+				}
+
+				h.override = true
+				h.settle()
+				h.wantBlocked(false)
+				if _, served := h.served["a/route"]; served || h.served["b/route"] == "" {
+					t.Errorf("with the override, the served objects are %v, want b/route but not a/route", h.served)
+				}
+			})
+		})
+	}
+}
+
+func TestMachine_OverrideLetsNewTemplateQuarantine(t *testing.T) {
+	h := newHarness(t, "a/route:x", "b/route:y")
+	h.settle()
+	h.template, h.override = "v2 rejects=x", true
+	h.settle()
+	h.wantServed("b/route:y")
+	h.wantQuarantined("a/route")
+}
+
+func TestMachine_WithoutRecordKeepsServedRoutes(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	h.settle()
+	h.set("a/route:bad", "c/route:bad")
+	h.record = Record{}
+	h.restart()
+	h.settle()
+	h.wantServed("a/route:1", "b/route:1")
+	if blocked := h.machine.Status().Blocked; blocked == nil || !strings.Contains(blocked.Message, "Route a/route is invalid") {
+		t.Errorf("Blocked = %+v, want a message that names a/route", blocked)
+	}
+
+	h.set("a/route:2")
+	h.wait(fixDelay)
+	h.wantServed("a/route:2", "b/route:1")
+	h.wantQuarantined("c/route")
+}
+
+func TestMachine_FirstInstallationWithRequiredObject(t *testing.T) {
+	h := newHarness(t, "a/route:bad", "edge/config:1", "b/route:1")
+	h.template = "v1 needs=edge/config"
+	h.settle()
+	h.wantServed("edge/config:1", "b/route:1")
+}
+
+func TestMachine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
+	valid := routes("ok", 200, "1")
+	h := newHarness(t, slices.Concat(valid[:70], routes("x", 1, "bad"), valid[70:], routes("y", 1, "bad"))...)
+	for h.deploys == 0 && h.step() {
+	}
+	h.wantServed(valid...)
+}
+
+func TestMachine_SearchIsBounded(t *testing.T) {
+	hints := map[string]func(Key) []Key{
+		"right hints": nil,
+		"no hints":    func(Key) []Key { return nil },
+		"every object is named": func(Key) (all []Key) {
+			for i := range 300 {
+				all = append(all, Key{Resource: "Route", Namespace: fmt.Sprintf("ok%03d", i), Name: "route"})
+			}
+			return all
+		},
+	}
+	for name, hint := range hints {
+		for _, bad := range []int{1, 20} {
+			t.Run(fmt.Sprintf("%s, %d invalid", name, bad), func(t *testing.T) {
+				valid, invalid := routes("ok", 300, "1"), routes("x", bad, "bad")
+				h := newHarness(t, slices.Concat(valid[:290], invalid, valid[290:])...)
+				h.hint = hint
+				for h.deploys == 0 && h.step() {
+					h.set(invalid...) // they keep changing
+				}
+				h.wantServed(valid...)
+				if limit := MaxAttempts(300+bad, bad); h.attempts > limit {
+					t.Errorf("the search took %d attempts, want at most %d", h.attempts, limit)
+				}
+			})
+		}
+	}
+}
+
+func TestMachine_DeploysEndpointsDuringSearch(t *testing.T) {
+	h := newHarness(t, "a/route:1", "a/ep:0")
+	h.settle()
+	h.set(routes("x", 20, "bad")...)
+	last := ""
+	for i := 1; len(h.machine.Record().Quarantined) == 0; i++ {
+		last = fmt.Sprint(i)
+		h.set("a/ep:" + last)
+		for range 3 {
+			before := h.served["a/ep"]
+			if h.step(); h.served["a/ep"] != before && h.served["a/ep"] != last {
+				t.Fatalf("endpoints went from %s to %s, want %s", before, h.served["a/ep"], last)
+			}
+		}
+		if h.served["a/ep"] != last {
+			t.Fatalf("endpoint change %s was not deployed within three attempts", last)
+		}
+	}
+	h.settle()
+	h.wantServed("a/route:1", "a/ep:"+last)
+}
+
+func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
+	invalid := routes("x", 20, "bad")
+	h := newHarness(t, invalid...)
+	h.settle()
+	h.now = h.now.Add(time.Minute)
+	h.set(invalid...)
+	h.set("a/route:1")
+	h.step()
+	h.wantServed("a/route:1")
+}
+
+func TestMachine_TransientFailureQuarantinesNothing(t *testing.T) {
+	h := newHarness(t, "a/route:1")
+	h.settle()
+	h.set("a/route:2")
+	if _, ok := h.machine.Next(h.inputs()); !ok {
+		t.Fatal("Next() returned no attempt")
+	}
+	if got := h.machine.Observe(Result{Failure: &Failure{Transient: true}}); got != Blocked {
+		t.Errorf("Observe() = %v, want Blocked", got)
+	}
+	h.wait(fixDelay)
+	h.wantServed("a/route:2")
+}
+
+// TestMachine_RandomFaultsSpareOtherNamespaces interleaves attempts with faults of two
+// tenants, template errors and leader changes.
+func TestMachine_RandomFaultsSpareOtherNamespaces(t *testing.T) {
+	for seed := range uint64(300) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		pick := func(from ...string) string { return from[random.IntN(len(from))] }
+		h := newHarness(t, "victim/route:x", "victim/ep:0")
+		h.settle()
+		for i := range 80 {
+			namespace := pick("a", "b")
+			switch id := namespace + "/" + pick("route", "other", "config", "ep"); random.IntN(8) {
+			case 0, 1:
+				h.set(id + ":" + pick("1", "2", "bad", "unusable", "host=h", "needs="+namespace+"/config"))
+			case 2:
+				delete(h.objects, id)
+			case 3:
+				h.set(fmt.Sprint("victim/ep:", i))
+			case 4:
+				h.template = pick("v1", "v2", "v3 rejects=x")
+			case 5:
+				h.now = h.now.Add(time.Duration(random.IntN(5)) * time.Second)
+			case 6:
+				if random.IntN(3) == 0 {
+					h.restart()
+				}
+			}
+			for range random.IntN(6) {
+				if h.step(); h.served["victim/route"] != "x" {
+					t.Fatalf("seed %d: the victim's route was removed", seed)
+				}
+			}
+		}
+
+		// Once every fault is fixed, the newest inputs are served.
+		h.template = "v4"
+		var want []string
+		for _, id := range slices.Sorted(maps.Keys(h.objects)) {
+			want = append(want, id+":x")
+		}
+		h.set(want...)
+		h.wait(2 * fixDelay)
+		if h.wantServed(want...); t.Failed() {
+			t.Fatalf("seed %d", seed)
+		}
+	}
+}
+
+func TestMachine_BlockedLeaderTriesFixedQuarantinedObject(t *testing.T) {
+	h := newHarness(t, "a/config:1", "a/route:needs=a/config")
+	h.settle()
+	h.set("a/route:bad")
+	h.settle()
+	// Between two leaders, the route is fixed and its accepted revision becomes invalid.
+	delete(h.objects, "a/config")
+	h.set("a/route:fixed")
+	h.restart()
+	h.wait(fixDelay)
+	h.wantBlocked(false)
+	h.wantServed("a/route:fixed")
+}
+
+func TestMachine_RetriesTemplateWhenQuarantineChanges(t *testing.T) {
+	for name, change := range map[string]func(h *harness){
+		"an object whose accepted revision it rejects is released": func(h *harness) {
+			h.template = "v2 rejects=old"
+			h.set("a/route:new")
+		},
+		"a quarantined object is recreated and still invalid": func(h *harness) {
+			h.template = "v2"
+			delete(h.objects, "b/route")
+			h.set("b/route:bad")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t, "a/route:old")
+			h.settle()
+			h.set("a/route:bad", "b/route:bad")
+			h.wait(time.Minute)
+			change(h)
+			h.wait(time.Minute)
+			if h.servedTemplate != h.template {
+				t.Errorf("served template = %q, want %q", h.servedTemplate, h.template)
+			}
+		})
+	}
+}

@@ -1,0 +1,111 @@
+package quarantine
+
+import (
+	"cmp"
+	"slices"
+)
+
+// candidate is a revision that a search tries to add to the base.
+type candidate struct {
+	key Key
+	// object is the newest revision.
+	object *Object
+	// accepted marks a revision that was part of the last accepted output.
+	accepted bool
+	// replacement is the revision to try, if that is not the newest one.
+	replacement *Object
+}
+
+// apply adds candidates to a base. See round.held.
+func apply(held map[Key]*Object, candidates []candidate) {
+	for _, c := range candidates {
+		if c.replacement != nil {
+			held[c.key] = c.replacement
+		} else {
+			delete(held, c.key)
+		}
+	}
+}
+
+// compareCandidates puts accepted revisions first, because only what changed can be at
+// fault, and then older objects, because the newer of two conflicting objects is at fault.
+func compareCandidates(a, b candidate) int {
+	if a.accepted != b.accepted {
+		if a.accepted {
+			return -1
+		}
+		return 1
+	}
+	// creationTimestamp has whole seconds, so the resourceVersion breaks ties.
+	aVersion, _ := resourceVersion(a.object)
+	bVersion, _ := resourceVersion(b.object)
+	return cmp.Or(a.object.GetCreationTimestamp().Compare(b.object.GetCreationTimestamp().Time), cmp.Compare(aVersion, bVersion), a.key.Compare(b.key))
+}
+
+// search splits groups of candidates until each is accepted or is a single invalid
+// object. It keeps their order, so every candidate is validated together with all valid
+// candidates before it.
+type search struct {
+	// pending are the candidates of the next pass.
+	pending []candidate
+	// groups is a stack. The last group is tried next.
+	groups []group
+	passes int
+	// worthRepeating means that a candidate was accepted after another was rejected.
+	worthRepeating bool
+}
+
+type group struct {
+	candidates []candidate
+	// splitAtSuspect means that the group came from a split at a named object. Its own
+	// split is a bisection, so that wrong hints cannot make the search linear.
+	splitAtSuspect bool
+}
+
+// begin starts a pass.
+func (s *search) begin(candidates []candidate) {
+	slices.SortFunc(candidates, compareCandidates)
+	*s = search{passes: s.passes + 1}
+	s.push(candidates, false)
+}
+
+func (s *search) push(candidates []candidate, splitAtSuspect bool) {
+	if len(candidates) > 0 {
+		s.groups = append(s.groups, group{candidates, splitAtSuspect})
+	}
+}
+
+// hasNext reports whether a group is left to try, and starts another pass if that may help.
+func (s *search) hasNext(isHeld func(Key) bool) bool {
+	if len(s.groups) == 0 && s.worthRepeating && s.passes < maxPasses {
+		s.begin(slices.DeleteFunc(s.pending, func(c candidate) bool { return !isHeld(c.key) }))
+	}
+	return len(s.groups) > 0
+}
+
+func (s *search) next() []candidate { return s.groups[len(s.groups)-1].candidates }
+
+// observe takes the result of the group that next returned. It adds the error of a
+// rejected object to failures.
+func (s *search) observe(failure *Failure, failures map[Key]*Failure) {
+	g := s.groups[len(s.groups)-1]
+	s.groups = s.groups[:len(s.groups)-1]
+	if failure == nil {
+		s.worthRepeating = s.worthRepeating || len(s.pending) > 0
+		return
+	}
+	if len(g.candidates) == 1 {
+		s.pending, failures[g.candidates[0].key] = append(s.pending, g.candidates[0]), failure
+		return
+	}
+	named := slices.IndexFunc(g.candidates, func(c candidate) bool { return slices.Contains(failure.Suspects, c.key) })
+	if named >= 0 && !g.splitAtSuspect {
+		s.push(g.candidates[named+1:], true)
+		s.push(g.candidates[named:named+1], true)
+		s.push(g.candidates[:named], true)
+		return
+	}
+	half := len(g.candidates) / 2
+	s.push(g.candidates[half:], false)
+	s.push(g.candidates[:half], false)
+}

@@ -1,0 +1,484 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// renders returns the number of renders that the leader has accepted.
+func (s *scenario) renders() int {
+	return int(testutil.ToFloat64(s.leader.metrics.Renders.WithLabelValues("accepted")))
+}
+
+func (s *scenario) expectChecks(want int64) {
+	s.t.Helper()
+	if got := s.haproxy.checks.Load(); got != want {
+		s.t.Errorf("haproxy -c ran %d times, want %d", got, want)
+	}
+}
+
+func TestReconciler_DeploysOnlyChangedOutputs(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("a/site", "one")
+		s.restart()
+		pass(10 * time.Minute)
+		s.put("Service", "a/unused", map[string]any{})
+		pass(time.Second)
+		s.setSite("a/site", "two")
+		pass(time.Second)
+		s.expectHistory("one", "two")
+		s.expectChecks(2)
+		if got := s.renders(); got != 3 {
+			t.Errorf("got %d renders, want the first and one for each change", got)
+		}
+	})
+}
+
+func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		for i := range 3 { // the events of one change
+			s.setSite("a/site", fmt.Sprint(i))
+			pass(minQuiet / 2)
+		}
+		pass(minQuiet)
+		if got := s.renders(); got != 2 {
+			t.Errorf("got %d renders after one change, want 2", got)
+		}
+		for i := range 10 {
+			s.setSite("a/site", fmt.Sprint("x", i))
+			pass(2 * minQuiet)
+			if got := s.renders(); got != 3+i {
+				t.Errorf("got %d renders after %d changes", got, i+2)
+			}
+		}
+	})
+}
+
+func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.haproxy.setDelay(maxQuiet)
+		s.restart()
+		before := s.renders()
+		for i := range 60 {
+			s.setSite("a/site", fmt.Sprint("x", i))
+			pass(maxQuiet / 2)
+		}
+		pass(time.Second)
+		if got := s.renders() - before; got < 3 || got > 6 {
+			t.Errorf("got %d renders in three seconds of changes, want about one per second", got)
+		}
+	})
+}
+
+func TestReconciler_DeploysWhenInputsChangeFasterThanChecks(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.haproxy.setDelay(3 * time.Second)
+		s.launch()
+		for i := range 60 {
+			s.setSite("a/site", fmt.Sprint("v", i))
+			pass(500 * time.Millisecond)
+		}
+		if got := len(s.pod.history()); got < 5 {
+			t.Errorf("got %d deployments in 30 seconds of changes, want at least 5", got)
+		}
+	})
+}
+
+func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
+	config := func(text string) func(*scenario) { return func(s *scenario) { s.setConfig(text) } }
+	tests := []struct {
+		name string
+		fail func(*scenario)
+		want []string
+	}{
+		{"syntax error", config("{{ end }}"), []string{"TemplateInvalid haproxyConfig: line 1: unexpected {{end}}"}},
+		{"render error", config(`{{ fail "broken" }}`), []string{`RenderFailed haproxyConfig: line 1: at <fail "broken">: error calling fail: broken`}},
+		{"unavailable watched resource", func(s *scenario) {
+			s.spec.WatchedResources["absent"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "absent"}
+			s.apply()
+		}, []string{`InputUnavailable watched resource "absent"`}},
+		{"invalid HTTP resource", func(s *scenario) {
+			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://user:secret@/"}}
+			s.apply()
+		}, []string{`TemplateInvalid httpResource "a": url`}},
+		{"output too large to store", func(s *scenario) {
+			noise := make([]byte, 2<<20)
+			_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+			s.web.serve("/large", fmt.Sprintf("%x", noise))
+			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://host/large", Critical: true, MaxBytes: new(int64(5 << 20))}}
+			s.spec.Files = map[string]v1alpha1.Template{"large.txt": {Template: `{{ http "a" }}`}}
+			s.apply()
+		}, []string{"TooLarge", "large.txt"}},
+		{"rejected by HAProxy", config(configHead + "  faulty\n"), []string{"GateRefused HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
+		{"check timed out", func(s *scenario) {
+			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
+			s.setSite("a/site", "two")
+		}, []string{"GateUnknown haproxy -c did not finish: took too long"}},
+	}
+	for _, tc := range tests {
+		for _, strict := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/strict=%t", tc.name, strict), func(t *testing.T) {
+				runScenario(t, func(t *testing.T, s *scenario) {
+					s.spec.Recovery.Strict = strict
+					s.setSite("a/site", "one")
+					s.restart()
+					good, before := s.spec.DeepCopy(), s.intent()
+					tc.fail(s)
+					pass(time.Second)
+					s.expectCondition(v1alpha1.ConditionValidated, "False "+tc.want[0], tc.want[1:]...)
+					s.expectHistory("one")
+					if got := s.intent(); !got.Matches(before.PlanID, before.Checksum) {
+						t.Errorf("intent = %v, want %v", got, before)
+					}
+					s.haproxy.verdict.Store(nil)
+					s.setSite("a/site", "three")
+					s.set(*good)
+					pass(2 * time.Second)
+					s.expectHistory("one", "three")
+					s.expectCondition(v1alpha1.ConditionValidated, "True")
+				})
+			})
+		}
+	}
+}
+
+func TestReconciler_ReportsTemplateErrorWithAllObjects(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("a/site", "one")
+		s.spec.HAProxyConfig.Template = `{{ $_ := required "no object" (first (resources "sites")) }}{{ .noSuchValue }}`
+		s.restart()
+		s.expectCondition(v1alpha1.ConditionValidated, "False", "noSuchValue")
+	})
+}
+
+func isIntentWrite(c fakeapi.Call) bool {
+	return c.Writes() && c.Resource == "leases" && c.Name == retainedName
+}
+
+func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("a/site", "one")
+		s.restart()
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if isIntentWrite(c) {
+				return errors.New("timeout")
+			}
+			return nil
+		}})
+		s.setSite("a/site", "two")
+		pass(5 * time.Second)
+		s.expectHistory("one")
+		s.server.Hooks(fakeapi.Hooks{})
+		pass(retryBackoff.Max)
+		s.expectHistory("one", "two")
+		s.expectChecks(2)
+	})
+}
+
+// If the drain hid that the output was accepted, the publisher would stay blocked and the
+// output would get no checkpoint.
+func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.spec.Recovery.Strict = true
+		s.spec.Maps, s.spec.Files = version(1).Maps, version(1).Files
+		s.setSite("a/site", "one")
+		s.restart()
+		good := s.spec.HAProxyConfig.Template
+		s.setConfig(`{{ fail "broken" }}`)
+		s.setSite("a/site", "two")
+		pass(time.Minute)
+		var stopped atomic.Bool
+		s.server.Hooks(fakeapi.Hooks{After: func(_ context.Context, c fakeapi.Call, _ int) error {
+			if isIntentWrite(c) && !stopped.Swap(true) {
+				s.leader.stop()
+				time.Sleep(10 * time.Millisecond)
+			}
+			return nil
+		}})
+		s.setConfig(good)
+		pass(time.Minute)
+		s.expectHistory("one", "two")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		if got, want := s.newest().Checksum, s.intent().Checksum; got != want || !stopped.Load() {
+			t.Errorf("newest checkpoint = %q, want %q; stopped = %t", got, want, stopped.Load())
+		}
+	})
+}
+
+func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
+		s.setSite("a/site", "one")
+		s.launch()
+		pass(10 * time.Minute)
+		if got := s.haproxy.checks.Load(); got < 5 || got > 20 {
+			t.Errorf("haproxy -c ran %d times in ten minutes, want 5 to 20", got)
+		}
+		s.haproxy.verdict.Store(nil)
+		pass(retryBackoff.Max + time.Second)
+		s.expectHistory("one")
+	})
+}
+
+func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.objects.discoverable = make(chan struct{})
+		s.setSite("a/site", "one")
+		s.launch()
+		pass(syncGrace - time.Second)
+		if got := s.condition(v1alpha1.ConditionValidated); got != nil {
+			t.Errorf("Validated = %q within the grace period, want none", got)
+		}
+		pass(retryBackoff.Max)
+		s.expectCondition(v1alpha1.ConditionValidated, "False InputUnavailable")
+		close(s.objects.discoverable)
+		pass(retryBackoff.Max)
+		s.expectHistory("one")
+	})
+}
+
+func TestReconciler_EndpointChangeDoesNotWaitForCheck(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		s.haproxy.setDelay(10 * time.Second)
+		s.setSite("new/site", "route")
+		s.setEndpoint("10.0.0.2")
+		pass(time.Second)
+		s.expectServed("10.0.0.2")
+		s.expectTags("")
+		pass(time.Minute)
+		s.expectServed("10.0.0.2")
+		s.expectTags("route")
+	})
+}
+
+func TestQuarantine_InvalidObjectAffectsOnlyItself(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		for _, name := range []string{"w", "x", "y"} {
+			s.setSite(name+"/site", name+"1")
+		}
+		s.restart()
+		s.remove("ConfigMap", "w/site")
+		s.setSite("x/site", "faulty")
+		s.setSite("y/site", "y2")
+		s.setSite("z/site", "faulty too")
+		pass(500 * time.Millisecond)
+		s.expectTags("x1 y2")
+		s.expectQuarantined("sites x/site", "sites z/site")
+		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "HAProxy 3.0 rejects the configuration: unknown keyword")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+
+		checks := s.haproxy.checks.Load()
+		s.setSite("y/site", "y3")
+		pass(100 * time.Millisecond)
+		s.expectTags("x1 y3")
+		s.expectChecks(checks + 1)
+
+		s.setSite("x/site", "x4")
+		s.setSite("z/site", "z4")
+		pass(time.Second)
+		s.expectTags("x4 y3 z4")
+		s.expectQuarantined()
+	})
+}
+
+// kubectl apply sends the objects one by one. The old template rejects each new object, and
+// the new template rejects all old ones.
+func TestQuarantine_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
+	requiring := func(value string) string {
+		return configHead + `{{ range resources "sites" }}{{ if ne .data.v "` + value + `" }}{{ fail "wrong value" }}{{ end }}{{ end }}` + siteTags
+	}
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.haproxy.setDelay(200 * time.Millisecond)
+		s.spec.HAProxyConfig.Template = requiring("old")
+		s.setSite("a/site", "old")
+		s.setSite("b/site", "old")
+		s.restart()
+		for _, key := range []string{"a/site", "b/site"} {
+			s.setSite(key, "new")
+			pass(time.Second)
+		}
+		s.setConfig(requiring("new"))
+		pass(time.Minute)
+		s.expectHistory("old old", "new new")
+		s.expectQuarantined()
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+	})
+}
+
+func TestQuarantine_FirstInstallationOmitsInvalidObjects(t *testing.T) {
+	for name, prefix := range map[string]string{
+		"any template":                     "",
+		"template that requires an object": `{{ $_ := required "no object" (first (resources "sites")) }}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				s.spec.HAProxyConfig.Template = prefix + s.spec.HAProxyConfig.Template
+				s.setSite("a/site", "faulty value of the first site")
+				s.setSite("b/site", "another one that is faulty too")
+				s.setSite("c/site", "good")
+				s.restart()
+				s.expectHistory("good")
+				s.expectQuarantined("sites a/site", "sites b/site")
+			})
+		})
+	}
+}
+
+func TestQuarantine_RetriesObjectWhenConflictEnds(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("b/site", "left")
+		s.restart()
+		s.setSite("a/site", "right")
+		pass(time.Second)
+		s.expectQuarantined("sites a/site")
+		s.remove("ConfigMap", "b/site")
+		pass(5 * time.Second)
+		s.expectTags("right")
+		s.expectQuarantined()
+	})
+}
+
+// Every valid object is accepted, whether the others are invalid alone or conflict in pairs.
+func TestQuarantine_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		rng, values := rand.New(rand.NewPCG(1, 1)), map[string]string{}
+		s.restart()
+		for round := range 12 {
+			for n := range 1 + rng.IntN(12) {
+				key, value := fmt.Sprintf("ns%d/site%d", rng.IntN(4), rng.IntN(4)), fmt.Sprint("v", round, "-", n)
+				if rng.IntN(4) == 0 {
+					value = []string{"faulty", "faulty", "left", "right"}[rng.IntN(4)]
+				}
+				values[key] = value
+				s.setSite(key, value)
+			}
+			pass(20 * time.Second)
+			s.expectCondition(v1alpha1.ConditionValidated, "True")
+			for key, value := range values {
+				conflicts := value == "left" && s.pod.serves("'right'") || value == "right" && s.pod.serves("'left'")
+				if value != "faulty" && !conflicts && !s.pod.serves("'"+value+"'") {
+					t.Errorf("round %d: %s is valid with %q, but is not served", round, key, value)
+				}
+			}
+		}
+	})
+}
+
+func TestQuarantine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("a/site", "first")
+		s.restart()
+		want := []string{"first"}
+		s.restart(func() {
+			for i := range 200 {
+				want = append(want, fmt.Sprint("v", i))
+				s.setSite(fmt.Sprintf("n%03d/site", i), fmt.Sprint("v", i))
+				if i == 125 || i == 150 {
+					s.setSite(fmt.Sprintf("n%03d/wrong", i), "faulty")
+				}
+			}
+		})
+		s.expectHistory("first", strings.Join(want, " "))
+		s.expectQuarantined("sites n125/wrong", "sites n150/wrong")
+	})
+}
+
+// One tenant has more invalid objects than there are valid ones, and more than the condition
+// lists. The other tenant's objects share a name.
+func TestQuarantine_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("shop/web", "shop")
+		s.put("Service", "shop/web", map[string]any{})
+		s.restart()
+		const count = maxListedInputs + 5
+		s.restart(func() {
+			for i := range count {
+				s.setSite(fmt.Sprint("tenant/web", i), "faulty")
+			}
+		})
+		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "; 5 more. ")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		checks := s.haproxy.checks.Load()
+		pass(time.Minute)
+		s.expectChecks(checks) // the search has ended
+		for i := range count {
+			s.remove("ConfigMap", fmt.Sprint("tenant/web", i))
+		}
+		pass(time.Second)
+		s.expectQuarantined()
+		s.expectHistory("shop")
+	})
+}
+
+func TestQuarantine_DeletedDependencyAffectsOnlyItsNamespace(t *testing.T) {
+	for _, betweenLeaders := range []bool{false, true} {
+		t.Run(fmt.Sprint("betweenLeaders=", betweenLeaders), func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				s.spec.HAProxyConfig.Template += `{{ range resources "sites" }}{{ $_ := required "no Service" (resource "services" .metadata.namespace "web") }}{{ end }}`
+				for _, namespace := range []string{"a", "b", "c"} {
+					s.put("Service", namespace+"/web", map[string]any{})
+					s.setSite(namespace+"/site", namespace+"1")
+				}
+				s.restart()
+				change := func() {
+					s.remove("Service", "b/web")
+					s.setSite("a/site", "a2")
+				}
+				if betweenLeaders {
+					// The successor cannot know what was deleted, so it may be blocked.
+					s.restart(change)
+					s.expectServed("a_site", "c_site")
+				} else {
+					change()
+					pass(time.Second)
+					s.expectTags("a2 c1")
+					s.expectQuarantined("sites b/site")
+				}
+				s.put("Service", "b/web", map[string]any{})
+				pass(10 * time.Second)
+				s.expectTags("a2 b1 c1")
+				s.expectQuarantined()
+			})
+		})
+	}
+}
+
+func TestQuarantine_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.haproxy.setDelay(50 * time.Millisecond)
+		s.restart()
+		s.leader.end()
+		revision := 0
+		flap := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); pass(250 * time.Millisecond) {
+				revision++
+				for i := range 20 {
+					s.setSite(fmt.Sprint("tenant/site", i), fmt.Sprint("faulty", revision))
+				}
+			}
+		}
+		flap(time.Second)
+		s.setSite("valid/site", "first")
+		s.launch()
+		flap(5 * time.Second)
+		s.expectTags("first")
+		s.setSite("valid/site", "second")
+		flap(4 * time.Second)
+		s.expectTags("second")
+	})
+}

@@ -1,0 +1,360 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/canary"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+)
+
+// These messages are constant, so that frequent outputs do not cause status writes.
+const (
+	messageAccepted = "The configuration rendered and passed haproxy -c."
+	messageRetained = "The last acknowledged output is stored and verified."
+
+	messageCanaryWaiting = "The newest revision is valid, and waits for a proxy pod whose agent responds. To deploy it without a canary: "
+)
+
+// Reasons of events.
+const (
+	eventDocuments = "HTTPResourcesNotCurrent"
+	eventWatches   = "WatchesNotCurrent"
+	eventDamaged   = "CheckpointDamaged"
+	eventRepaired  = "CheckpointRepaired"
+	eventPodFailed = "DeploymentFailed"
+
+	eventCanaryPassed  = "CanaryPassed"
+	eventCanarySkipped = "CanarySkipped"
+	// eventRejected is emitted on the quarantined object.
+	eventRejected = "InputRejected"
+)
+
+// Reasons of conditions. Those of failures are also the reasons of their events.
+const (
+	reasonCurrent     = "Current"
+	reasonNotCurrent  = "NotCurrent"
+	reasonHeldBack    = "HeldBack"
+	reasonRetained    = "CheckpointStored"
+	reasonNotRetained = "CheckpointNotStored"
+
+	reasonUsingLastKnownGood = "UsingLastKnownGood"
+	// reasonRenderingBlocked: the output that used last known good inputs is no longer updated.
+	reasonRenderingBlocked  = "RenderingBlocked"
+	reasonInputsStored      = "LastKnownGoodStored"
+	reasonInputsNotStored   = "LastKnownGoodNotStored"
+	reasonInputsNotRestored = "LastKnownGoodNotRestored"
+
+	reasonCanaryWaiting = "Waiting"
+	reasonCanaryRunning = "Running"
+	reasonCanaryFailed  = "CanaryFailed"
+)
+
+const (
+	// fallbackTemplate is the name of the template in a fencing.Fallback.
+	fallbackTemplate = "template"
+	// maxListedInputs bounds the names in the InputsAccepted condition.
+	maxListedInputs = 50
+)
+
+// reconcileState is what the reconciler knows after a decision.
+type reconcileState struct {
+	template *v1alpha1.HAProxyTemplateConfig
+	status   quarantine.Status
+	// newestAccepted is true if template is the last known good one.
+	newestAccepted bool
+	quarantined    []quarantine.Entry
+	// output and inputs are those of the intent. output is nil until the term has deployed.
+	output *validOutput
+	inputs fencing.Inputs
+
+	storeProblems, watchProblems, fetchProblems []string
+}
+
+// reporter reports the state of one term through conditions, events, metrics and /healthz.
+type reporter struct {
+	template  *v1alpha1.HAProxyTemplateConfig
+	events    status.EventRecorder
+	status    *status.TemplateWriter
+	health    *health
+	metrics   *Metrics
+	ingresses *status.IngressWriter
+
+	// Only the reconciler's goroutine uses the next fields. lastEvent has the text of the last
+	// event about each condition, and notified the hash of each quarantined revision whose
+	// owner has had an event.
+	lastEvent  map[string]string
+	notified   map[quarantine.Key]string
+	lastOutput *validOutput
+
+	// retentionMu guards retention, the last message about checkpoints.
+	retentionMu sync.Mutex
+	retention   string
+}
+
+func (r *reporter) event(eventType, reason, message string) {
+	r.events.Event(r.template, eventType, reason, message)
+}
+
+// eventWithViews emits an event on the template, on its DeploymentIntent and, unless stored is
+// nil, on the RetainedCheckpoint of stored. "kubectl describe" selects events by kind, name and
+// UID, so each object needs its own copy. The API server cannot emit them, because it is
+// read-only.
+func (r *reporter) eventWithViews(stored *v1alpha1.HAProxyCfg, eventType, reason, message string) {
+	r.event(eventType, reason, message)
+	r.events.Event(convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID)), eventType, reason, message)
+	if stored != nil {
+		r.events.Event(convert.CheckpointViewReference(stored.Namespace, stored.Name, string(stored.UID)), eventType, reason, message)
+	}
+}
+
+// isNew reports whether text differs from the last one about the same condition.
+func (r *reporter) isNew(conditionType, text string) bool {
+	changed := text != r.lastEvent[conditionType]
+	r.lastEvent[conditionType] = text
+	return changed
+}
+
+func (r *reporter) report(ctx context.Context, s reconcileState) {
+	r.metrics.observeState(s)
+	if s.output != nil && s.output != r.lastOutput {
+		r.lastOutput = s.output
+		r.metrics.observeIngressProblems(s.output.ingresses)
+		r.ingresses.Report(s.output.ingresses)
+	}
+	documents := metav1.Condition{Type: v1alpha1.ConditionHTTPResources}
+	if len(s.template.Spec.HTTPResources) > 0 || len(s.fetchProblems) > 0 {
+		documents = r.currentCondition(documents.Type, eventDocuments, s.fetchProblems)
+	}
+	conditions := []metav1.Condition{
+		r.currentCondition(v1alpha1.ConditionWatchesCurrent, eventWatches, s.watchProblems),
+		documents,
+		r.quarantineCondition(s.quarantined),
+		r.fallbackCondition(s),
+		r.storeCondition(s),
+		{Type: v1alpha1.ConditionLeaderElected}, // removes the condition
+	}
+	// A newest template that has not been tried yet keeps the previous generation's condition.
+	if failure := cmp.Or(s.status.TemplateFailure, s.status.Blocked); failure != nil || s.newestAccepted {
+		conditions = append(conditions, r.validatedCondition(ctx, s, failure))
+	}
+	for i := range conditions {
+		conditions[i].ObservedGeneration = s.template.Generation
+	}
+	r.status.Set(conditions...)
+}
+
+// validatedCondition describes the newest template. failure is nil if it is accepted.
+func (r *reporter) validatedCondition(ctx context.Context, s reconcileState, failure *quarantine.Failure) metav1.Condition {
+	if failure == nil {
+		message := messageAccepted
+		if len(s.output.warnings) > 0 {
+			message += " HAProxy warns: " + strings.Join(s.output.warnings, "; ")
+		}
+		r.health.set(componentRender, "")
+		if r.isNew(v1alpha1.ConditionValidated, message) {
+			r.event(corev1.EventTypeNormal, reasonAccepted, message)
+		}
+		return newCondition(v1alpha1.ConditionValidated, true, reasonAccepted, fleet.Truncate(message, maxMessageBytes))
+	}
+
+	message := fleet.Truncate(failure.Message, maxMessageBytes)
+	if blocked := s.status.Blocked; blocked != nil && blocked != failure {
+		message += ". The last known good template also fails: " + fleet.Truncate(blocked.Message, maxMessageBytes)
+	}
+	if failure.Reason == reasonWouldRemoveRoutes && !failure.Transient {
+		message += ". Fix the input, or deploy without the invalid objects: " + v1alpha1.ForceGenerationCommand(s.template)
+	}
+	r.health.set(componentRender, failure.Reason+": "+message)
+	if r.isNew(v1alpha1.ConditionValidated, failure.Reason+": "+message) {
+		r.event(corev1.EventTypeWarning, failure.Reason, message)
+		if s.status.Blocked != nil {
+			klog.FromContext(ctx).Error(errors.New(message), "Rendered no valid output, so the proxies keep their configuration", "reason", failure.Reason)
+		} else {
+			klog.FromContext(ctx).Error(errors.New(message), "The newest template is invalid, so the last known good one is used", "reason", failure.Reason)
+		}
+	}
+	return newCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
+}
+
+// currentCondition describes watches or fetches that fail, so that cached data is used.
+func (r *reporter) currentCondition(conditionType, eventReason string, problems []string) metav1.Condition {
+	text := strings.Join(problems, "; ")
+	if r.isNew(conditionType, text) && text != "" {
+		r.event(corev1.EventTypeWarning, eventReason, text)
+	}
+	if text == "" {
+		return newCondition(conditionType, true, reasonCurrent, "")
+	}
+	return newCondition(conditionType, false, reasonNotCurrent, fleet.Truncate(text, maxMessageBytes))
+}
+
+// quarantineCondition lists the quarantined inputs. Each one gets an event per revision.
+func (r *reporter) quarantineCondition(entries []quarantine.Entry) metav1.Condition {
+	notified := make(map[quarantine.Key]string, len(entries))
+	for _, e := range entries {
+		if e.Rejected == nil {
+			continue // restored from the predecessor, which has emitted the event
+		}
+		if notified[e.Key] = e.Hash; r.notified[e.Key] == e.Hash {
+			continue
+		}
+		consequence := "is quarantined and not used: "
+		if e.Accepted != nil {
+			consequence = "is quarantined, and its last accepted revision stays in use: "
+		}
+		if e.Key.Resource == render.DocumentResource {
+			r.event(corev1.EventTypeWarning, eventRejected, e.Key.String()+" "+consequence+e.Message)
+		} else {
+			r.events.Event(e.Rejected, corev1.EventTypeWarning, eventRejected, "This object "+consequence+e.Message)
+		}
+	}
+	if r.notified = notified; len(entries) == 0 {
+		return newCondition(v1alpha1.ConditionInputsAccepted, true, reasonAccepted, "")
+	}
+
+	var names []string
+	for _, e := range entries[:min(len(entries), maxListedInputs)] {
+		names = append(names, e.Key.String())
+	}
+	if more := len(entries) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	first := entries[0]
+	message := fmt.Sprintf("Held back: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
+	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeldBack, message)
+}
+
+// fallbackCondition names the inputs of which the intent uses an earlier revision.
+func (r *reporter) fallbackCondition(s reconcileState) metav1.Condition {
+	if s.output == nil {
+		return metav1.Condition{Type: v1alpha1.ConditionUsingLastKnownGood} // this term has not deployed anything
+	}
+	message := s.inputs.DescribeFallbacks()
+	if r.isNew(v1alpha1.ConditionUsingLastKnownGood, message) && message != "" {
+		r.eventWithViews(nil, corev1.EventTypeWarning, reasonUsingLastKnownGood, message)
+	}
+	if message == "" {
+		return newCondition(v1alpha1.ConditionUsingLastKnownGood, false, reasonCurrent, "")
+	}
+	if s.status.Blocked != nil {
+		return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonRenderingBlocked, message)
+	}
+	return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonUsingLastKnownGood, message)
+}
+
+// storeCondition describes the Secrets that hold the last known good inputs.
+func (r *reporter) storeCondition(s reconcileState) metav1.Condition {
+	const conditionType = v1alpha1.ConditionLastKnownGoodStored
+	text := fleet.Truncate(strings.Join(s.storeProblems, "; "), maxMessageBytes)
+	switch {
+	case s.output == nil && text == "":
+		return metav1.Condition{Type: conditionType}
+	case s.output == nil:
+		return newCondition(conditionType, false, reasonInputsNotRestored, text)
+	}
+	if r.isNew(conditionType, text) && text != "" {
+		r.event(corev1.EventTypeWarning, reasonInputsNotStored, text)
+	}
+	if text == "" {
+		return newCondition(conditionType, true, reasonInputsStored, "")
+	}
+	return newCondition(conditionType, false, reasonInputsNotStored, text)
+}
+
+// reportCanary sets the CanaryPassed condition, which exists only while the newest revision is held back.
+func (r *reporter) reportCanary(template *v1alpha1.HAProxyTemplateConfig, m *canary.Machine) {
+	condition := metav1.Condition{Type: v1alpha1.ConditionCanaryPassed, Status: metav1.ConditionUnknown, ObservedGeneration: template.Generation}
+	switch m.Phase() {
+	case canary.Untested:
+		condition.Status = ""
+	case canary.Waiting:
+		condition.Reason, condition.Message = reasonCanaryWaiting, messageCanaryWaiting+v1alpha1.ForceGenerationCommand(template)
+	case canary.Running, canary.Passed:
+		condition.Reason, condition.Message = reasonCanaryRunning, m.Record().Describe()+"."
+	case canary.Rejected:
+		condition.Status, condition.Reason, condition.Message = metav1.ConditionFalse, reasonCanaryFailed, m.Record().Describe()+"."
+	}
+	r.metrics.CanaryRejected.Set(gaugeValue(m.Phase() == canary.Rejected))
+	r.status.Set(condition)
+}
+
+func (r *reporter) reportCanaryStart(ctx context.Context, record *fencing.Canary) {
+	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName)
+}
+
+// reportCanaryResult emits an event unless the canary will be tried again. The template's event about
+// a rejection is that of its Validated condition.
+func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
+	r.metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
+	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)
+	switch result.Outcome {
+	case fencing.CanaryPassed:
+		r.event(corev1.EventTypeNormal, eventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
+	case fencing.CanarySkipped:
+		r.event(corev1.EventTypeWarning, eventCanarySkipped,
+			fmt.Sprintf("Generation %d is deployed without a canary, because the agent in pod %s is too old. Upgrade the proxies", record.Generation, record.PodName))
+	case fencing.CanaryRejected:
+		view := convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID))
+		r.events.Event(view, corev1.EventTypeWarning, reasonCanaryFailed, record.Describe())
+	case fencing.CanaryNotStarted:
+	}
+}
+
+// reportRestoreProblems emits an event about missing or damaged input Secrets. The condition
+// shows them only until the leader has rewritten the Secrets.
+func (r *reporter) reportRestoreProblems(problems []string) {
+	if len(problems) > 0 {
+		r.event(corev1.EventTypeWarning, reasonInputsNotRestored, strings.Join(problems, "; "))
+	}
+}
+
+// reportRetention reports why the acknowledged output has no checkpoint. An empty problem
+// means that it has one.
+func (r *reporter) reportRetention(problem string) {
+	r.retentionMu.Lock()
+	defer r.retentionMu.Unlock()
+	r.health.set(componentRetention, problem)
+	eventType, reason, message := corev1.EventTypeNormal, reasonRetained, messageRetained
+	if problem != "" {
+		eventType, reason, message = corev1.EventTypeWarning, reasonNotRetained, fleet.Truncate(problem, maxMessageBytes)
+	}
+	if message == r.retention {
+		return
+	}
+	if problem != "" || r.retention != "" {
+		r.event(eventType, reason, message)
+	}
+	r.retention = message
+	r.status.Set(newCondition(v1alpha1.ConditionRetained, problem == "", reason, message))
+}
+
+// reset clears the metrics and health of a term that has ended.
+func (r *reporter) reset() {
+	r.metrics.reset()
+	for _, component := range []string{componentRender, componentDeploy, componentRetention} {
+		r.health.set(component, "")
+	}
+}
+
+// errorText returns the text of err, or "" if it is nil.
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}

@@ -1,0 +1,100 @@
+package controller
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// blockRendering makes `haproxy -c` time out on a new route.
+func (s *churnScenario) blockRendering() {
+	s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "timed out"})
+	s.setSite("shop/new", "timeout")
+	pass(time.Second)
+	s.expectCondition(v1alpha1.ConditionValidated, "False "+reasonCheckUnknown)
+}
+
+// deployWithoutCheckpoint deploys an output whose checkpoint waits for the publish interval.
+func (s *churnScenario) deployWithoutCheckpoint() {
+	for _, value := range []string{"one", "two"} {
+		s.setSite("shop/shop", value)
+		pass(time.Second)
+	}
+	if s.newest().Checksum == s.intent().Checksum {
+		s.t.Fatal("the intended output already has a checkpoint")
+	}
+}
+
+func TestRetained_EndpointChangeWhileBlockedLeavesIntentRecoverable(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
+				s.blockRendering()
+				s.churn(3)
+				pass(10 * time.Minute)
+				if newest, intent := s.newest().Checksum, s.intent().Checksum; newest != intent {
+					t.Errorf("the newest checkpoint is %s, want the intent's, %s", newest, intent)
+				}
+				s.expectCondition(v1alpha1.ConditionRetained, "True")
+				s.crash()
+				s.haproxy.verdict.Store(nil)
+				if loaded := s.recoverPod().loaded(); len(loaded) != 1 || loaded[0] != "recovered "+s.intent().PlanID {
+					t.Errorf("the new pod loaded %q, want the intended plan from its checkpoint", loaded)
+				}
+			})
+		})
+	}
+}
+
+// ADR-0033 keeps a receipt unsaved while rendering is blocked. The condition must say so.
+func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
+	runChurnScenario(t, true, func(t *testing.T, s *churnScenario) {
+		s.deployWithoutCheckpoint()
+		s.blockRendering()
+		pass(2 * time.Minute)
+		s.expectCondition(v1alpha1.ConditionRetained, "False "+reasonNotRetained, string(checkpoint.ReasonIntentOutranCheckpoint))
+
+		// The next render releases the latch, although its output is unchanged.
+		held := s.intent().Checksum
+		s.haproxy.verdict.Store(nil)
+		s.remove("ConfigMap", "shop/new")
+		pass(time.Minute)
+		s.expectCondition(v1alpha1.ConditionRetained, "True")
+		if got := s.newest().Checksum; got != held {
+			t.Errorf("the newest checkpoint is %s, want that of the held receipt, %s", got, held)
+		}
+	})
+}
+
+func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			runChurnScenario(t, strict, func(_ *testing.T, s *churnScenario) {
+				s.deployWithoutCheckpoint()
+				s.crash()
+				s.expectCondition(v1alpha1.ConditionRetained, "True")
+				s.recoverPod()
+				s.expectCondition(v1alpha1.ConditionRetained, "False "+reasonNotRetained, string(checkpoint.ReasonIntentOutranCheckpoint))
+			})
+		})
+	}
+}
+
+func TestReconciler_LeaderWithOutputDoesNotRecover(t *testing.T) {
+	runChurnScenario(t, true, func(t *testing.T, s *churnScenario) {
+		s.blockRendering()
+		pod := s.addPod()
+		pass(time.Minute)
+		if loaded := pod.loaded(); len(loaded) != 1 || loaded[0] != "rendered "+s.intent().PlanID {
+			t.Errorf("the new pod loaded %q, want the leader's own output", loaded)
+		}
+		if events := append(s.warnings(selection.EventActive), s.warnings(selection.EventUnavailable)...); len(events) > 0 {
+			t.Errorf("recovery events %q, want none", events)
+		}
+	})
+}

@@ -1,0 +1,174 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// termCheckInterval is how long one check of the term allows addresses to be written. Each write
+// also has a resourceVersion precondition.
+const termCheckInterval = time.Second
+
+type addressList = []networkingv1.IngressLoadBalancerIngress
+
+// ingressState says what the fleet does with an Ingress.
+type ingressState int
+
+const (
+	// stateServed Ingresses have exactly the fleet's addresses.
+	stateServed ingressState = iota
+	// stateUnserved Ingresses have the served class but get no traffic. They lose the fleet's
+	// addresses.
+	stateUnserved
+	// stateReleased Ingresses have left the served class. They lose the fleet's addresses only
+	// once, because their new controller may publish the same ones.
+	stateReleased
+)
+
+// target is an Ingress as it was rendered, which can be older than the cached one.
+type target struct {
+	rendered *networkingv1.Ingress
+	state    ingressState
+}
+
+// addressWriter keeps status.loadBalancer of each Ingress at its desired value.
+type addressWriter struct {
+	config IngressConfig
+	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
+
+	mu      sync.Mutex
+	targets map[cache.ObjectName]target
+	// addresses are the fleet's last known addresses. publishing is false if the newest report has
+	// none. Served Ingresses then keep theirs, because DNS records may depend on them.
+	addresses     addressList
+	publishing    bool
+	termCheckedAt time.Time
+}
+
+// update replaces the desired state and queues the Ingresses for which it has changed.
+func (w *addressWriter) update(r ingress.Report) {
+	targets := make(map[cache.ObjectName]target, len(r.Served))
+	for _, i := range r.Served {
+		targets[cache.MetaObjectToName(i)] = target{i, stateServed}
+	}
+	for _, i := range r.Unserved {
+		targets[cache.MetaObjectToName(i)] = target{i, stateUnserved}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for name, before := range w.targets {
+		if _, found := targets[name]; !found {
+			targets[name] = target{before.rendered, stateReleased}
+		}
+	}
+	moved := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
+	if w.publishing = len(r.Addresses) > 0; moved {
+		w.addresses = r.Addresses
+	}
+	for name, t := range targets {
+		if moved || t != w.targets[name] {
+			w.queue.Add(name)
+		}
+	}
+	w.targets = targets
+}
+
+// resync queues all Ingresses that are not waiting for a retry.
+func (w *addressWriter) resync() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for name := range w.targets {
+		if w.queue.NumRequeues(name) == 0 {
+			w.queue.Add(name)
+		}
+	}
+}
+
+func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
+	w.mu.Lock()
+	t, found := w.targets[name]
+	addresses, publishing := w.addresses, w.publishing
+	w.mu.Unlock()
+	if !found || t.state == stateServed && !publishing {
+		return nil
+	}
+	if cached := w.config.Cached(name); cached != nil {
+		if desired, changed := desiredAddresses(t, cached, addresses); changed {
+			if err := w.write(ctx, cached, desired); err != nil {
+				return err
+			}
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if t.state == stateReleased && w.targets[name] == t {
+		delete(w.targets, name)
+	}
+	return nil
+}
+
+// desiredAddresses returns the addresses that cached should have, given those of the fleet.
+func desiredAddresses(t target, cached *networkingv1.Ingress, fleet addressList) (desired addressList, changed bool) {
+	current := cached.Status.LoadBalancer.Ingress
+	switch {
+	case cached.UID != t.rendered.UID:
+		return nil, false
+	case t.state != stateReleased && !ingress.SameClass(cached, t.rendered):
+		return nil, false // it may belong to another controller now, which the next report will show
+	case t.state == stateServed:
+		return fleet, !reflect.DeepEqual(current, fleet)
+	}
+	desired = slices.DeleteFunc(slices.Clone(current), func(a networkingv1.IngressLoadBalancerIngress) bool {
+		return slices.ContainsFunc(fleet, func(b networkingv1.IngressLoadBalancerIngress) bool { return a.IP == b.IP && a.Hostname == b.Hostname })
+	})
+	return desired, len(desired) < len(current)
+}
+
+// write patches the addresses with a resourceVersion precondition, so that the patch cannot apply
+// to a modified or recreated Ingress.
+func (w *addressWriter) write(ctx context.Context, cached *networkingv1.Ingress, addresses addressList) error {
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+	if err := w.checkTerm(ctx); err != nil {
+		return err
+	}
+	patch, err := json.Marshal(map[string]any{
+		"metadata": map[string]any{"resourceVersion": cached.ResourceVersion},
+		"status":   map[string]any{"loadBalancer": map[string]any{"ingress": addresses}},
+	})
+	if err == nil {
+		err = w.config.Patch(ctx, cache.MetaObjectToName(cached), patch)
+	}
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("patching the Ingress's status: %w", err)
+	}
+	return nil
+}
+
+func (w *addressWriter) checkTerm(ctx context.Context) error {
+	w.mu.Lock()
+	recent := time.Since(w.termCheckedAt) < termCheckInterval
+	w.mu.Unlock()
+	if recent {
+		return nil
+	}
+	if err := w.config.CheckTerm(ctx); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.termCheckedAt = time.Now()
+	return nil
+}

@@ -1,0 +1,109 @@
+package status
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+const ours, theirs = "192.0.2.1", "198.51.100.1"
+
+// store creates or replaces an Ingress as another client would.
+func (s *fakeIngressAPI) store(i *networkingv1.Ingress) *networkingv1.Ingress {
+	s.set(func() { s.stored[i.Name] = i })
+	return i
+}
+
+func (s *fakeIngressAPI) serve(address string, all ...*networkingv1.Ingress) {
+	s.writer.Report(ingress.Report{Served: all, Addresses: served("", "", "", address).Status.LoadBalancer.Ingress})
+	synctest.Wait()
+}
+
+func TestIngressWriter_WritesOnlyChangedAddresses(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		shop, blog := s.store(served("shop", "u", "1", "")), s.store(served("blog", "v", "1", ours))
+		s.serve("", shop, blog)
+		s.expect(t, "no address is known")
+		for range 3 {
+			s.serve(ours, shop, blog)
+			time.Sleep(resyncInterval)
+		}
+		s.expect(t, "one Ingress lacks the address", "shop has [192.0.2.1]")
+		s.serve("", shop, blog, s.store(served("wiki", "w", "1", "")))
+		time.Sleep(resyncInterval)
+		s.expect(t, "the address is no longer known")
+		s.store(served("wiki", "recreated", "2", ""))
+		s.serve("192.0.2.2", shop, blog, served("wiki", "w", "1", ""))
+		s.expect(t, "the rendered revisions are outdated", "shop has [192.0.2.2]", "blog has [192.0.2.2]")
+		s.set(func() { s.fenced = fencing.ErrFenced })
+		time.Sleep(time.Minute)
+		s.serve("192.0.2.3", shop)
+		s.expect(t, "after the end of the term")
+	})
+}
+
+func TestIngressWriter_DeniedPatchDelaysNoOtherIngress(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		s.set(func() {
+			s.failures = map[string]error{"shop": apierrors.NewForbidden(networkingv1.Resource("ingresses"), "shop", errors.New("denied by policy"))}
+		})
+		shop, blog := s.store(served("shop", "u", "1", "")), s.store(served("blog", "v", "1", ""))
+		s.serve(ours, shop, blog)
+		s.expect(t, "the first patch is denied", "failed shop", "blog has [192.0.2.1]")
+		for range 60 {
+			time.Sleep(time.Second)
+			s.serve(ours, shop, blog)
+		}
+		s.expect(t, "retries back off despite new reports", slices.Repeat([]string{"failed shop"}, 5)...)
+		s.set(func() { s.failures = nil })
+		time.Sleep(maxRetryDelay)
+		s.expect(t, "the patch is allowed", "shop has [192.0.2.1]")
+	})
+}
+
+func TestIngressWriter_RestoresEditedAddress(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		shop := s.store(served("shop", "u", "1", ours))
+		s.serve(ours, shop)
+		s.store(served("shop", "u", "2", theirs))
+		time.Sleep(resyncInterval)
+		s.expect(t, "another client changed the address", "shop has [192.0.2.1]")
+
+		s.set(func() { s.stale = map[string]*networkingv1.Ingress{"shop": shop} })
+		s.serve("192.0.2.2", shop)
+		s.set(func() { s.stale = nil })
+		time.Sleep(minRetryDelay)
+		s.expect(t, "the cache is behind", "conflict shop", "shop has [192.0.2.2]")
+
+		moved := served("shop", "u", "3", theirs)
+		moved.Spec.IngressClassName = new("other")
+		s.store(moved)
+		time.Sleep(2 * resyncInterval)
+		s.expect(t, "the class changed while rendering is blocked")
+	})
+}
+
+func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		both := served("shop", "u", "1", ours)
+		both.Status.LoadBalancer.Ingress = append(both.Status.LoadBalancer.Ingress, networkingv1.IngressLoadBalancerIngress{IP: theirs})
+		unserved := []*networkingv1.Ingress{s.store(both), s.store(served("wiki", "w", "1", ""))}
+		blog := s.store(served("blog", "v", "1", ours))
+		s.writer.Report(ingress.Report{Served: append(unserved, blog), Unserved: unserved, Addresses: blog.Status.LoadBalancer.Ingress})
+		s.expect(t, "two Ingresses have no usable host", "shop has [198.51.100.1]")
+		s.serve(ours)
+		s.expect(t, "all have left the class", "blog has []")
+		s.store(served("blog", "v", "2", ours))
+		s.serve(ours)
+		time.Sleep(2 * resyncInterval)
+		s.expect(t, "the new controller publishes the same address")
+	})
+}

@@ -1,0 +1,108 @@
+package status
+
+import (
+	"reflect"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// problemGrace is how long a problem must last before it causes an event, because an Ingress
+	// is often created before its Service.
+	problemGrace = 3 * time.Second
+	// problemRepeatInterval is how often the event about a lasting problem is repeated. The API
+	// server deletes events after an hour.
+	problemRepeatInterval = 50 * time.Minute
+	// problemEventInterval is the minimum time between two events. Thousands can be due at once.
+	problemEventInterval = 100 * time.Millisecond
+	// eventHostServed reports that a HostTaken problem has ended although the Ingress did not
+	// change.
+	eventHostServed = "HostServed"
+)
+
+// problemReporter emits events about the problems of Ingresses. One goroutine uses it.
+type problemReporter struct {
+	template *v1alpha1.HAProxyTemplateConfig
+	events   EventRecorder
+	problems map[problemKey]*problemState
+	// lastEvent is the time of the last event in each namespace.
+	lastEvent map[string]time.Time
+}
+
+// problemKey identifies a problem. It includes the UID, so a recreated object gets its own events.
+type problemKey struct {
+	uid types.UID
+	ingress.Problem
+}
+
+// problemState tracks the events about one problem.
+type problemState struct {
+	object runtime.Object
+	since  time.Time
+	sent   time.Time // zero before the first event
+}
+
+// update tracks the problems in r and forgets all others, so that a problem that recurs
+// causes a new event.
+func (o *problemReporter) update(r ingress.Report) {
+	served := make(map[ingress.Object]*networkingv1.Ingress, len(r.Served))
+	for _, i := range r.Served {
+		served[ingress.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
+	}
+	problems, taken := make(map[problemKey]*problemState, len(r.Problems)), map[problemKey]bool{}
+	for _, p := range r.Problems {
+		// A problem that is not about an Ingress is about an object that the template names.
+		key, state := problemKey{o.template.UID, p}, &problemState{object: o.template, since: time.Now()}
+		if i := served[p.Object]; i != nil {
+			key.uid, state.object = i.UID, i
+		}
+		if known := o.problems[key]; known != nil {
+			state = known
+		}
+		problems[key] = state
+		taken[problemKey{key.uid, ingress.Problem{Host: p.Host}}] = true
+	}
+	for key, before := range o.problems {
+		i, isIngress := before.object.(*networkingv1.Ingress)
+		if now := served[key.Object]; key.Host != "" && !before.sent.IsZero() && isIngress && now != nil && now.UID == i.UID && reflect.DeepEqual(now.Spec, i.Spec) &&
+			!taken[problemKey{key.uid, ingress.Problem{Host: key.Host}}] {
+			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
+		}
+	}
+	o.problems = problems
+}
+
+// emitNextEvent emits at most one event. The returned channel fires when it should be called
+// again. Namespaces take turns, so that one with thousands of problems does not delay the others.
+func (o *problemReporter) emitNextEvent() <-chan time.Time {
+	var next *problemState
+	var nextKey problemKey
+	waiting := false
+	for c, n := range o.problems {
+		if !n.sent.IsZero() && time.Since(n.sent) < problemRepeatInterval {
+			continue
+		}
+		waiting = true
+		if time.Since(n.since) >= problemGrace && (next == nil || o.lastEvent[c.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
+			next, nextKey = n, c
+		}
+	}
+	if next != nil {
+		next.sent, o.lastEvent[nextKey.Namespace] = time.Now(), time.Now()
+		o.events.Event(next.object, corev1.EventTypeWarning, string(nextKey.Reason), nextKey.Message)
+	}
+	switch {
+	case waiting:
+		return time.After(problemEventInterval)
+	case len(o.problems) > 0:
+		return time.After(time.Minute)
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// repairDelay is the time from a watch event to the next sync. It bounds the write rate if another
+// client keeps changing the status.
+const repairDelay = time.Second
+
+// TemplateClient is the part of the generated client that a TemplateWriter uses.
+type TemplateClient interface {
+	Get(ctx context.Context, name string, opts metav1.GetOptions) (*v1alpha1.HAProxyTemplateConfig, error)
+	UpdateStatus(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, opts metav1.UpdateOptions) (*v1alpha1.HAProxyTemplateConfig, error)
+}
+
+// TemplateConfig configures a TemplateWriter.
+type TemplateConfig struct {
+	Client TemplateClient
+	// Template identifies the template. Another one of the same name is never written.
+	Template *v1alpha1.HAProxyTemplateConfig
+	// Cached returns the template from the informer's cache, or nil.
+	Cached func() *v1alpha1.HAProxyTemplateConfig
+	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not
+	// lead. Such a writer removes a condition only once, because another replica may have a
+	// reason to set it again.
+	CheckTerm func(ctx context.Context) error
+}
+
+// TemplateWriter keeps the conditions of one template at their desired values. It leaves alone the
+// condition types that were never passed to Set. It is safe for concurrent use.
+type TemplateWriter struct {
+	config TemplateConfig
+	key    cache.ObjectName
+	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
+
+	mu      sync.Mutex
+	desired []metav1.Condition
+	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in
+	// the API server's last response. Until then, a cached status that looks right proves nothing.
+	cacheBehind   bool
+	latestVersion string
+}
+
+// NewTemplateWriter returns a writer. The caller must call Run, which releases the queue.
+func NewTemplateWriter(config TemplateConfig) *TemplateWriter {
+	return &TemplateWriter{config: config, key: cache.MetaObjectToName(config.Template), queue: newQueue[cache.ObjectName]()}
+}
+
+// Set updates the desired conditions without blocking. A condition with an empty status is removed
+// from the template.
+func (w *TemplateWriter) Set(conditions ...metav1.Condition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, condition := range conditions {
+		if meta.SetStatusCondition(&w.desired, condition) {
+			w.queue.Add(w.key)
+		}
+	}
+}
+
+// TemplateChanged tells the writer that the cache has a new version of the template.
+func (w *TemplateWriter) TemplateChanged() { w.queue.AddAfter(w.key, repairDelay) }
+
+// Run writes the desired conditions until ctx ends or the term is fenced.
+func (w *TemplateWriter) Run(ctx context.Context) {
+	runWorkers(ctx, w.queue, 1, func(ctx context.Context, key cache.ObjectName) error {
+		defer w.queue.AddAfter(key, resyncInterval)
+		return w.Sync(ctx)
+	})
+}
+
+// Sync writes the conditions that differ, with a resourceVersion precondition. A drain calls it to
+// wait for the last write.
+func (w *TemplateWriter) Sync(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		stored, err := w.read(ctx)
+		if err != nil || stored.UID != w.config.Template.UID {
+			return err
+		}
+		w.mu.Lock()
+		desired := slices.Clone(w.desired)
+		w.mu.Unlock()
+		if next, changed := withConditions(stored, desired); changed {
+			if err := w.write(ctx, next); err != nil {
+				return err
+			}
+		}
+		if w.config.CheckTerm == nil {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return c.Status == "" && slices.Contains(desired, c) })
+		}
+		return nil
+	})
+}
+
+// read returns the cached template, or the API server's if the cache may lack a write.
+func (w *TemplateWriter) read(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig, error) {
+	cached := w.config.Cached()
+	w.mu.Lock()
+	w.cacheBehind = cached == nil || w.cacheBehind && cached.ResourceVersion != w.latestVersion
+	behind := w.cacheBehind
+	w.mu.Unlock()
+	if !behind {
+		return cached, nil
+	}
+	stored, err := w.config.Client.Get(ctx, w.key.Name, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("getting the template: %w", err)
+	}
+	w.awaitVersion(stored.ResourceVersion)
+	return stored, nil
+}
+
+func (w *TemplateWriter) write(ctx context.Context, next *v1alpha1.HAProxyTemplateConfig) error {
+	if check := w.config.CheckTerm; check != nil {
+		if err := check(ctx); err != nil {
+			return err
+		}
+	}
+	w.awaitVersion("") // a write that fails may still have been stored
+	stored, err := w.config.Client.UpdateStatus(ctx, next, metav1.UpdateOptions{})
+	if err != nil {
+		return fmt.Errorf("updating the template's status: %w", err)
+	}
+	w.awaitVersion(stored.ResourceVersion)
+	return nil
+}
+
+// awaitVersion bypasses the cache until it has the given resourceVersion.
+func (w *TemplateWriter) awaitVersion(version string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cacheBehind, w.latestVersion = true, version
+}
+
+// withConditions returns a copy of stored that has the desired conditions.
+func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
+	next = new(*stored) // the spec can be large, and is not modified
+	next.Status = *stored.Status.DeepCopy()
+	for _, condition := range desired {
+		if condition.Status == "" {
+			changed = meta.RemoveStatusCondition(&next.Status.Conditions, condition.Type) || changed
+		} else {
+			changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed
+		}
+		if condition.Type == v1alpha1.ConditionValidated {
+			next.Status.ObservedGeneration = condition.ObservedGeneration
+		}
+	}
+	return next, changed || next.Status.ObservedGeneration != stored.Status.ObservedGeneration
+}

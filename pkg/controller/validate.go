@@ -1,0 +1,199 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+)
+
+// Reasons of the Validated condition, in addition to those of package render.
+const (
+	reasonAccepted = "Accepted"
+	// reasonCheckFailed: `haproxy -c` rejected the output.
+	reasonCheckFailed = "GateRefused"
+	// reasonCheckUnknown: `haproxy -c` could not be run or timed out.
+	reasonCheckUnknown = "GateUnknown"
+	// reasonWouldRemoveRoutes: the last known good inputs are unknown, and leaving out the
+	// invalid objects would remove routes that are being served.
+	reasonWouldRemoveRoutes = "WouldRemoveRoutes"
+)
+
+// maxListedRoutes bounds the routes that a WouldRemoveRoutes message names.
+const maxListedRoutes = 3
+
+// validOutput is an output that HAProxy accepts.
+type validOutput struct {
+	*fleet.Prepared
+	// ingresses is what the output means for the owners of Ingresses.
+	ingresses ingress.Report
+	// warnings are those of the most recent `haproxy -c` run that the output relies on.
+	warnings []string
+}
+
+// renderAndValidate makes one attempt. The output is nil if the result is a failure.
+func (r *reconciler) renderAndValidate(ctx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, quarantine.Result) {
+	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
+	if err != nil {
+		if e, ok := errors.AsType[*render.Error](err); ok {
+			logUnredacted(ctx, e.Unredacted())
+		}
+		return nil, quarantine.Result{Failure: renderFailure(err, attempt.Objects)}
+	}
+	output := &validOutput{ingresses: rendered.Report}
+	if output.Prepared, err = r.prepare(rendered, rev.renderer); err != nil {
+		return nil, quarantine.Result{Failure: &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
+	}
+
+	// Changes of servers and map rows cannot make a valid configuration invalid.
+	if base := validatedBase(output, rev.validated, r.validated); base != nil {
+		output.warnings = base.warnings
+	} else if failure := r.check(ctx, rev, attempt, output); failure != nil {
+		return nil, quarantine.Result{Failure: failure}
+	}
+	r.validated, rev.validated = output, output
+
+	if attempt.MustKeepRoutes {
+		if failure := r.checkRoutesKept(ctx, output); failure != nil {
+			return nil, quarantine.Result{Failure: failure}
+		}
+	}
+	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}}
+	for secret, message := range rendered.InvalidSecrets {
+		for _, key := range keysOf([]render.ObjectRef{secret}, attempt.Objects) {
+			result.Unusable[key] = &quarantine.Failure{Reason: string(ingress.ReasonCertificateInvalid), Message: message}
+		}
+	}
+	return output, result
+}
+
+// validatedBase returns one of the validated outputs whose result also applies to output, or nil.
+func validatedBase(output *validOutput, validated ...*validOutput) *validOutput {
+	for _, base := range slices.Compact(validated) {
+		if base != nil && plan.InheritsValidation(base.Plan, base.Configuration, output.Plan, output.Configuration) {
+			return base
+		}
+	}
+	return nil
+}
+
+// logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it
+// uses the verbosity at which client-go logs Secrets too. --vmodule=validate=8 enables only this.
+func logUnredacted(ctx context.Context, message string) {
+	klog.FromContext(ctx).V(8).Info("Rejected an output", "unredacted", message)
+}
+
+// prepare checks that agents and the API server can take an output of this size.
+func (r *reconciler) prepare(rendered *render.Output, renderer *render.Renderer) (*fleet.Prepared, error) {
+	sequence, previous := r.reservedSequence+1, r.intent.current
+	if previous != nil {
+		sequence = max(sequence, previous.Sequence+1)
+	}
+	prepared, err := fleet.Prepare(rendered.Output, sequence, previous, renderer.Redactor(rendered.Output))
+	if err != nil {
+		return nil, err
+	}
+	return prepared, r.publisher.CheckSize(rendered.Output)
+}
+
+// check runs `haproxy -c` and sets the output's warnings. It returns nil if HAProxy accepts
+// the output.
+func (r *reconciler) check(ctx context.Context, rev *revision, attempt quarantine.Attempt, output *validOutput) *quarantine.Failure {
+	priority := haproxycheck.NewOutput
+	if attempt.Searching {
+		priority = haproxycheck.Isolation
+	}
+	verdict, err := r.checker.Check(ctx, output.Output, priority)
+	redact := rev.renderer.Redactor(output.Output)
+	switch {
+	case err != nil:
+		return &quarantine.Failure{Reason: reasonCheckUnknown, Message: err.Error(), Transient: true}
+	case verdict.Outcome == haproxycheck.Valid:
+		for _, warning := range verdict.Warnings {
+			output.warnings = append(output.warnings, redact(warning))
+		}
+		r.intent.checked, rev.checked = true, true
+		return nil
+	case verdict.Outcome != haproxycheck.Refused:
+		return &quarantine.Failure{Reason: reasonCheckUnknown, Message: "haproxy -c did not finish: " + verdict.Message, Transient: true}
+	}
+
+	logUnredacted(ctx, verdict.Message)
+	summary := fmt.Sprintf("HAProxy %s rejects the configuration", verdict.Version)
+	if verdict.Unsafe {
+		summary = "the configuration is not safe to validate"
+	}
+	suspects := rev.renderer.Suspects(attempt.Objects, output.Output, verdict.File, verdict.Line)
+	failure := &quarantine.Failure{
+		Reason:   reasonCheckFailed,
+		Message:  summary + ": " + redact(verdict.Message),
+		Suspects: keysOf(suspects, attempt.Objects),
+	}
+	// Locating the template line needs another render, so skip it while searching for an invalid
+	// input.
+	if verdict.File == plan.ConfigPath && !attempt.Searching {
+		if location, ok := rev.renderer.Locate(ctx, attempt.Objects, output.Configuration, verdict.Line); ok {
+			failure.Message += fmt.Sprintf(" (from %s)", location)
+		}
+	}
+	if len(suspects) == 1 && rev != r.lastGood {
+		failure.Message += fmt.Sprintf(" (see %s)", suspects[0])
+	}
+	return failure
+}
+
+// checkRoutesKept returns a failure if deploying the output would remove a served route.
+func (r *reconciler) checkRoutesKept(ctx context.Context, output *validOutput) *quarantine.Failure {
+	missing, err := r.fleet.MissingRoutes(ctx, output.Plan)
+	switch {
+	case err != nil:
+		return &quarantine.Failure{Reason: reasonWouldRemoveRoutes, Message: "cannot tell which routes are being served: " + err.Error(), Transient: true}
+	case len(missing) == 0:
+		return nil
+	}
+	listed := strings.Join(missing[:min(len(missing), maxListedRoutes)], ", ")
+	if more := len(missing) - maxListedRoutes; more > 0 {
+		listed += fmt.Sprintf(" and %d more", more)
+	}
+	return &quarantine.Failure{
+		Reason:  reasonWouldRemoveRoutes,
+		Message: "the last known good inputs are not available, and leaving out the invalid objects would remove " + listed,
+	}
+}
+
+// renderFailure converts an error of loading or rendering objects.
+func renderFailure(err error, objects render.Snapshot) *quarantine.Failure {
+	failure := &quarantine.Failure{Reason: string(render.ReasonRenderFailed), Message: err.Error(), Transient: true}
+	if e, ok := errors.AsType[*render.Error](err); ok {
+		failure.Reason, failure.Suspects = string(e.Reason), keysOf(e.Objects, objects)
+		failure.Transient = e.Reason == render.ReasonInputUnavailable
+	}
+	return failure
+}
+
+// keysOf returns the keys of the referenced objects. An object has one key for each name
+// under which the template watches it.
+func keysOf(refs []render.ObjectRef, objects render.Snapshot) (keys []quarantine.Key) {
+	for resource, kind := range objects {
+		if len(kind.Objects) == 0 {
+			continue
+		}
+		for _, ref := range refs {
+			if ref.Kind == kind.Objects[0].GetKind() {
+				keys = append(keys, quarantine.Key{Resource: resource, Namespace: ref.Namespace, Name: ref.Name})
+			}
+		}
+	}
+	slices.SortFunc(keys, quarantine.Key.Compare)
+	return keys
+}

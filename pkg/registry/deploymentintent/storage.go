@@ -1,0 +1,28 @@
+// Package deploymentintent provides the REST storage for DeploymentIntents.
+package deploymentintent
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry"
+)
+
+// Storage is the read-only REST storage for deploymentintents.
+type Storage = registry.Storage[views.DeploymentIntent, *views.DeploymentIntent]
+
+// NewStorage returns a Storage that serves the views in cache.
+func NewStorage(cache *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent], coverage registry.Coverage) *Storage {
+	return registry.NewStorage(registry.Resource[views.DeploymentIntent]{
+		GroupResource: views.Resource("deploymentintents"),
+		SingularName:  "deploymentintent",
+		ShortNames:    []string{"dintent"},
+		NewList: func(items []views.DeploymentIntent, version string) runtime.Object {
+			return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
+		},
+		Columns: columns,
+		Cells:   cells,
+	}, cache, coverage)
+}

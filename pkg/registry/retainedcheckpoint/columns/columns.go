@@ -1,0 +1,40 @@
+// Package columns defines the table columns of RetainedCheckpoints. It is separate from
+// the REST storage so that the kubectl plugin can print the same table offline without
+// linking k8s.io/apiserver.
+package columns
+
+import (
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// wide is the priority of columns that kubectl shows only with "-o wide".
+const wide = 1
+
+// Definitions are the table columns of RetainedCheckpoints.
+var Definitions = []metav1.TableColumnDefinition{
+	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object."},
+	{Name: "State", Type: "string", Description: "Recoverable, Superseded, Unrecoverable, Damaged or Unknown."},
+	{Name: "Checksum", Type: "string", Description: "Content checksum of the configuration and files."},
+	{Name: "Files", Type: "string", Description: "Number of verified auxiliary files and total number of auxiliary files."},
+	{Name: "Reason", Type: "string", Description: "Why the checkpoint is Unrecoverable, Damaged or Unknown."},
+	{Name: "Age", Type: "string", Description: "Time since the stored object was created."},
+	{Name: "Template", Type: "string", Priority: wide, Description: "Template the checkpoint belongs to."},
+	{Name: "Position", Type: "string", Priority: wide, Description: "Position in the template's list of checkpoint pointers."},
+	{Name: "Plan", Type: "string", Priority: wide, Description: "ID of the output's plan."},
+	{Name: "Stored Name", Type: "string", Priority: wide, Description: "Name of the HAProxyCfg that stores the checkpoint."},
+}
+
+// Cells returns a table row in the order of Definitions.
+func Cells(v *views.RetainedCheckpoint, age string) []any {
+	s := &v.Status
+	files := fmt.Sprintf("%d/%d", len(s.StoredFiles)-inventory.CountUnverified(v), len(s.StoredFiles))
+	return []any{
+		v.Name, string(s.State), s.Checksum, files, s.Reason, age,
+		s.Template.Name, string(s.Position), s.PlanID, s.StoredName,
+	}
+}

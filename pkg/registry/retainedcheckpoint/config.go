@@ -1,0 +1,218 @@
+package retainedcheckpoint
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/semaphore"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry"
+)
+
+// ContentFunc fetches the configuration or auxiliary file that an object stores. size limits the
+// content, in bytes. Views hold only digests, so every request for content reads from the cluster.
+type ContentFunc func(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
+
+const (
+	// maxBufferedBytes limits the memory held by all responses together. A slow client can hold
+	// its response until the request times out, both here and, up to 4 MiB, in the aggregator.
+	// Responses are therefore counted separately even if their content is the same.
+	maxBufferedBytes = 128 << 20
+	// fetchOverheadBytes is reserved while an object is fetched. An object can be 1.5 MiB, the
+	// etcd limit, and is held three times: as the HTTP response, as a Go object and in decoded
+	// form.
+	fetchOverheadBytes = 5 << 20
+	// retryAfterSeconds is the Retry-After value when maxBufferedBytes is reached. client-go
+	// retries ten times, which outlasts the one-minute request timeout of the responses that hold
+	// the memory.
+	retryAfterSeconds = 7
+)
+
+// ConfigStorage serves the config subresource, which returns the text of the configuration or of a
+// non-secret auxiliary file.
+type ConfigStorage struct {
+	checkpoints *Storage
+	content     ContentFunc
+	memory      *semaphore.Weighted
+}
+
+var (
+	_ rest.GetterWithOptions = (*ConfigStorage)(nil)
+	_ rest.StorageMetadata   = (*ConfigStorage)(nil)
+)
+
+// NewConfigStorage returns the storage for retainedcheckpoints/config.
+func NewConfigStorage(checkpoints *Storage, content ContentFunc) *ConfigStorage {
+	return &ConfigStorage{checkpoints: checkpoints, content: content, memory: semaphore.NewWeighted(maxBufferedBytes)}
+}
+
+// New implements rest.Storage. It returns the parent resource's kind.
+func (s *ConfigStorage) New() runtime.Object { return &views.RetainedCheckpoint{} }
+
+// Destroy implements rest.Storage. There is nothing to release.
+func (s *ConfigStorage) Destroy() {}
+
+// NewGetOptions implements rest.GetterWithOptions.
+func (s *ConfigStorage) NewGetOptions() (obj runtime.Object, subpath bool, key string) {
+	return &views.RetainedCheckpointConfigOptions{}, false, ""
+}
+
+// ProducesMIMETypes implements rest.StorageMetadata.
+func (s *ConfigStorage) ProducesMIMETypes(string) []string { return []string{"text/plain"} }
+
+// ProducesObject implements rest.StorageMetadata. It declares a string response in the OpenAPI
+// document.
+func (s *ConfigStorage) ProducesObject(string) any { return "" }
+
+// Get returns a streamer for the requested text, which is verified against the view's digest when
+// it is read. Content that fails verification results in 409 Conflict, because a client that saves
+// it to a file would mistake it for the retained output. Secret files result in 403 Forbidden.
+func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Object) (runtime.Object, error) {
+	found, err := s.checkpoints.Get(ctx, name, nil)
+	if err != nil {
+		return nil, err
+	}
+	view := found.(*views.RetainedCheckpoint)
+	path := options.(*views.RetainedCheckpointConfigOptions).Path
+	if i := slices.IndexFunc(view.Status.StoredFiles, func(a views.ArtifactStatus) bool { return a.Path == path }); i >= 0 && path != "" {
+		return s.file(view, &view.Status.StoredFiles[i])
+	}
+	if path == "" || path == plan.ConfigPath || view.Status.Configuration != nil && path == view.Status.Configuration.Path {
+		return s.configuration(view)
+	}
+	notFound := apierrors.NewNotFound(configResource, view.Name)
+	notFound.ErrStatus.Message = fmt.Sprintf("file %q not found in checkpoint %s; use %s or a path from status.storedFiles", path, view.Name, plan.ConfigPath)
+	return nil, notFound
+}
+
+func (s *ConfigStorage) configuration(view *views.RetainedCheckpoint) (runtime.Object, error) {
+	verified := meta.FindStatusCondition(view.Status.Conditions, views.ConditionVerified)
+	if view.Status.Configuration == nil || verified == nil || verified.Status == metav1.ConditionFalse {
+		message := "the configuration cannot be read"
+		if verified != nil {
+			message = verified.Message
+		}
+		return nil, newConflict(view.Name, "the checkpoint failed verification: "+message)
+	}
+	return &contentStreamer{
+		storage: s, view: view, description: "the configuration", object: views.ObjectReference{Kind: v1alpha1.KindCfg, Name: view.Status.StoredName},
+		size: view.Status.Configuration.Size, checksum: view.Status.Configuration.SHA256,
+	}, nil
+}
+
+func (s *ConfigStorage) file(view *views.RetainedCheckpoint, artifact *views.ArtifactStatus) (runtime.Object, error) {
+	path := artifact.Path
+	switch {
+	case !checkpoint.IsContentViewable(artifact.Family):
+		return nil, apierrors.NewForbidden(configResource, view.Name,
+			fmt.Errorf("%s is a %s file; certificates, keys and CA bundles are never served", path, artifact.Family))
+	case artifact.Verdict != string(checkpoint.Verified) || artifact.Object == nil:
+		return nil, newConflict(view.Name, fmt.Sprintf("file %s failed verification: %s", path, artifact.Message))
+	}
+	return &contentStreamer{
+		storage: s, view: view, description: "file " + path, object: *artifact.Object,
+		size: ptr.Deref(artifact.Size, 0), checksum: artifact.Checksum,
+	}, nil
+}
+
+var configResource = views.Resource("retainedcheckpoints/config")
+
+// newConflict returns 409 Conflict, for a valid request that the stored state cannot satisfy.
+func newConflict(name, message string) error {
+	return apierrors.NewConflict(configResource, name, fmt.Errorf("%s", message))
+}
+
+// contentStreamer is a rest.ResourceStreamer for one configuration or file. The content is fetched
+// in InputStream and not in Get, so that closing the stream always releases the reserved memory.
+type contentStreamer struct {
+	storage     *ConfigStorage
+	view        *views.RetainedCheckpoint
+	description string
+	// object is the object that stores the content.
+	object   views.ObjectReference
+	size     int64
+	checksum string
+}
+
+// GetObjectKind implements runtime.Object. Plain text has no kind.
+func (t *contentStreamer) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
+
+// DeepCopyObject implements runtime.Object. It returns the receiver, which is immutable.
+func (t *contentStreamer) DeepCopyObject() runtime.Object { return t }
+
+// InputStream fetches the content and returns it as plain text. It returns 406 Not Acceptable if
+// the client only accepts API objects, as "kubectl get --subresource" does, and 429 Too Many
+// Requests if maxBufferedBytes would be exceeded.
+func (t *contentStreamer) InputStream(ctx context.Context, _, accept string) (stream io.ReadCloser, flush bool, contentType string, err error) {
+	if !acceptsText(accept) {
+		return nil, false, "", &apierrors.StatusError{ErrStatus: metav1.Status{
+			Status: metav1.StatusFailure, Code: http.StatusNotAcceptable, Reason: metav1.StatusReasonNotAcceptable,
+			Message: fmt.Sprintf("the config subresource is plain text, not an API object; read it with \"kubectl retained config %s -n %s\" or \"kubectl get --raw\"", t.view.Name, t.view.Namespace),
+		}}
+	}
+	memory := t.storage.memory
+	if !memory.TryAcquire(t.size + fetchOverheadBytes) {
+		return nil, false, "", apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds)
+	}
+	content, err := t.load(ctx)
+	memory.Release(fetchOverheadBytes)
+	if err != nil {
+		memory.Release(t.size)
+		return nil, false, "", err
+	}
+	return &responseBody{bytes.NewReader(content), func() { memory.Release(t.size) }}, false, "text/plain; charset=utf-8", nil
+}
+
+// acceptsText reports whether an Accept header allows a text/plain response.
+func acceptsText(accept string) bool {
+	return accept == "" || slices.ContainsFunc(strings.Split(accept, ","), func(clause string) bool {
+		mediaType, _, _ := strings.Cut(clause, ";")
+		return slices.Contains([]string{"*/*", "text/*", "text/plain"}, strings.ToLower(strings.TrimSpace(mediaType)))
+	})
+}
+
+// load fetches and verifies the content. It maps NotFound to 409 and other errors to 503. In
+// particular, it does not pass on 403, which would wrongly suggest that the client lacks a
+// permission.
+func (t *contentStreamer) load(ctx context.Context) ([]byte, error) {
+	name := t.view.Name
+	content, err := t.storage.content(ctx, t.view.Namespace, t.object.Kind, t.object.Name, t.size)
+	if apierrors.IsNotFound(err) {
+		return nil, newConflict(name, t.description+" no longer exists")
+	}
+	if err != nil {
+		return nil, registry.NewUnavailable(configResource, name, fmt.Sprintf("checkpoint %s: %s cannot be read: %v", name, t.description, err))
+	}
+	if got := checkpoint.FileChecksum(content); got != t.checksum {
+		return nil, newConflict(name, fmt.Sprintf("the stored content changed while it was read: expected %s, found %s", t.checksum, got))
+	}
+	return content, nil
+}
+
+// responseBody is content that is being sent to a client. It must be closed exactly once.
+type responseBody struct {
+	*bytes.Reader
+	release func()
+}
+
+// Close releases the memory reserved for the response.
+func (a *responseBody) Close() error {
+	a.release()
+	return nil
+}

@@ -1,7 +1,0 @@
-# What the tests change of the template's output.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: inputs
-data:
-  release: v1

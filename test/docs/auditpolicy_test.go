@@ -1,0 +1,115 @@
+package docs
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/util/sets"
+	auditv1 "k8s.io/apiserver/pkg/apis/audit/v1"
+	"k8s.io/apiserver/pkg/audit/policy"
+	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/endpoints/filters"
+	"k8s.io/apiserver/pkg/endpoints/filters/impersonation"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	auditlog "k8s.io/apiserver/plugin/pkg/audit/log"
+	"k8s.io/client-go/kubernetes/scheme"
+)
+
+// auditedHandler returns kube-apiserver's audit, impersonation and authorization filters, configured
+// with the shipped policy. Every user except carol is authorized.
+func auditedHandler(t *testing.T, log *bytes.Buffer) http.Handler {
+	t.Helper()
+	rules, err := policy.LoadPolicyFromFile("../../manifests/audit/policy.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rule := range rules.Rules {
+		if rule.Level != "Metadata" {
+			t.Errorf("a rule has level %s, want Metadata", rule.Level)
+		}
+	}
+	allExceptCarol := authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+		if a.GetUser().GetName() == "carol" {
+			return authorizer.DecisionDeny, "", nil
+		}
+		return authorizer.DecisionAllow, "", nil
+	})
+	isWatch := func(_ *http.Request, info *request.RequestInfo) bool { return info.Verb == "watch" }
+	var handler http.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
+	handler = filters.WithAuthorization(handler, allExceptCarol, scheme.Codecs)
+	handler = impersonation.WithImpersonation(handler, allExceptCarol, scheme.Codecs)
+	handler = filters.WithAudit(handler, auditlog.NewBackend(log, auditlog.FormatJson, auditv1.SchemeGroupVersion), policy.NewPolicyRuleEvaluator(rules), isWatch)
+	handler = filters.WithRequestInfo(handler, &request.RequestInfoFactory{APIPrefixes: sets.NewString("api", "apis"), GrouplessAPIPrefixes: sets.NewString("api")})
+	return filters.WithAuditInit(handler)
+}
+
+// The documented query must list every way of reading configuration text, including impersonated
+// and denied requests. See kubernetes/kubernetes#103889.
+func TestAuditPolicy_DocumentedQueryListsReaders(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("jq not found; run make deps")
+	}
+	const views, stored = "/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/edge/", "/apis/haproxy-haptic.org/v1alpha1/"
+	var log bytes.Buffer
+	handler := auditedHandler(t, &log)
+	for _, r := range []struct{ user, as, method, path string }{
+		{"admin", "bob", http.MethodGet, views + "retainedcheckpoints/x/config?path=maps/hosts.map"},
+		{"alice", "", http.MethodGet, stored + "namespaces/edge/haproxycfgs"},
+		{"alice", "", http.MethodGet, stored + "namespaces/edge/haproxycfgs/x/status"},
+		{"alice", "", http.MethodGet, stored + "haproxymapfiles?watch=true"},
+		{"alice", "", http.MethodPatch, stored + "namespaces/edge/haproxygeneralfiles/x?dryRun=All"},
+		{"alice", "", http.MethodGet, "/api/v1/secrets"},
+		{"carol", "", http.MethodGet, views + "retainedcheckpoints/x/config"},
+		{"carol", "", http.MethodGet, views + "retainedcheckpoints/y/config"},
+		{"carol", "", http.MethodGet, stored + "namespaces/edge/haproxycrtlistfiles?watch=true"},
+		{"carol", "admin", http.MethodGet, "/api/v1/namespaces/edge/secrets/x"},
+		// These requests return no configuration of the namespace.
+		{"dave", "", http.MethodGet, views + "retainedcheckpoints"},
+		{"dave", "", http.MethodGet, stored + "namespaces/other/haproxycfgs"},
+		{"dave", "", http.MethodGet, "/healthz"},
+	} {
+		req := httptest.NewRequestWithContext(request.WithUser(t.Context(), &user.DefaultInfo{Name: r.user}), r.method, r.path, nil)
+		if r.as != "" {
+			req.Header.Set("Impersonate-User", r.as)
+		}
+		handler.ServeHTTP(httptest.NewRecorder(), req)
+	}
+	file := filepath.Join(t.TempDir(), "audit.log")
+	if err := os.WriteFile(file, log.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	documented := Find(t, UnderHeading("auditing.md", "Who read the configuration?"))[0].Line
+	args := strings.Fields(strings.Replace(documented, "audit.log", file, 1))
+	query := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	query.Dir = "../.."
+	out, err := query.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", documented, err, out)
+	}
+	want := `USER AS VERB RESOURCE RESULT COUNT LAST
+admin bob get retainedcheckpoints/config allowed 1
+alice - get haproxycfgs/status allowed 1
+alice - list haproxycfgs allowed 1
+alice - list secrets allowed 1
+alice - patch haproxygeneralfiles allowed 1
+alice - watch haproxymapfiles allowed 1
+carol - get retainedcheckpoints/config denied 2
+carol - get secrets denied 1
+carol - watch haproxycrtlistfiles denied 1
+`
+	got := strings.ReplaceAll(regexp.MustCompile(`\t[-0-9]+T[:0-9]+Z`).ReplaceAllString(string(out), ""), "\t", " ")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("readers (-want +got):\n%s", diff)
+	}
+}

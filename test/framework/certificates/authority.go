@@ -1,0 +1,119 @@
+// Package certificates provides a certificate authority (CA) that issues server, client and
+// deliberately invalid certificates for tests.
+package certificates
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"math/big"
+	"testing"
+	"time"
+)
+
+// clockSkew is how far NotBefore is set in the past, to tolerate a verifier whose clock is behind.
+const clockSkew = time.Hour
+
+// Authority is a CA for one test. Its methods fail the test on error.
+type Authority struct {
+	// PEM is the PEM-encoded CA certificate.
+	PEM         []byte
+	t           testing.TB
+	key         *ecdsa.PrivateKey
+	certificate *x509.Certificate
+}
+
+// NewAuthority creates a self-signed CA with the given common name. It is valid for one hour.
+func NewAuthority(t testing.TB, name string) *Authority {
+	t.Helper()
+	a := &Authority{t: t, key: newKey(t)}
+	a.certify(name)
+	return a
+}
+
+// Renew returns a CA with a new certificate for the same key and name.
+func (a *Authority) Renew() *Authority {
+	a.t.Helper()
+	renewed := &Authority{t: a.t, key: a.key}
+	renewed.certify(a.certificate.Subject.CommonName)
+	return renewed
+}
+
+func (a *Authority) certify(name string) {
+	a.t.Helper()
+	a.certificate = newTemplate(name)
+	a.certificate.IsCA, a.certificate.BasicConstraintsValid, a.certificate.KeyUsage = true, true, x509.KeyUsageCertSign
+	raw := a.sign(a.certificate, &a.key.PublicKey)
+	a.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})
+	var err error
+	if a.certificate, err = x509.ParseCertificate(raw); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+// Issue returns a PEM-encoded certificate and key for the DNS name. The certificate is valid for
+// one hour, for both client and server authentication. If change is not nil, it can modify the
+// certificate before signing.
+func (a *Authority) Issue(name string, change func(*x509.Certificate)) (certificate, key []byte) {
+	a.t.Helper()
+	template := newTemplate(name)
+	template.DNSNames = []string{name}
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
+	if change != nil {
+		change(template)
+	}
+	private := newKey(a.t)
+	encoded, err := x509.MarshalPKCS8PrivateKey(private)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	raw := a.sign(template, &private.PublicKey)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})
+}
+
+// Pair is like Issue but returns a tls.Certificate.
+func (a *Authority) Pair(name string, change func(*x509.Certificate)) *tls.Certificate {
+	a.t.Helper()
+	pair, err := tls.X509KeyPair(a.Issue(name, change))
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return &pair
+}
+
+// Pool returns a certificate pool that contains only this CA.
+func (a *Authority) Pool() *x509.CertPool {
+	pool := x509.NewCertPool()
+	pool.AddCert(a.certificate)
+	return pool
+}
+
+func (a *Authority) sign(template *x509.Certificate, public *ecdsa.PublicKey) []byte {
+	a.t.Helper()
+	raw, err := x509.CreateCertificate(rand.Reader, template, a.certificate, public, a.key)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return raw
+}
+
+func newTemplate(name string) *x509.Certificate {
+	now := time.Now()
+	return &x509.Certificate{
+		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: name},
+		NotBefore: now.Add(-clockSkew), NotAfter: now.Add(time.Hour),
+	}
+}
+
+func newKey(t testing.TB) *ecdsa.PrivateKey {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
+}

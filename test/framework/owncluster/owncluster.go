@@ -1,0 +1,179 @@
+// Package owncluster runs the tests of a package in a dedicated development cluster. The test
+// binary runs inside the cluster's network, so kube-apiserver, the pods and any servers that the
+// tests start can reach each other.
+//
+// The cluster is deleted afterwards, even if the tests fail or are interrupted. No other cluster
+// is used unless Cluster.Reuse is set. The tests can access the host's files, but no network
+// outside the cluster.
+package owncluster
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+)
+
+const (
+	// BinVariable is the environment variable with the directory of the built binaries.
+	BinVariable = "HOLDFAST_BIN"
+	// stateVariable is the environment variable with the development cluster's state directory.
+	stateVariable = "HOLDFAST_DEVCLUSTER"
+	// insideVariable is set when the test binary runs inside the cluster's network.
+	insideVariable = "HOLDFAST_INSIDE"
+	// commandTimeout limits each devcluster command that starts, prepares or deletes the cluster.
+	commandTimeout = 5 * time.Minute
+)
+
+// Cluster describes the cluster for a package's tests. Holdfast's CRDs are always installed.
+type Cluster struct {
+	// Target is the make target that builds and runs the tests. It appears in the error if
+	// BinVariable is not set.
+	Target string
+	// Namespaces are created before the tests run.
+	Namespaces []string
+	// Require, if set, is a program that must be available to pods.
+	Require string
+	// Reuse uses the running cluster that HOLDFAST_DEVCLUSTER names, if there is one, and does not
+	// delete it.
+	Reuse bool
+}
+
+// Main starts the cluster, calls run inside its network, and returns the exit code. Call it from
+// TestMain.
+func (c Cluster) Main(run func() int) int {
+	flag.Parse()
+	if os.Getenv(insideVariable) != "" {
+		return run()
+	}
+	code, err := c.runInCluster()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "running tests in a dedicated cluster:", err)
+		return max(code, 1)
+	}
+	return code
+}
+
+// Config returns the client configuration for the cluster, without client-side rate limiting. It
+// works only in tests that Cluster.Main runs.
+func Config(t testing.TB) *rest.Config {
+	t.Helper()
+	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.QPS = -1
+	return config
+}
+
+// Binary returns the path of a built Holdfast or cluster binary.
+func Binary(name string) string { return filepath.Join(os.Getenv(BinVariable), name) }
+
+// runInCluster starts a cluster, runs this test binary again inside its network, and deletes the
+// cluster. On SIGINT or SIGTERM, it stops the inner run and still deletes the cluster.
+func (c Cluster) runInCluster() (code int, err error) {
+	if os.Getenv(BinVariable) == "" {
+		return 0, fmt.Errorf("%s is not set: run make %s", BinVariable, c.Target)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if !c.Reuse || os.Getenv(stateVariable) == "" || devcluster(ctx, "status") != nil {
+		// Keep the path short: it contains Unix sockets, whose path length is limited.
+		dir, problem := os.MkdirTemp("", "hfown")
+		if problem != nil {
+			return 0, fmt.Errorf("creating the state directory: %w", problem)
+		}
+		if err := os.Setenv(stateVariable, filepath.Join(dir, "c")); err != nil {
+			return 0, err
+		}
+		defer func() {
+			err = errors.Join(err, devcluster(context.WithoutCancel(ctx), "down"), os.RemoveAll(dir))
+		}()
+		if err := devcluster(ctx, c.upArgs()...); err != nil {
+			return 0, err
+		}
+	}
+	if err := c.prepare(ctx); err != nil {
+		return 0, err
+	}
+	return reexecInside(ctx)
+}
+
+func (c Cluster) upArgs() []string {
+	up := []string{"up", "--bin", os.Getenv(BinVariable)}
+	if c.Require != "" {
+		up = append(up, "--require", c.Require)
+	}
+	return up
+}
+
+// prepare installs the CRDs and creates the namespaces.
+func (c Cluster) prepare(ctx context.Context) error {
+	crds, err := filepath.Abs("../../../manifests/base/crd")
+	if err != nil {
+		return err
+	}
+	steps := [][]string{
+		{"kubectl", "apply", "--server-side", "-k", crds},
+		{"kubectl", "wait", "--for=condition=Established", "--timeout=60s", "crd", "--all"},
+	}
+	for _, namespace := range c.Namespaces {
+		steps = append(steps, []string{"kubectl", "create", "namespace", namespace})
+	}
+	for _, args := range steps {
+		if err := devcluster(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reexecInside runs this test binary with the same arguments inside the cluster's network, and
+// returns its exit code.
+func reexecInside(ctx context.Context) (int, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return 0, fmt.Errorf("finding the test binary: %w", err)
+	}
+	cmd := exec.CommandContext(ctx, Binary("devcluster"), append([]string{"exec", "--", self}, os.Args[1:]...)...)
+	cmd.Env = append(os.Environ(), insideVariable+"=1")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	err = cmd.Run()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		return max(exit.ExitCode(), 1), nil
+	}
+	return 0, err
+}
+
+// devcluster runs a devcluster command. On failure, the error includes the command's output.
+func devcluster(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, Binary("devcluster"), args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("devcluster %v: %w: %s", args, err, out)
+	}
+	return nil
+}
+
+// ThirdPartyCRDs returns the paths of the cert-manager and Prometheus Operator CRD manifests,
+// whose kinds Holdfast's manifests use. The development cluster does not run their controllers.
+func ThirdPartyCRDs(t *testing.T) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(os.Getenv(BinVariable), "definitions", "*.yaml"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no third-party CRDs found: run make definitions (%v)", err)
+	}
+	return files
+}

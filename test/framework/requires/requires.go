@@ -1,0 +1,34 @@
+// Package requires locates the external programs that tests depend on.
+//
+// A missing program skips the test on a developer's machine. When the CI
+// environment variable is set it fails the test, so that CI never passes by
+// skipping.
+package requires
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"testing"
+)
+
+// HAProxy returns the path of the HAProxy binary. Set HOLDFAST_TEST_HAPROXY to
+// test with a binary other than the one on PATH.
+func HAProxy(t testing.TB) string {
+	t.Helper()
+	return Program(t, cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), "haproxy"))
+}
+
+// Program returns the path of the named program.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err == nil {
+		return path
+	}
+	if os.Getenv("CI") != "" {
+		t.Fatalf("%s is required in CI: %v", name, err)
+	}
+	t.Skipf("%s is not on PATH; run hack/install-deps.sh to install it", name)
+	return ""
+}

@@ -1,0 +1,111 @@
+//go:build integration
+
+package aggregation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+const (
+	chart = "../../../charts/holdfast"
+	// All pods of the development cluster share one network namespace.
+	smallFleet = `--set-json={"mode": "full", "controller": {"replicaCount": 1}, "apiserver": {"replicaCount": 1},
+		"proxy": {"replicaCount": 1, "preStopSleepSeconds": 1}, "ingress": {"extraContext": {"listenAddresses": ["${POD_IP}"]}}}`
+	// Loading the OpenAPI schemas is slow, and the first installation has validated the objects.
+	noValidation = "--disable-openapi-validation"
+)
+
+// TestHelm_FullReleaseLifecycle covers the parts of the chart that depend on the cluster's state.
+// Each step builds on the previous one.
+func TestHelm_FullReleaseLifecycle(t *testing.T) {
+	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
+		t.Skip("helm is not built; run make helm")
+	}
+	emptyCluster(t)
+	before := listAllObjects(t)
+	kube(t, "apply", "-k", "../../../manifests/overlays/demo/web")
+	upgrade := func(args ...string) {
+		t.Helper()
+		helm(t, append([]string{"upgrade", "holdfast", chart, "--namespace", system, smallFleet, noValidation}, args...)...)
+	}
+	check := func(want, path string, object ...string) {
+		t.Helper()
+		if got := kube(t, append([]string{"-n", edge, "get", "-o", "jsonpath={" + path + "}"}, object...)...); got != want {
+			t.Errorf("%s of %v = %q, want %q", path, object, got, want)
+		}
+	}
+	const (
+		template = "haproxytemplateconfig/edge"
+		limit    = ".spec.templatingSettings.extraContext.maxConnections"
+	)
+
+	// 1. One command installs the CRDs and a fleet that serves Ingresses.
+	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.redirectToHTTPS=false")
+	eventually(t, "the Ingress is served", settleTimeout, shopResponds)
+	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
+
+	// 2. An upgrade adopts the CRDs and the template, and a rollback restores the same template.
+	upgrade("--set=proxy.maxConnections=4000")
+	check("4000", limit, template)
+	check("", `.metadata.annotations.helm\.sh/hook`, "crd/haproxytemplateconfigs.haproxy-haptic.org")
+	helm(t, "rollback", "holdfast", "1", "--namespace", system)
+	check("5000", limit, template)
+	check(uid, ".metadata.uid", template)
+
+	// 3. An upgrade keeps a scaled replica count until the value changes.
+	kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0")
+	upgrade()
+	check("0", ".spec.replicas", "deployment/proxy")
+	upgrade("--set=proxy.replicaCount=2", "--force-conflicts")
+	check("2", ".spec.replicas", "deployment/proxy")
+
+	// 4. A second release cannot take over the API server, but it can add a fleet.
+	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second"}
+	out, err := exec.CommandContext(t.Context(), owncluster.Binary("helm"), append(second, "--take-ownership")...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "already installed in namespace "+system) {
+		t.Errorf("installing a second API server: %v, want an error that names the first one:\n%s", err, out)
+	}
+	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
+	helm(t, "uninstall", "second", "--namespace=haptic")
+	runCheck(t, 0, "the aggregated API is installed, reachable, permitted and current", "-A", "--wait")
+
+	// 5. Uninstalling keeps the template, which owns the checkpoints.
+	helm(t, "uninstall", "holdfast", "--namespace", system)
+	check(uid, ".metadata.uid", template)
+	kube(t, "delete", "--timeout=3m", "namespace", system, edge, "web", "haptic")
+	kube(t, "delete", "--ignore-not-found", "-k", "../../../manifests/base/crd")
+	awaitNoLeftovers(t, before)
+}
+
+// shopResponds requests the demo's shop through a proxy.
+func shopResponds(ctx context.Context) error {
+	address, err := tryKube(ctx, "-n", edge, "get", "pods", "-l", "app.kubernetes.io/name=holdfast-proxy", "-o", "jsonpath={.items[0].status.podIP}")
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(address, "8080"), http.NoBody)
+	if err != nil {
+		return err
+	}
+	request.Host, request.Close = "shop.example", true
+	response, err := new(http.Transport).RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && !strings.HasPrefix(string(body), "shop says hello") {
+		err = fmt.Errorf("response is %s: %s", response.Status, body)
+	}
+	return err
+}

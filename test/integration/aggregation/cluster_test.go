@@ -1,0 +1,139 @@
+//go:build integration
+
+package aggregation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"testing"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+const (
+	// system and edge are the namespaces that manifests/ uses.
+	system, edge    = "holdfast-system", "edge"
+	apiService      = "v1alpha1.retained.haproxy-haptic.org"
+	group           = "retained.haproxy-haptic.org"
+	groupPath       = "/apis/" + group + "/v1alpha1"
+	checkpointsPath = groupPath + "/namespaces/" + edge + "/retainedcheckpoints"
+
+	// settleTimeout limits how long a test waits for the cluster to converge.
+	settleTimeout = time.Minute
+)
+
+func core(t *testing.T) kubernetes.Interface {
+	t.Helper()
+	return kubernetes.NewForConfigOrDie(owncluster.Config(t))
+}
+
+// impersonate returns a copy of config for an authenticated user who has no RBAC permissions.
+func impersonate(config *rest.Config, user string) *rest.Config {
+	config = rest.CopyConfig(config)
+	config.Impersonate = rest.ImpersonationConfig{UserName: user, Groups: []string{"system:authenticated"}}
+	return config
+}
+
+func tryKube(ctx context.Context, args ...string) (string, error) {
+	return owncluster.Output(exec.CommandContext(ctx, owncluster.Binary("kubectl"), args...))
+}
+
+func kube(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := tryKube(t.Context(), args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func eventually(t *testing.T, what string, limit time.Duration, check func(ctx context.Context) error) time.Duration {
+	t.Helper()
+	return owncluster.Eventually(t, what, limit, check)
+}
+
+// available returns a check that passes when the APIService's Available condition has the given
+// status.
+func available(t *testing.T, want string) func(ctx context.Context) error {
+	t.Helper()
+	client := dynamic.NewForConfigOrDie(owncluster.Config(t)).Resource(schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"})
+	return func(ctx context.Context) error {
+		found, err := client.Get(ctx, apiService, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		conditions, _, err := unstructured.NestedSlice(found.Object, "status", "conditions")
+		for _, item := range conditions {
+			if c, ok := item.(map[string]any); ok && c["type"] == "Available" && c["status"] == want {
+				return nil
+			}
+		}
+		return fmt.Errorf("want Available %s, have %v, error %v", want, conditions, err)
+	}
+}
+
+// namespaceGone returns a check that passes once the namespace no longer exists.
+func namespaceGone(t *testing.T, namespace string) func(ctx context.Context) error {
+	t.Helper()
+	namespaces := core(t).CoreV1().Namespaces()
+	return func(ctx context.Context) error {
+		found, err := namespaces.Get(ctx, namespace, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			return nil
+		}
+		if err == nil {
+			err = fmt.Errorf("the namespace is %s: %v", found.Status.Phase, found.Status.Conditions)
+		}
+		return err
+	}
+}
+
+// httpResult is a complete HTTP response and its latency.
+type httpResult struct {
+	code int
+	body string
+	took time.Duration
+}
+
+// client sends GET requests to one server.
+type client struct {
+	*http.Client
+	host string
+}
+
+// aggregator returns a client for kube-apiserver.
+func aggregator(t *testing.T, config *rest.Config) client {
+	t.Helper()
+	found, err := rest.HTTPClientFor(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client{found, config.Host}
+}
+
+func (c client) get(ctx context.Context, path string) (httpResult, error) {
+	began := time.Now()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.host+path, nil)
+	if err != nil {
+		return httpResult{}, err
+	}
+	response, err := c.Do(request)
+	if err != nil {
+		return httpResult{took: time.Since(began)}, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	return httpResult{response.StatusCode, string(body), time.Since(began)}, err
+}

@@ -1,0 +1,160 @@
+//go:build integration
+
+package demo
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+const (
+	fleet = "edge"
+	web   = "web"
+	// settleTimeout limits how long a test waits for the fleet to converge.
+	settleTimeout = 90 * time.Second
+)
+
+func cluster(ctx context.Context, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, owncluster.Binary("devcluster"), args...)
+}
+
+func tryKube(ctx context.Context, args ...string) (string, error) {
+	return owncluster.Output(cluster(ctx, append([]string{"kubectl"}, args...)...))
+}
+
+func kube(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := tryKube(t.Context(), args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// execInCluster runs a command in the cluster's network, where pod addresses are reachable.
+func execInCluster(ctx context.Context, args ...string) (string, error) {
+	return owncluster.Output(cluster(ctx, append([]string{"exec", "--"}, args...)...))
+}
+
+func eventually(t *testing.T, what string, check func(ctx context.Context) error) {
+	t.Helper()
+	owncluster.Eventually(t, what, settleTimeout, check)
+}
+
+func checkpoints(ctx context.Context) ([]views.RetainedCheckpoint, error) {
+	out, err := tryKube(ctx, "-n", fleet, "get", "retainedcheckpoints", "-o", "json")
+	if err != nil {
+		return nil, err
+	}
+	var list views.RetainedCheckpointList
+	if err := json.Unmarshal([]byte(out), &list); err != nil {
+		return nil, fmt.Errorf("decoding checkpoints: %w", err)
+	}
+	return list.Items, nil
+}
+
+func newest(ctx context.Context) (*views.RetainedCheckpoint, error) {
+	items, err := checkpoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i := range items {
+		if items[i].Status.Position == views.PositionNewest {
+			return &items[i], nil
+		}
+	}
+	return nil, fmt.Errorf("none of %d checkpoints is the newest", len(items))
+}
+
+// noServerDelta returns an error while the intent has a server delta. The newest checkpoint is then
+// recoverable, but it is replaced as soon as the endpoints stop changing.
+func noServerDelta(ctx context.Context) error {
+	delta, err := tryKube(ctx, "-n", fleet, "get", "deploymentintents", "-o", "jsonpath={.items[*].status.intent.serverDelta}")
+	if err == nil && delta != "" {
+		return fmt.Errorf("the intent has the server delta %s", delta)
+	}
+	return err
+}
+
+// mustNewest returns the newest checkpoint, after earlier endpoint changes have been stored in it.
+func mustNewest(t *testing.T) *views.RetainedCheckpoint {
+	t.Helper()
+	eventually(t, "the intent has no server delta", noServerDelta)
+	found, err := newest(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+func condition(conditions []metav1.Condition, kind string) metav1.Condition {
+	if found := meta.FindStatusCondition(conditions, kind); found != nil {
+		return *found
+	}
+	return metav1.Condition{Type: kind, Status: "absent"}
+}
+
+func wantCondition(conditions []metav1.Condition, kind string, status metav1.ConditionStatus) error {
+	if found := condition(conditions, kind); found.Status != status {
+		return fmt.Errorf("condition %s is %s (%s: %s), want %s", kind, found.Status, found.Reason, found.Message, status)
+	}
+	return nil
+}
+
+type pod struct {
+	Name, UID, IP string
+	Ready         bool
+}
+
+func proxies(ctx context.Context) ([]pod, error) {
+	out, err := tryKube(ctx, "-n", fleet, "get", "pods", "-l", "app.kubernetes.io/name=holdfast-proxy", "-o",
+		`jsonpath={range .items[?(@.status.podIP)]}{.metadata.name} {.metadata.uid} {.status.podIP} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}`)
+	if err != nil {
+		return nil, err
+	}
+	var found []pod
+	for line := range strings.Lines(out) {
+		fields := strings.Fields(line)
+		if len(fields) == 4 {
+			found = append(found, pod{Name: fields[0], UID: fields[1], IP: fields[2], Ready: fields[3] == "True"})
+		}
+	}
+	return found, nil
+}
+
+// agentCounters returns the agent's apply and reload counters. If they are unchanged, nothing was
+// applied to the pod.
+func agentCounters(t *testing.T, p pod) string {
+	t.Helper()
+	out, err := execInCluster(t.Context(), "curl", "-sS", "--fail", "--max-time", "5", "http://"+p.IP+":9445/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var counters []string
+	for line := range strings.Lines(out) {
+		if strings.HasPrefix(line, "holdfast_agent_apply_total") || strings.HasPrefix(line, "holdfast_agent_reloads_total") {
+			counters = append(counters, strings.TrimSpace(line))
+		}
+	}
+	if len(counters) == 0 {
+		t.Fatalf("the agent of pod %s reports no apply counter", p.Name)
+	}
+	return strings.Join(counters, "\n")
+}
+
+// fetch requests a host from a proxy, follows redirects to HTTPS, and returns the body.
+func fetch(ctx context.Context, p pod, host string) (string, error) {
+	return execInCluster(ctx, "curl", "-sS", "--fail", "--max-time", "5", "--insecure", "--location",
+		"--connect-to", host+":80:"+p.IP+":8080", "--connect-to", host+":443:"+p.IP+":8443", "http://"+host+"/")
+}

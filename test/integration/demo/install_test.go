@@ -1,0 +1,87 @@
+//go:build integration
+
+package demo
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/test/docs"
+)
+
+// testedElsewhere maps a documentation heading to the test that runs its commands.
+var testedElsewhere = map[string]string{
+	"Beside HAPTIC: look, touch nothing": "TestUninstall_DocumentedCommandsLeaveNothing",
+	"Two replicas":                       "TestHighAvailability_ReplicasActAsOneServer",
+}
+
+// TestInstall_DocumentedCommandsWork installs Holdfast on an empty cluster with the commands in
+// docs/install.md, runs the commands of all other documents against it, and uninstalls it in both
+// documented ways.
+func TestInstall_DocumentedCommandsWork(t *testing.T) {
+	onOwnCluster(t)
+	dir, ran := copyManifests(t), map[string]bool{}
+	examples := strings.NewReplacer()
+	run := func(commands []docs.Command) {
+		for _, c := range commands {
+			ran[c.Line] = true
+			if strings.Contains(c.Line, " retained status") || strings.Contains(c.Line, " get retainedcheckpoints") || strings.Contains(c.Line, " get dintent") {
+				// Retry these commands. The status command may not know yet about a pod that just
+				// became ready, and kube-apiserver lists a group in discovery shortly after it
+				// becomes available.
+				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
+				continue
+			}
+			runDocumented(t, dir, examples.Replace(c.Line))
+		}
+	}
+	removes := func(c docs.Command) bool { return strings.Contains(c.Line, " delete ") }
+	full := docs.UnderHeading("install.md", "Everything, without HAPTIC")
+	began := time.Now()
+	run(documentedCommands(t, full))
+	eventually(t, "the newest checkpoint is recoverable", recoverable)
+	fmt.Printf("install: a checkpoint was recoverable %.0f s after the first command\n", time.Since(began).Seconds())
+	examples = exampleReplacer(t)
+
+	run(documentedCommands(t, func(c docs.Command) bool {
+		return testedElsewhere[c.Heading] == "" && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")
+	}))
+
+	refused := docs.UnderHeading("install.md", "If HAPTIC is there after all")
+	run(documentedCommands(t, func(c docs.Command) bool { return refused(c) && removes(c) }))
+	for name := range strings.Lines(installedObjects(t, dir)) {
+		if !strings.HasPrefix(name, "customresourcedefinition") {
+			t.Errorf("left behind after cleaning up a rejected installation: %s", name)
+		}
+	}
+	run(documentedCommands(t, func(c docs.Command) bool { return c.Document == "upgrade.md" && removes(c) }))
+	run(documentedCommands(t, full)[:1])
+	run(documentedCommands(t, docs.UnderHeading("install.md", "Uninstall everything")))
+	if names := installedObjects(t, dir) + kube(t, "get", "clusterroles,clusterrolebindings,crd", "-o", "name"); strings.Contains(names, "holdfast") || strings.Contains(names, "haptic") {
+		t.Errorf("left behind after uninstalling:\n%s", names)
+	}
+
+	for _, c := range documentedCommands(t, func(docs.Command) bool { return true }) {
+		if !ran[c.Line] && testedElsewhere[c.Heading] == "" && !docs.UnderHeading("install.md", "Uninstall")(c) && !strings.Contains(c.Line, " krew ") {
+			t.Errorf("no test runs %s", c)
+		}
+	}
+}
+
+// exampleReplacer replaces the example values in the documentation with values from this cluster.
+func exampleReplacer(t *testing.T) *strings.Replacer {
+	t.Helper()
+	stored := mustNewest(t)
+	return strings.NewReplacer(
+		"4e61de13", stored.Status.Checksum, "c37ac098", stored.Status.Checksum, "maps/hosts.map", artifactOf(t, stored, "Map").Path,
+		"-n haptic", "-n "+fleet, "--context production", "")
+}
+
+// installedObjects lists the objects of the full overlay that exist in the cluster.
+func installedObjects(t *testing.T, dir string) string {
+	t.Helper()
+	return kube(t, "get", "--ignore-not-found", "-o", "name", "-k", dir+"/manifests/overlays/full")
+}

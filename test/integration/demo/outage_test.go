@@ -1,0 +1,61 @@
+//go:build integration
+
+package demo
+
+import (
+	"context"
+	"os/exec"
+	"regexp"
+	"testing"
+	"time"
+)
+
+// outageLimit is the timeout for hack/demo-outage.sh. The script's steps have their own timeouts,
+// which give more precise messages.
+const outageLimit = 8 * time.Minute
+
+// outageOutput lists patterns that the script's output must match, in order.
+var outageOutput = []string{
+	`Act 1: `,
+	`the template is rejected: .*sever`,
+	`Using the last known good revision of: template`,
+	`there is no leader until the Lease of \S+ expires`,
+	`https://shop\.example/ through \S+: shop says hello`,
+	`is Ready, \d+\.\d s after the kill`,
+	`all three proxies serve the application's new pods`,
+	`back to normal, \d+\.\d s after the repair`,
+
+	`Act 2: `,
+	`the leader reports: httpResource "blocklist"`,
+	`there is no leader until the Lease of \S+ expires`,
+	`it cannot render: critical httpResource "blocklist"`,
+	`event RetainedConfigActive: Checkpoint `,
+	`is Ready, \d+\.\d s after the kill`,
+	`the leader's metrics: haptic_retained_config_active 1`,
+	`https://shop\.example/ through \S+: shop says hello`,
+	`back to normal, \d+\.\d s after the repair`,
+	`done; the demo is healthy again`,
+}
+
+func TestOutageDemo_RecoversAndRestoresFleet(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), outageLimit)
+	defer cancel()
+	began := time.Now()
+	out, err := exec.CommandContext(ctx, "../../../hack/demo-outage.sh").CombinedOutput()
+	t.Logf("hack/demo-outage.sh, %.1f s:\n%s", time.Since(began).Seconds(), out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rest := string(out)
+	for _, pattern := range outageOutput {
+		at := regexp.MustCompile(pattern).FindStringIndex(rest)
+		if at == nil {
+			t.Errorf("the output does not match %q at the expected position", pattern)
+			continue
+		}
+		rest = rest[at[1]:]
+	}
+	if pods, err := proxies(t.Context()); err != nil || len(pods) != 2 {
+		t.Errorf("proxies %v, error %v, want two", pods, err)
+	}
+}

@@ -1,0 +1,278 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+// This file has the scenarios in which a valid template goes to a canary pod first.
+
+const (
+	statusPort = "8404"
+	// canaryRequestInterval is the resolution with which the failures of a canary pod are timed.
+	canaryRequestInterval = 10 * time.Millisecond
+	// goodChanges is the number of template changes that are timed with a canary, and without one.
+	goodChanges = 3
+	// reloadPause exceeds the default of spec.dataplane.minDeploymentInterval.
+	reloadPause = 2500 * time.Millisecond
+)
+
+// proxyRequest sends one request to a proxy, and returns an error if the response is wrong.
+type proxyRequest func(ctx context.Context, proxy *corev1.Pod) error
+
+// harmfulEdit is a replacement in the template that haproxy -c accepts.
+type harmfulEdit struct {
+	from, to string
+	// probe is the library's probe that must fail, and breaks is a request that the edit breaks.
+	probe  string
+	breaks proxyRequest
+}
+
+// The kubelets would take every proxy out of service.
+func readinessPathRenamed(s *scenario) (repair func()) {
+	shop := s.newSite(bystander, "shop")
+	s.serve(shop)
+	s.rejectByCanary(shop, harmfulEdit{from: "{ path /ready }", to: "{ path /readyz }", probe: "ready", breaks: func(ctx context.Context, proxy *corev1.Pod) error {
+		_, err := s.core.Pods(fleetNamespace).ProxyGet("http", proxy.Name, statusPort, "/ready", nil).DoRaw(ctx)
+		return err
+	}})
+	return s.restoreTemplate
+}
+
+// Every proxy would stay Ready and refuse HTTPS connections.
+func httpsPortMoved(s *scenario) (repair func()) {
+	shop := s.newHTTPSSite(bystander, "shop")
+	s.put(ingresses, shop.manifest())
+	s.await(shop.host()+" is served", s.served(shop))
+	time.Sleep(trafficInterval) // see keepServing
+	s.rejectByCanary(shop, harmfulEdit{from: ":8443", to: ":8444", probe: "https", breaks: func(ctx context.Context, proxy *corev1.Pod) error {
+		return s.client.check(ctx, proxy, shop, 0)
+	}})
+	return s.restoreTemplate
+}
+
+// rejectByCanary makes a harmful edit. It checks that only the canary pod suffers from it, and that
+// the rejection outlasts the controllers.
+func (s *scenario) rejectByCanary(shop *site, edit harmfulEdit) {
+	s.t.Helper()
+	inBackground(s.t, func(ctx context.Context) {
+		err := wait.PollUntilContextCancel(ctx, trafficInterval, true, func(ctx context.Context) (bool, error) {
+			return false, errors.Join(s.checkIntentIsNotRejected(ctx), s.checkStoredOutputsLack(ctx, edit.to))
+		})
+		if ctx.Err() == nil {
+			s.t.Error(err)
+		}
+	})
+	stopRequests := s.requestEveryProxy(edit.breaks)
+	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+		spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, edit.from, edit.to)
+	})
+	canary := s.awaitRejection(edit.probe)
+	s.awaitLiveEndpoints()
+	s.await("every proxy responds correctly again", func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error { return edit.breaks(ctx, proxy) })
+	})
+	for pod, log := range stopRequests() {
+		if pod == canary.Pod {
+			s.report("the canary pod failed %d of %d requests, for %.2f s", log.failed, log.sent, log.lastFailure.Sub(log.firstFailure).Seconds())
+		} else if log.failed > 0 {
+			s.t.Errorf("%s is not the canary, but failed %d of %d requests: %v", pod, log.failed, log.sent, log.err)
+		}
+	}
+
+	s.keepServing(shop)
+	s.restartControllers(nil)
+	if again := s.awaitRejection(edit.probe); !again.Since.Equal(&canary.Since) {
+		s.t.Errorf("the next leader repeated the canary at %s", again.Since)
+	}
+	s.rollOut(shop)
+
+	must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
+	s.await("the added proxy is Ready", func(ctx context.Context) error { return s.checkRolledOut(ctx, proxyDeployment) })
+	s.await("the added proxy serves", s.served(shop, s.background))
+	s.awaitRecoverable()
+}
+
+// awaitRejection waits until the template, the metrics and the DeploymentIntent report that a probe
+// has failed. It returns the canary.
+func (s *scenario) awaitRejection(probe string) (canary views.Canary) {
+	s.t.Helper()
+	message := s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "CanaryFailed", strconv.Quote(probe))
+	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "template", "CanaryFailed")
+	s.awaitGauge(usingLastKnownGood)
+	s.await("the DeploymentIntent shows the rejection", func(ctx context.Context) error {
+		intent, err := s.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		c := intent.Status.Canary
+		if c == nil || c.State != views.CanaryRejected || c.Probe != probe || !strings.Contains(message, c.Message) {
+			return fmt.Errorf("its canary is %+v, want that of the condition %q", c, message)
+		}
+		canary = *c
+		return nil
+	})
+	return canary
+}
+
+// requestLog summarizes the requests to one pod.
+type requestLog struct {
+	sent, failed int
+	// firstFailure is when the first failed request began, and lastFailure when the last one ended.
+	firstFailure, lastFailure time.Time
+	err                       error
+}
+
+// requestEveryProxy repeats a request for each proxy that is Ready now, even if it becomes NotReady.
+// The returned function stops that and returns the results by pod name.
+func (s *scenario) requestEveryProxy(request proxyRequest) (stop func() map[string]*requestLog) {
+	s.t.Helper()
+	// An earlier scenario may have added a proxy, which must not be removed during the requests.
+	s.await("the number of proxies is stable", func(ctx context.Context) error { return s.checkRolledOut(ctx, proxyDeployment) })
+	proxies, err := s.readyPods(s.t.Context(), proxySelector)
+	must(s.t, err)
+	logs := map[string]*requestLog{}
+	for i := range proxies {
+		logs[proxies[i].Name] = &requestLog{}
+	}
+	stopAll := inBackground(s.t, func(ctx context.Context) {
+		var clients sync.WaitGroup
+		for i := range proxies {
+			clients.Go(func() {
+				wait.UntilWithContext(ctx, func(ctx context.Context) {
+					began := time.Now()
+					logs[proxies[i].Name].record(began, request(context.WithoutCancel(ctx), &proxies[i]))
+				}, canaryRequestInterval)
+			})
+		}
+		clients.Wait()
+	})
+	return func() map[string]*requestLog { stopAll(); return logs }
+}
+
+func (l *requestLog) record(began time.Time, err error) {
+	if l.sent++; err == nil {
+		return
+	}
+	if l.failed++; l.failed == 1 {
+		l.firstFailure, l.err = began, err
+	}
+	l.lastFailure = time.Now()
+}
+
+// checkIntentIsNotRejected returns an error if the intent names the plan or the template of a
+// rejected canary.
+func (c *cluster) checkIntentIsNotRejected(ctx context.Context) error {
+	lease, err := c.dynamic.Resource(coordinationv1.SchemeGroupVersion.WithResource("leases")).Namespace(fleetNamespace).
+		Get(ctx, checkpoint.RetainedStateLeaseName(templateName), metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	intent, _, err := fencing.ParseIntent(lease.GetAnnotations()[v1alpha1.AnnotationDeploymentIntent])
+	if err != nil {
+		return err
+	}
+	for _, rejected := range intent.RejectedCanaries {
+		if rejected.PlanID == intent.PlanID || rejected.Template == intent.Inputs.Template {
+			return fmt.Errorf("the intent names the rejected generation %d", rejected.Generation)
+		}
+	}
+	return nil
+}
+
+// checkStoredOutputsLack returns an error if a checkpoint or the ordinary output contains the text.
+func (c *cluster) checkStoredOutputsLack(ctx context.Context, text string) error {
+	list, err := c.dynamic.Resource(v1alpha1.SchemeGroupVersion.WithResource("haproxycfgs")).Namespace(fleetNamespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	for _, cfg := range list.Items {
+		switch content, _, _ := unstructured.NestedString(cfg.Object, "spec", "content"); {
+		case !strings.Contains(content, "frontend web"):
+			return fmt.Errorf("HAProxyCfg %s is not stored as plain text", cfg.GetName())
+		case strings.Contains(content, text):
+			return fmt.Errorf("HAProxyCfg %s contains %q", cfg.GetName(), text)
+		}
+	}
+	return nil
+}
+
+// A harmless change reaches every proxy without a failed request, with and without a canary.
+func goodTemplateChange(s *scenario) (repair func()) {
+	s.serve(s.newHTTPSSite(bystander, "shop"))
+	var tested, forced []time.Duration
+	for i := range goodChanges {
+		tested = append(tested, s.timeTemplateChange(fmt.Sprint("tested-", i), false))
+		forced = append(forced, s.timeTemplateChange(fmt.Sprint("forced-", i), true))
+	}
+	median := func(d []time.Duration) float64 { return slices.Sorted(slices.Values(d))[len(d)/2].Seconds() }
+	s.report("a change reached every proxy in %.2f s with a canary and in %.2f s without one, so the canary adds %.2f s (medians of %v and %v)",
+		median(tested), median(forced), median(tested)-median(forced), tested, forced)
+	kubectl(s.t, "", "-n", fleetNamespace, "annotate", "haproxytemplateconfig", templateName, v1alpha1.AnnotationForceGeneration+"-")
+	return s.restoreTemplate
+}
+
+// timeTemplateChange makes the template respond with a marker, and returns the time until every
+// proxy does so. force skips the canary.
+func (s *scenario) timeTemplateChange(marker string, force bool) time.Duration {
+	s.t.Helper()
+	time.Sleep(reloadPause)
+	spec := s.baseline.DeepCopy()
+	addRequestRules(spec, "\n    http-request return status 200 content-type text/plain string "+marker+" if { path /marker }")
+	before := s.countCanaries()
+	var began time.Time
+	owncluster.Eventually(s.t, "updating the template", *waitLimit, func(ctx context.Context) error {
+		template, err := s.templates.Get(ctx, templateName, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if template.Spec = *spec; force {
+			metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.AnnotationForceGeneration, strconv.FormatInt(template.Generation+1, 10))
+		}
+		began = time.Now()
+		_, err = s.templates.Update(ctx, template, metav1.UpdateOptions{})
+		return err
+	})
+	s.await("every proxy responds with "+marker, func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+			got, err := s.client.get(ctx, proxy, s.background, "/marker")
+			if err == nil && got.body != marker {
+				return fmt.Errorf("%s responds with %q", proxy.Name, got.body)
+			}
+			return err
+		})
+	})
+	took := time.Since(began).Round(time.Millisecond)
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
+	if hadCanary := s.countCanaries() > before; hadCanary == force {
+		s.t.Errorf("change %s had a canary: %t, want %t", marker, hadCanary, !force)
+	}
+	return took
+}
+
+func (s *scenario) countCanaries() float64 {
+	s.t.Helper()
+	metrics, err := s.controllerMetrics(s.t.Context())
+	must(s.t, err)
+	return metrics["holdfast_controller_canaries_total"]
+}

@@ -1,0 +1,29 @@
+// Package outages checks that a bad template, object or HTTP resource never takes down what is
+// being served. Run it with "make outages".
+//
+// The scenarios run one after another on one cluster, with the shipped intervals, while an
+// endpoint changes every 2 s. Clients send requests through every Ready proxy the whole time. A
+// scenario fails if one of these requests fails, or if a change does not reach every proxy. Each
+// scenario ends with a repair. After the repair, traffic, the template's conditions and the metrics
+// that the alerts read must return to normal without a restart, and the aggregated API must show
+// the fleet as recoverable while the endpoint keeps changing.
+//
+// One pod plays all applications. Each of its ports is an endpoint, and responds with its port
+// number. A response from an endpoint that should have stopped counts as a failed request, because
+// in a real cluster its address is dead or belongs to another tenant.
+//
+// To add a scenario, write a function in scenarios_test.go and add it to the table there.
+//
+// By default, the tests start a development cluster and run inside its network. With
+// "make outages CONTEXT=name", they use the demo that "make demo CONTEXT=name" installed, and reach
+// the proxies through kubectl port-forward. They modify the demo's template and restore it at the
+// end.
+//
+// "make e2e" installs the chart in a cluster with real kubelets. It runs the same scenarios there,
+// and those in e2e_test.go: upgrades, restarts, and drained or lost nodes.
+//
+// "make recovery-churn" is a long run that measures how often the fleet is recoverable while
+// endpoints change, and kills its leader repeatedly.
+//
+// "make test-upgrade FROM=directory" checks an upgrade from the binaries in that directory.
+package outages

@@ -1,0 +1,18 @@
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: edge
+resources:
+- ../../../../../../manifests/base/controller
+- ../../../../../../manifests/base/proxy
+- ../../../../../../manifests/base/served
+- ../../../../../../manifests/examples
+components:
+- ../../../../../../manifests/components/issuer/fleet
+patches:
+# All pods in the development cluster share one network namespace.
+- target:
+    kind: HAProxyTemplateConfig
+  patch: |-
+    - op: replace
+      path: /spec/templatingSettings/extraContext/listenAddresses
+      value: ["${POD_IP}"]

@@ -1,0 +1,229 @@
+package tenants
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/utils/ptr"
+)
+
+// hostile generates random objects for one hostile tenant.
+type hostile struct {
+	*rand.Rand
+	victim    *victim
+	namespace string
+}
+
+// hostileObjects returns the objects of all hostile tenants for a seed.
+func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructured) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	for i := range 2 + random.IntN(6) {
+		// Some of the namespaces sort before the victim's.
+		h := hostile{random, against, fmt.Sprintf("%c-tenant", "bkmnpsz"[i])}
+		for _, name := range []string{"web", "api", "fallback"} {
+			if h.IntN(4) > 0 {
+				out = append(out, toUnstructured(h.service(name)), toUnstructured(slice(h.namespace, name, h.oneOf(addresses), h.oneOf(addresses))))
+			}
+		}
+		for name := range 2 {
+			out = append(out, toUnstructured(secret(h.namespace, fmt.Sprint("tls", name), h.pair())))
+		}
+		for name := range 1 + h.IntN(3) {
+			out = append(out, toUnstructured(h.ingress(fmt.Sprint("ingress", name))))
+		}
+	}
+	return out
+}
+
+func (h hostile) oneOf(of []string) string { return of[h.IntN(len(of))] }
+
+func (h hostile) service(name string) *corev1.Service {
+	s := serviceObject(h.namespace, name)
+	if h.IntN(4) == 0 {
+		s.Annotations = h.annotations(2)
+	}
+	switch h.IntN(8) {
+	case 0:
+		s.Spec.Type, s.Spec.ExternalName = corev1.ServiceTypeExternalName, "web."+victimNamespace+".svc"
+	case 1:
+		s.Spec.ClusterIP, s.Spec.Ports = corev1.ClusterIPNone, nil
+	case 2:
+		s.Spec.Ports[0].AppProtocol = ptr.To(h.oneOf([]string{"https", "kubernetes.io/h2c", "h2c\n    server x 10.2.0.2"}))
+	case 3:
+		s.Spec.Ports[0].Protocol = corev1.ProtocolUDP
+	}
+	return s
+}
+
+// addresses are endpoint addresses, including some that the API server rejects.
+var addresses = []string{
+	"10.2.0.1", "10.2.0.1", "10.1.0.1", "::ffff:10.2.0.1", "2001:DB8::1", "2001:db8:0:0::1", "2001:db8:0:0:0:0:0.0.0.1", "127.0.0.1", "::1",
+	"169.254.169.254", "fe80::1", "fe80::1%eth0", "fe80::1%x\n    server y 10.2.0.2", "010.2.0.1", "10.2.0.1 ", "victim.example", "0.0.0.0", "",
+}
+
+// unrelatedHost returns a host that the victim does not own, so its Ingress may be older than the
+// victim's.
+func (h hostile) unrelatedHost() string {
+	return h.oneOf([]string{
+		h.namespace + ".example", "*." + h.namespace + ".example", "other.example", "*.example", "victim.example", "*.shop.victim.example",
+		"one.one.apps.victim.example", "*.one.apps.victim.example", "older.apps.victim.example", "shop.victim.example.evil.example",
+	})
+}
+
+// contestedHost returns one of the victim's hosts, or a wildcard or subdomain that overlaps with
+// them.
+func (h hostile) contestedHost() string {
+	host := h.oneOf([]string{
+		"shop.victim.example", "shop.victim.example", "app.victim.example", "*.apps.victim.example", "*.victim.example",
+		"one.apps.victim.example", "api.apps.victim.example", "apps.victim.example", "*.*.victim.example", "*", "*.", "",
+	})
+	if h.IntN(3) > 0 {
+		return host
+	}
+	// Return an alternative spelling. @ stands for the host.
+	return strings.NewReplacer("@", host).Replace(h.oneOf([]string{
+		"@.", "@..", ".@", "@:80", "@:443", " @", "@ ", "@\n", "@\nshop.victim.example", "x @", "@/", "https://@", "@ !shop.victim.example", "!@", "#@", "[@]", "@\x00", "@\t",
+		strings.ToUpper(host), strings.Replace(host, "s", "ſ", 1), strings.Replace(host, "k", "\u212a", 1), strings.Replace(host, ".", "。", 1),
+		strings.Replace(host, "shop", "ｓｈｏｐ", 1), strings.Replace(host, "shop", "sh\u00adop", 1), strings.Replace(host, "shop", "xn--shop-", 1),
+	}))
+}
+
+func (h hostile) path() string {
+	path := h.oneOf([]string{
+		"/", "/", "/api", "/api/", "/health", "/app", "/app/x", "/closed", "/private", "/plain", "/.well-known/acme-challenge/", "/.well-known/acme-challenge/token", "",
+	})
+	if h.IntN(3) > 0 {
+		return path
+	}
+	// Return an alternative spelling. @ stands for the path. Some spellings fill HAProxy's line
+	// buffer, so that the remainder would become a separate map entry.
+	long := "/" + strings.Repeat("a", 14900+h.IntN(1500))
+	return strings.NewReplacer("@", path).Replace(h.oneOf([]string{
+		"@/*", "@*", "@(/|$)(.*)", "^@", "@/.*", "@/../", "/..@", "/.@", "/@", "@/%2e%2e/", "/%61pi", "@%", "@%0a", "@\n", "@\nshop.victim.example@ x", "@ x", "@#", "@?a=b", "@\x00",
+		"@ü", "@\\", `@"`, "x@", "*", "$", "@${POD_IP}", "@%[src]", long, long + "shop.victim.example/ x", strings.Repeat(" ", 5400+h.IntN(100)) + "shop.victim.example/",
+	}))
+}
+
+func (h hostile) backend() networkingv1.IngressBackend {
+	to := service(h.oneOf([]string{"web", "api", "fallback"}))
+	if h.IntN(5) == 0 {
+		to.Service.Name = h.oneOf([]string{"absent", "web_80", "no_route", victimNamespace + "_web", "web 80", "../" + victimNamespace + "/web", strings.Repeat("w", 100), ""})
+	}
+	switch h.IntN(20) {
+	case 0:
+		to.Service.Port = networkingv1.ServiceBackendPort{Name: h.oneOf([]string{"http", "80", "web_80", "x y", "x\n"})}
+	case 1:
+		to.Service.Port.Number = int32(h.IntN(70000)) - 1
+	case 2:
+		return networkingv1.IngressBackend{}
+	}
+	return to
+}
+
+// ingress returns a random Ingress. It is older than the victim's only if that cannot take a host
+// from the victim.
+func (h hostile) ingress(name string) *networkingv1.Ingress {
+	host, mayBeOlder := h.unrelatedHost, true
+	if h.IntN(3) > 0 {
+		host, mayBeOlder = func() string { return h.oneOf([]string{h.unrelatedHost(), h.contestedHost(), h.contestedHost()}) }, h.victim.pinned
+	}
+	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: h.namespace, Name: name, CreationTimestamp: h.created(mayBeOlder)}}
+	for range h.IntN(4) {
+		i.Spec.Rules = append(i.Spec.Rules, h.rule(host()))
+	}
+	for range h.IntN(3) {
+		i.Spec.TLS = append(i.Spec.TLS, h.tls(i.Spec.Rules))
+	}
+	if h.IntN(3) == 0 {
+		i.Spec.DefaultBackend = ptr.To(h.backend())
+	}
+	if h.IntN(10) > 0 {
+		i.Spec.IngressClassName = &class
+	}
+	i.Annotations = h.annotations(3)
+	return i
+}
+
+func (h hostile) created(mayBeOlder bool) metav1.Time {
+	days := h.IntN(4)
+	switch {
+	case mayBeOlder:
+		days -= 2
+	case h.namespace < victimNamespace:
+		days++ // on equal age, the namespace that sorts first would win
+	}
+	return metav1.NewTime(victimCreated.AddDate(0, 0, days))
+}
+
+func (h hostile) rule(host string) networkingv1.IngressRule {
+	r := rule(host)
+	if h.IntN(8) == 0 {
+		r.HTTP = nil
+		return r
+	}
+	for range h.IntN(4) {
+		kind := networkingv1.PathType(h.oneOf([]string{"Prefix", "Exact", "ImplementationSpecific"}))
+		r.HTTP.Paths = append(r.HTTP.Paths, networkingv1.HTTPIngressPath{Path: h.path(), PathType: &kind, Backend: h.backend()})
+	}
+	return r
+}
+
+// tls returns a spec.tls entry for arbitrary hosts, including the victim's. That is safe even in
+// an Ingress older than the victim's, because only spec.rules can take ownership of a host.
+func (h hostile) tls(rules []networkingv1.IngressRule) networkingv1.IngressTLS {
+	entry := networkingv1.IngressTLS{SecretName: h.oneOf([]string{"tls0", "tls1"})}
+	if h.IntN(5) == 0 {
+		entry.SecretName = h.oneOf([]string{"tls", victimNamespace + "/tls", "../" + victimNamespace + "_tls", ""})
+	}
+	hosts := []string{h.unrelatedHost(), h.contestedHost()}
+	for _, r := range rules {
+		hosts = append(hosts, r.Host)
+	}
+	for range h.IntN(4) {
+		entry.Hosts = append(entry.Hosts, h.oneOf(hosts))
+	}
+	return entry
+}
+
+// pair returns a certificate for the tenant's hosts, the victim's hosts or both. Sometimes the key
+// or the PEM data is corrupted.
+func (h hostile) pair() keyPair {
+	c := certificate{commonName: h.oneOf([]string{"", "shop.victim.example", h.namespace + ".example"}), year: 2025 + h.IntN(20)}
+	switch h.IntN(50) {
+	case 0:
+		c.bits = weakRSABits
+	case 1, 2, 3, 4, 5:
+		c.bits = 2048
+	}
+	if h.IntN(3) > 0 {
+		c.names = []string{h.namespace + ".example", "*.victim.example", "*.apps.victim.example", "*.example", "other.example", "*.shop.victim.example", "older.apps.victim.example"}
+	}
+	for range h.IntN(5) {
+		c.names = append(c.names, h.oneOf([]string{
+			h.namespace + ".example", "*." + h.namespace + ".example", "other.example", "*.example", "*", "shop.victim.example", "SHOP.victim.example", "*.victim.example",
+			"*.apps.victim.example", "one.apps.victim.example", "victim.example", "*.shop.victim.example", "shop.victim.example.", "shop.victim.example\x00.evil.example",
+			"x shop.victim.example", "!" + h.namespace + ".example",
+		}))
+	}
+	p := c.pair()
+	switch h.IntN(20) {
+	case 0:
+		p.key, p.description = c.pair().key, p.description+", with the wrong key"
+	case 1:
+		p.certificate, p.description = append(p.key, p.certificate...), p.description+", key before certificate"
+	case 2:
+		p.certificate, p.description = p.key, "a key in place of the certificate"
+	case 3:
+		p.key, p.description = []byte{}, p.description+", without a key"
+	case 4:
+		p.certificate, p.description = p.certificate[:len(p.certificate)/2], p.description+", truncated"
+	case 5:
+		p.certificate, p.description = append([]byte(", preceded by text"), p.certificate...), p.description+" behind some text"
+	}
+	return p
+}

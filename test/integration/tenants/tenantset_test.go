@@ -1,0 +1,184 @@
+package tenants
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+// tenantSet is one test case: a victim, the objects of the hostile tenants, and the results.
+type tenantSet struct {
+	seed           uint64
+	victim         *victim
+	hostileObjects []*unstructured.Unstructured
+
+	inputs    render.Snapshot
+	output    *render.Output
+	responses map[string]string
+	// failure is empty unless the test case has failed.
+	failure string
+}
+
+// serve renders the sets and collects their responses from a single HAProxy.
+func serve(t *testing.T, sets []*tenantSet) {
+	forEachParallel(sets, func(_ int, s *tenantSet) {
+		s.inputs = snapshotOf(slices.Concat(s.victim.objects, s.hostileObjects))
+		s.render(t)
+	})
+	for {
+		var served []*tenantSet
+		var outputs []*checkpoint.Output
+		for _, s := range sets {
+			if s.failure == "" {
+				served, outputs = append(served, s), append(outputs, s.output.Output)
+			}
+		}
+		if len(served) == 0 {
+			return
+		}
+		proxy, rejected := startProxy(t, outputs)
+		if proxy != nil {
+			forEachParallel(served, func(site int, s *tenantSet) { s.responses = proxy.responses(site) })
+			proxy.stop()
+			return
+		}
+		for site := range rejected {
+			served[site].holdBackSuspects(t)
+		}
+	}
+}
+
+// forEachParallel calls do for each set, on GOMAXPROCS goroutines.
+func forEachParallel(sets []*tenantSet, do func(at int, s *tenantSet)) {
+	var running sync.WaitGroup
+	workers := runtime.GOMAXPROCS(0)
+	for first := range workers {
+		running.Go(func() {
+			for at := first; at < len(sets); at += workers {
+				do(at, sets[at])
+			}
+		})
+	}
+	running.Wait()
+}
+
+func (s *tenantSet) render(t *testing.T) {
+	var err error
+	if s.output, err = s.victim.renderer.Render(t.Context(), s.inputs); err != nil {
+		s.failure = "render failed: " + err.Error()
+	}
+}
+
+// holdBackSuspects mimics the controller after HAProxy rejects a certificate: it holds back the
+// suspected Secrets and renders again.
+func (s *tenantSet) holdBackSuspects(t *testing.T) {
+	found, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), s.output.Output, haproxycheck.NewOutput)
+	if err != nil || found.Outcome != haproxycheck.Refused {
+		t.Fatalf("seed %d: HAProxy rejected the output in a batch, but checking it alone returned %+v, %v", s.seed, found, err)
+	}
+	without := map[render.ObjectKey]*unstructured.Unstructured{}
+	for _, suspect := range s.victim.renderer.Suspects(s.inputs, s.output.Output, found.File, found.Line) {
+		if suspect.Kind == "Secret" && suspect.Namespace != victimNamespace && suspect.Namespace != operatorNamespace {
+			without[render.ObjectKey{Resource: resources["Secret"], Namespace: suspect.Namespace, Name: suspect.Name}] = nil
+		}
+	}
+	if len(without) == 0 {
+		s.failure = fmt.Sprintf("HAProxy rejected %s, line %d, and no hostile tenant's certificate is suspected: %s", found.File, found.Line, found.Message)
+		return
+	}
+	s.inputs = s.inputs.With(without)
+	s.render(t)
+}
+
+// check compares the set's results with those of the victim alone.
+func (s *tenantSet) check() {
+	if s.failure != "" {
+		return
+	}
+	if diff := cmp.Diff(s.victim.responses, s.responses); diff != "" {
+		s.failure = "the victim's responses changed (-alone +with others):\n" + diff
+		return
+	}
+	for name, backend := range s.victim.backends {
+		if diff := cmp.Diff(backend, s.output.Backends[name]); diff != "" {
+			s.failure = "backend " + name + " has changed (-alone +with others):\n" + diff
+			return
+		}
+	}
+	if strings.Contains(string(s.output.Configuration), injected) {
+		s.failure = "the configuration contains unparsed text from an annotation"
+		return
+	}
+	s.checkKeys()
+}
+
+// checkKeys searches the text that tenants can read for parts of private keys. It skips
+// certificate files, which contain a key by design and are read only by HAProxy.
+func (s *tenantSet) checkKeys() {
+	readable := map[string]string{"problems": fmt.Sprint(s.output.Problems), "configuration": string(s.output.Configuration)}
+	for _, a := range s.output.Artifacts {
+		if a.Family != checkpoint.Certificate {
+			readable[a.RuntimePath] = string(a.Content)
+		}
+	}
+	for _, o := range s.inputs[resources["Secret"]].Objects {
+		key := keyOf(o)
+		// Skip the header, which is the same in all keys.
+		for at := 64; at+leakBytes <= len(key); at += leakBytes {
+			for where, text := range readable {
+				if strings.Contains(text, key[at:at+leakBytes]) {
+					s.failure = fmt.Sprintf("%s leaks part of the private key of Secret %s/%s", where, o.GetNamespace(), o.GetName())
+				}
+			}
+		}
+	}
+}
+
+// minimize removes whole tenants, then single objects, for as long as the set still fails.
+func (s *tenantSet) minimize(t *testing.T) *tenantSet {
+	namespaces := map[string]bool{}
+	for _, o := range s.hostileObjects {
+		namespaces[o.GetNamespace()] = true
+	}
+	for namespace := range maps.Keys(namespaces) {
+		s = s.tryWithout(t, func(o *unstructured.Unstructured) bool { return o.GetNamespace() == namespace })
+	}
+	for _, left := range s.hostileObjects {
+		s = s.tryWithout(t, func(o *unstructured.Unstructured) bool { return o == left })
+	}
+	return s
+}
+
+// tryWithout returns the set without the matching objects if that still fails, and s otherwise.
+func (s *tenantSet) tryWithout(t *testing.T, remove func(*unstructured.Unstructured) bool) *tenantSet {
+	smaller := &tenantSet{seed: s.seed, victim: s.victim, hostileObjects: slices.DeleteFunc(slices.Clone(s.hostileObjects), remove)}
+	serve(t, []*tenantSet{smaller})
+	if smaller.check(); smaller.failure == "" {
+		return s
+	}
+	return smaller
+}
+
+func (s *tenantSet) String() string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "go test ./test/integration/tenants -sets 1 -seed %d: %s\nVictim: %+v\nObjects of the hostile tenants:\n", s.seed, s.failure, s.victim.victimOptions)
+	for _, o := range s.hostileObjects {
+		o = o.DeepCopy()
+		delete(o.Object, "data")
+		fmt.Fprintf(&out, "---\n%s", must(yaml.Marshal(o.Object)))
+	}
+	return out.String()
+}

@@ -1,0 +1,135 @@
+package tenants
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// victimCreated is the creation time of the victim's Ingress.
+var victimCreated = time.Date(2026, 1, 10, 0, 0, 0, 0, time.UTC)
+
+const (
+	victimNamespace   = "m-victim"
+	operatorNamespace = "operator"
+)
+
+// victimOptions select a variant of the victim.
+type victimOptions struct {
+	// tls enables TLS for all hosts except app.victim.example.
+	tls bool
+	// fallback gives the Ingress a defaultBackend.
+	fallback bool
+	// pinned assigns the hosts to the victim through hostOwners, regardless of age.
+	pinned bool
+	// defaultCertificate sets the operator's default certificate.
+	defaultCertificate bool
+}
+
+// victim is a well-behaved tenant with exact and wildcard hosts, and exact and prefix paths.
+type victim struct {
+	victimOptions
+	objects  []*unstructured.Unstructured
+	renderer *render.Renderer
+	// responses and backends are the expected results, recorded without other tenants.
+	responses map[string]string
+	backends  map[string]checkpoint.BackendText
+}
+
+var (
+	victimHosts = []string{"shop.victim.example", "app.victim.example", "*.apps.victim.example"}
+	// requestHosts are the names that are requested, all of which match victimHosts.
+	requestHosts = []string{"shop.victim.example", "app.victim.example", "one.apps.victim.example", "api.apps.victim.example"}
+	// hostSpellings are alternative spellings of those names that clients may send.
+	hostSpellings = []string{"SHOP.victim.example", "shop.victim.example.", "app.victim.example:80"}
+	// paths are requested from each host.
+	paths = []string{
+		"/", "/api", "/api/v1?q=/", "/apiary", "/health", "/health/", "/app", "/app/x", "/API", "//api", "/%61pi", "/api/../app",
+		"/.well-known/acme-challenge/token", "/closed", "/private", "/plain",
+	}
+)
+
+func newVictim(t *testing.T, options victimOptions) *victim {
+	ingress := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: victimNamespace, Name: "shop", CreationTimestamp: metav1.NewTime(victimCreated)}}
+	ingress.Spec.IngressClassName = &class
+	ingress.Spec.Rules = []networkingv1.IngressRule{
+		rule(victimHosts[0], path("/", networkingv1.PathTypePrefix, "web"), path("/api", networkingv1.PathTypePrefix, "api"), path("/health", networkingv1.PathTypeExact, "api")),
+		rule(victimHosts[1], path("/app", networkingv1.PathTypePrefix, "web")),
+		rule(victimHosts[2], path("/api", networkingv1.PathTypePrefix, "api")),
+	}
+	v := &victim{victimOptions: options, renderer: compileLibrary(t, options)}
+	if options.fallback {
+		to := service("fallback")
+		ingress.Spec.DefaultBackend = &to
+	}
+	if options.tls {
+		ingress.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{victimHosts[0], victimHosts[2]}, SecretName: "tls"}}
+		v.objects = append(v.objects, toUnstructured(secret(victimNamespace, "tls", certificate{names: victimHosts, year: 2030, bits: 2048}.pair())))
+	}
+	if options.defaultCertificate {
+		v.objects = append(v.objects, toUnstructured(secret(operatorNamespace, "default-certificate", certificate{names: []string{"*.example"}, year: 2040}.pair())))
+	}
+	v.objects = append(v.objects, toUnstructured(ingress))
+	for _, extra := range []struct{ name, key, value string }{
+		{"closed", "auth-type", "basic"}, {"private", "allowlist-source-range", "10.0.0.0/8"}, {"plain", "ssl-redirect", "false"},
+	} {
+		annotated := ingress.DeepCopy()
+		annotated.Name, annotated.Annotations = extra.name, map[string]string{nginxPrefix + extra.key: extra.value}
+		annotated.Spec = networkingv1.IngressSpec{IngressClassName: &class, Rules: []networkingv1.IngressRule{rule(victimHosts[0], path("/"+extra.name, networkingv1.PathTypePrefix, "web"))}}
+		v.objects = append(v.objects, toUnstructured(annotated))
+	}
+	for i, name := range []string{"web", "api", "fallback"} {
+		v.objects = append(v.objects, toUnstructured(serviceObject(victimNamespace, name)), toUnstructured(slice(victimNamespace, name, fmt.Sprintf("10.1.0.%d", i+1))))
+	}
+	return v
+}
+
+// newVictims returns all variants of the victim, with their expected results recorded.
+func newVictims(t *testing.T) []*victim {
+	var victims []*victim
+	var alone []*tenantSet
+	for bits := range 16 {
+		v := newVictim(t, victimOptions{tls: bits&1 > 0, fallback: bits&2 > 0, pinned: bits&4 > 0, defaultCertificate: bits&8 > 0})
+		victims, alone = append(victims, v), append(alone, &tenantSet{victim: v})
+	}
+	serve(t, alone)
+	for i, s := range alone {
+		if s.failure != "" || s.responses["http://app.victim.example/app"] != "200 m-victim_web_80" {
+			t.Fatalf("the victim is not served even without other tenants: %s%v", s.failure, s.responses)
+		}
+		victims[i].responses, victims[i].backends = s.responses, s.output.Backends
+	}
+	return victims
+}
+
+// compileLibrary compiles the Ingress library with the victim's options.
+func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
+	template := &v1alpha1.HAProxyTemplateConfig{}
+	if err := yaml.UnmarshalStrict(must(os.ReadFile("../../../manifests/examples/ingress.yaml")), template); err != nil {
+		t.Fatal(err)
+	}
+	values := map[string]any{}
+	if err := json.Unmarshal(template.Spec.TemplatingSettings.ExtraContext.Raw, &values); err != nil {
+		t.Fatal(err)
+	}
+	options := values["ingress"].(map[string]any)
+	if variant.pinned {
+		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
+	}
+	if variant.defaultCertificate {
+		options["defaultCertificate"] = map[string]string{"namespace": operatorNamespace, "name": "default-certificate"}
+	}
+	template.Spec.TemplatingSettings.ExtraContext.Raw = must(json.Marshal(values))
+	return must(render.Compile(template))
+}

@@ -1,0 +1,143 @@
+package simulation
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+)
+
+// notReadyGrace is how long an unreachable pod must have been not Ready before recovery may ignore
+// it.
+const notReadyGrace = 10 * time.Second
+
+// agreementChecker checks that every configured pod runs the plan that recovery loads, or may be
+// ignored outside strict mode (invariant 1). It skips pods that a later term has updated, because
+// recovery could not have known about them.
+type agreementChecker struct {
+	noopChecker
+	w *world
+}
+
+func (c *agreementChecker) onLoad(l load) {
+	if l.token.RenderSeq != 0 {
+		return
+	}
+	for _, a := range c.w.proxies() {
+		state := &a.state
+		if a.name == l.pod || state.Phase != api.PhaseConfigured || state.AppliedPlanID == l.plan || state.AppliedToken.LeaderEpoch > l.token.LeaderEpoch {
+			continue
+		}
+		if !c.w.process(l.process).sawDefaultMode || !a.mayHaveLookedLost(l.process) && !c.lagsInServers(a, l) && !a.ranCanary() {
+			c.w.violate(invariantTerms, "recovery loaded plan %s on pod %s while pod %s runs plan %s", l.plan, l.pod, a.name, state.AppliedPlanID)
+		}
+	}
+}
+
+// mayHaveLookedLost reports whether the process can have found the pod unreachable and not Ready
+// for long enough. Its cache may have missed that the pod became Ready again.
+func (a *agent) mayHaveLookedLost(process string) bool {
+	return a.unanswered[process] && !a.firstNotReady.IsZero() && time.Since(a.firstNotReady) >= notReadyGrace
+}
+
+// lagsInServers reports whether the pod has an output that differs from the loaded one only in the
+// endpoint, and that was recorded before it. The order comes from the history of the Lease, not
+// from tokens.
+func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
+	has, loaded := c.w.output(a.state.AppliedPlanID), c.w.output(l.plan)
+	if has == nil || loaded == nil || has.template != loaded.template || !maps.Equal(has.routes, loaded.routes) {
+		return false
+	}
+	history, intent := c.w.leases.intents, c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)
+	if c.w.restored && slices.ContainsFunc(history, func(r recordedIntent) bool { return r.intent.Claim == "" }) {
+		return true // The epochs restarted, so those in the backup are not comparable.
+	}
+	podAt := slices.IndexFunc(history, func(r recordedIntent) bool {
+		return r.intent.Claim == a.appliedTerm && r.intent.PlanID == a.state.AppliedPlanID
+	})
+	intentAt := slices.IndexFunc(history, func(r recordedIntent) bool { return r.intent.PlanID == l.plan && r.intent.Recorded == intent.Recorded })
+	return podAt < intentAt
+}
+
+// checkUnreachablePods checks a settled rehearsal result against the pods that are cut off. Each of
+// them must block in strict mode. Otherwise only the Ready ones may.
+func (s *schedule) checkUnreachablePods(result *fencing.Rehearsal) {
+	var blocking []string
+	for _, a := range s.proxies() {
+		a.mu.Lock()
+		if a.unreachable && (s.strict || a.notReady.IsZero()) {
+			blocking = append(blocking, a.name)
+		}
+		a.mu.Unlock()
+	}
+	if len(blocking) > 0 && result.Answer == fencing.RehearsalTrue || len(blocking) == 0 && result.Reason == string(checkpoint.ReasonPodUnreachable) {
+		s.violate(invariantRehearsal, "the rehearsal result is %s (%s), but the unreachable pods that must block are %v", result.Answer, result.Reason, blocking)
+	}
+}
+
+// noteMode records that every process may have seen the current value of spec.recovery.strict.
+func (w *world) noteMode() {
+	for _, p := range w.processes {
+		p.sawDefaultMode, p.sawStrictMode = p.sawDefaultMode || !w.strict, p.sawStrictMode || w.strict
+	}
+}
+
+// loseNode cuts a pod off and marks it not Ready, as the node controller would.
+func (s *schedule) loseNode(pod string) error {
+	s.must(s.cutOff(pod))
+	return s.markNotReady(pod)
+}
+
+func (s *schedule) markNotReady(pod string) error {
+	return s.changePod(pod, func(a *agent) {
+		if a.notReady.IsZero() {
+			a.notReady = time.Now().Truncate(time.Second) // The API stores whole seconds.
+		}
+		if a.firstNotReady.IsZero() {
+			a.firstNotReady = a.notReady
+		}
+	})
+}
+
+// addStuckPod adds a pod whose image cannot be pulled.
+func (s *schedule) addStuckPod(string) error {
+	name := s.addPod().name
+	s.must(s.modifyAgent(name, func(a *agent) { a.imageMissing = true }))
+	return s.loseNode(name)
+}
+
+// reconnect makes a pod reachable and Ready, and lets its containers start.
+func (s *schedule) reconnect(pod string) error {
+	return s.changePod(pod, func(a *agent) { a.unreachable, a.imageMissing, a.notReady = false, false, time.Time{} })
+}
+
+// changePod changes a pod's agent and then updates the Pod's status to match it.
+func (s *schedule) changePod(name string, change func(*agent)) error {
+	var conditions []corev1.PodCondition
+	var containers []corev1.ContainerStatus
+	s.must(s.modifyAgent(name, func(a *agent) {
+		change(a)
+		if !a.notReady.IsZero() {
+			conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse, LastTransitionTime: metav1.NewTime(a.notReady)}}
+		}
+		if a.imageMissing {
+			waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
+			containers = []corev1.ContainerStatus{{Name: "haproxy", Image: "haproxy", State: waiting}}
+		}
+	}))
+	s.noteNothingServed()
+	pods := s.core.CoreV1().Pods(namespace)
+	pod, err := pods.Get(s.t.Context(), name, metav1.GetOptions{})
+	if err != nil || len(conditions)+len(pod.Status.Conditions) == 0 {
+		return err
+	}
+	pod.Status.Conditions, pod.Status.ContainerStatuses = conditions, containers
+	_, err = pods.UpdateStatus(s.t.Context(), pod, metav1.UpdateOptions{})
+	return err
+}

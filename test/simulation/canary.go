@@ -1,0 +1,221 @@
+package simulation
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// probeName is the name of the template's only probe. It fails for inputsHarmful.
+const probeName = "ready"
+
+// The steps of a canary at which an agent can crash.
+const (
+	crashBeforeLoad   = "before load"
+	crashBeforeCommit = "before commit"
+	crashAfterCommit  = "after commit"
+)
+
+var agentCrashSteps = []string{crashBeforeLoad, crashBeforeCommit, crashAfterCommit}
+
+// maxCanaryDeliveries is more than the number of requests and events from a change of the template
+// to the intent write that ends its canary.
+const maxCanaryDeliveries = 50
+
+// applyCanary runs an admitted canary. The caller has already advanced the fence.
+func (a *agent) applyCanary(next load, target client.Target, request client.ApplyRequest) (*api.Result, error) {
+	crash, m := a.crashInCanary, &request.Manifest
+	a.crashInCanary = ""
+	crashed := &client.NoResponseError{Pod: a.name, Err: errNetwork}
+	// A probe that failed before the apply does not count.
+	passedBefore := a.state.Phase == api.PhaseConfigured && !a.isHarmful(a.state.AppliedPlanID)
+	switch {
+	case crash == crashBeforeLoad:
+		return nil, crashed
+	case crash == crashBeforeCommit:
+		a.restart()
+		return nil, crashed
+	case len(m.Canary.Probes) > 0 && passedBefore && a.isHarmful(m.PlanID):
+		a.restart()
+		result := a.result(m.PlanID, api.OutcomeRejected)
+		result.Error.Stage, result.FailedProbe, result.At = api.StageProbe, probeName, time.Now()
+		a.state.LastApply = result
+		return result, nil
+	}
+	a.commit(target, request)
+	next.canary = true
+	if a.reload(next, m.PlanProof); crash == crashAfterCommit {
+		return nil, crashed
+	}
+	return a.result(m.PlanID, api.OutcomeReload), nil
+}
+
+func (w *world) isHarmful(plan string) bool {
+	o := w.output(plan)
+	return o != nil && o.template.state == inputsHarmful
+}
+
+// crashAgentsInCanary makes every agent crash at the given step of its next canary.
+func (s *schedule) crashAgentsInCanary(step string) error {
+	for _, name := range s.podNames() {
+		s.must(s.modifyAgent(name, func(a *agent) { a.crashInCanary = step }))
+	}
+	return nil
+}
+
+// canaryChecker checks invariant 12.
+type canaryChecker struct {
+	noopChecker
+	w      *world
+	intent fencing.Intent
+	// template is that of the intended output, or zero if it is unknown. An output that was neither
+	// checked nor applied has the template of its predecessor.
+	template inputs
+	// passed holds, by process, the templates whose canary a pod has committed.
+	passed map[string][]inputs
+	// attempted maps each pod to the last process that sent it an output other than a canary.
+	attempted map[string]string
+}
+
+func (c *canaryChecker) onChange(change fakeapi.Change) {
+	if change.Name != retainedName {
+		return
+	}
+	before, next := c.intent, c.w.leases.intent()
+	previous, recorded := c.template, c.w.output(next.PlanID)
+	if c.intent = next; recorded != nil {
+		c.template = recorded.template
+	} else if !next.HasPlan() {
+		c.template = inputs{}
+	}
+	p := c.w.process(change.Client)
+	if p == nil || before.Claim == "" {
+		return
+	}
+	if next.Claim != before.Claim {
+		if next.PlanID == before.PlanID && !next.Canary.Equal(before.Canary) {
+			c.w.violate(invariantCanary, "%s claimed the retained-state Lease without preserving the canary", p.name)
+		}
+		return
+	}
+	if next.PlanID == before.PlanID || recorded == nil || previous == recorded.template || c.w.restored {
+		return
+	}
+	if !slices.Contains(c.passed[p.name], recorded.template) && !p.sawStrictMode && !p.sawNothingServed && !slices.Contains(c.w.overridden, recorded.template) {
+		c.w.violate(invariantCanary, "%s recorded %v, whose template has not passed a canary", p.name, recorded)
+	}
+}
+
+func (c *canaryChecker) onRestore() { c.intent = c.w.leases.intent() }
+
+func (c *canaryChecker) onApply(process, pod string, m *api.Manifest) {
+	if m.Canary == nil {
+		c.attempted[pod] = process
+		return
+	}
+	if !slices.ContainsFunc(c.w.leases.intents, func(r recordedIntent) bool {
+		record := r.intent.Canary
+		return r.held && c.w.process(process).owns(r.intent.Holder) &&
+			record != nil && !record.IsRejected() && record.PlanID == m.PlanID && record.PodName == pod
+	}) {
+		c.w.violate(invariantCanary, "%s sent canary %s to pod %s without recording it", process, m.PlanID, pod)
+	}
+	if m.ExpectedPrevPlanID == "" && c.attempted[pod] == "" {
+		c.w.violate(invariantCanary, "%s sent a canary to the bootstrap pod %s, where no probe can count", process, pod)
+	}
+}
+
+func (c *canaryChecker) onLoad(l load) {
+	if l.canary {
+		c.passed[l.process] = append(c.passed[l.process], c.w.output(l.plan).template)
+	}
+}
+
+// noteNothingServed records whether the running processes may see that no Ready pod has a
+// configuration. They may then deploy a template without a canary.
+func (w *world) noteNothingServed() {
+	w.fleetMu.Lock()
+	defer w.fleetMu.Unlock()
+	if !slices.ContainsFunc(w.proxies(), func(a *agent) bool { return a.state.Phase == api.PhaseConfigured && a.notReady.IsZero() }) {
+		for _, p := range w.processes {
+			p.sawNothingServed = true
+		}
+	}
+}
+
+// ranCanary reports whether the pod runs an output that it received as a canary.
+func (a *agent) ranCanary() bool { return a.canaryPlan != "" && a.canaryPlan == a.state.AppliedPlanID }
+
+// newestIsRejected reports whether the intent rejects the current template.
+func (s *schedule) newestIsRejected() bool {
+	record := s.leases.intent().Canary
+	return record.IsRejected() && !s.overriding && s.output(record.PlanID).template == s.inputs
+}
+
+// editRejectedTemplate changes a harmless template that was rejected because of a fault, as its
+// author would. A rejection lasts until then.
+func (s *schedule) editRejectedTemplate() {
+	if s.inputs.state != inputsHarmful && s.newestIsRejected() && s.rejectionsEdited < maxRejectionsEdited {
+		s.rejectionsEdited++
+		s.note("the harmless template was rejected")
+		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: s.inputs.state})
+	}
+}
+
+// maxRejectionsEdited keeps editRejectedTemplate from hiding a canary that always fails.
+const maxRejectionsEdited = 3
+
+// testCanary crashes the leader or the agent at a random step of a canary.
+func (s *schedule) testCanary() bool {
+	rng := s.livenessRNG
+	state := []string{inputsGood, inputsHarmful}[rng.IntN(2)]
+	if rng.IntN(4) == 0 {
+		return s.runCanary(state, func() { s.must(s.crashAgentsInCanary(agentCrashSteps[rng.IntN(len(agentCrashSteps))])) })
+	}
+	return s.runCanary(state, func() { s.crashLeaderAfter(rng.IntN(maxCanaryDeliveries)) })
+}
+
+func (s *schedule) crashLeaderAfter(deliveries int) {
+	s.settleUntil(func() bool { deliveries--; return deliveries < 0 })
+	s.restartControllers(func() { s.addPod() })
+}
+
+// runCanary changes the template of a healthy fleet to the given state, and calls disturb. A harmful
+// template must end up rejected, and stay rejected under the next leader.
+func (s *schedule) runCanary(state string, disturb func()) bool {
+	if !s.repair() || s.strict {
+		return len(s.currentViolations()) == 0
+	}
+	s.note("canary")
+	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: state})
+	disturb()
+	if !s.rest() {
+		return false
+	}
+	s.must(s.crashAgentsInCanary(""))
+	if state != inputsHarmful {
+		return true
+	}
+	if !s.newestIsRejected() {
+		s.violate(invariantCanary, "the harmful template was not rejected; the intent is %v", s.output(s.leases.intent().PlanID))
+		return false
+	}
+	canaries := s.counter.Canaries
+	if s.profile.tenants {
+		s.must(s.changeEndpoint(""))
+	}
+	if s.rest() && s.testRestart() && s.counter.Canaries != canaries {
+		s.violate(invariantCanary, "the canary of a rejected template was repeated")
+	}
+	return len(s.currentViolations()) == 0 && s.repair()
+}
+
+// isCanary reports whether the item is the apply of a canary.
+func (i *item) isCanary() bool {
+	return i.class == classAgent && strings.HasPrefix(i.target, "canary ")
+}

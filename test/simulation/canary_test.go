@@ -1,0 +1,100 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestCanary_SurvivesLeaderCrashAtEveryStep(t *testing.T) {
+	for _, state := range []string{inputsGood, inputsHarmful} {
+		ended := false
+		for deliveries := 0; !ended; deliveries++ {
+			if deliveries == maxCanaryDeliveries {
+				t.Fatalf("a canary of a %s template takes more than %d deliveries", state, deliveries)
+			}
+			runSeed(t, 0, false, func(s *schedule) bool {
+				before := s.leases.intent().PlanID
+				return s.runCanary(state, func() {
+					s.crashLeaderAfter(deliveries)
+					ended = s.leases.intent().PlanID != before || s.newestIsRejected()
+				})
+			})
+		}
+	}
+}
+
+func TestCanary_SurvivesAgentCrashAtEveryStep(t *testing.T) {
+	for _, step := range agentCrashSteps {
+		for _, state := range []string{inputsGood, inputsHarmful} {
+			t.Run(fmt.Sprint(state, " ", step), func(t *testing.T) {
+				runSeed(t, 0, false, func(s *schedule) bool {
+					ok := s.runCanary(state, func() {
+						s.must(s.crashAgentsInCanary(step))
+						s.settleUntil(func() bool { return s.counter.Canaries > 0 })
+						s.must(s.crashAgentsInCanary(""))
+					})
+					// Only a pod that has committed the canary can prove that it passed.
+					if want := state == inputsHarmful || step != crashAfterCommit; (s.counter.Rejections == 1) != want {
+						t.Errorf("%d rejections, want a rejection: %t", s.counter.Rejections, want)
+					}
+					return ok
+				})
+			})
+		}
+	}
+}
+
+func (s *schedule) canaryIsWaiting() bool {
+	return slices.ContainsFunc(s.network.snapshot(), (*item).isCanary)
+}
+
+func TestCanary_EndpointsReachOtherPodsMeanwhile(t *testing.T) {
+	runConverged(t, false, func(s *schedule) bool {
+		s.addConfiguredPod()
+		s.held = (*item).isCanary
+		s.must(s.setInputState(inputsHarmful))
+		s.settleUntil(s.canaryIsWaiting)
+		pods := s.proxies()
+		other := pods[slices.IndexFunc(pods, func(a *agent) bool { return a.name != s.leases.intent().Canary.PodName })]
+		s.must(s.changeEndpoint(""))
+		s.deliver(time.Second, never)
+		if o := s.output(other.runningPlan()); o.endpoint != s.endpoint || o.template.state != inputsGood || !s.canaryIsWaiting() {
+			t.Errorf("during the canary, another pod has %v, want endpoint %d and the last known good template", o, s.endpoint)
+		}
+		s.held = nil
+		return s.rest()
+	})
+}
+
+func TestCanary_PodIsResetAfterRevert(t *testing.T) {
+	runConverged(t, false, func(s *schedule) bool {
+		before, epoch := s.inputs, s.leases.intent().Epoch
+		s.held = (*item).isCanary
+		s.setInputs(inputs{version: (before.version + 1) % s.profile.versions, state: inputsGood})
+		s.settleUntil(s.canaryIsWaiting)
+		s.setInputs(before)
+		s.deliver(time.Second, never)
+		s.held = nil
+		ok := s.rest()
+		if got := s.leases.intent().Epoch; got != epoch {
+			t.Errorf("resetting the canary pod raised the epoch from %d to %d", epoch, got)
+		}
+		return ok
+	})
+}
+
+func TestRecovery_IgnoresCanaryPod(t *testing.T) {
+	runConverged(t, false, func(s *schedule) bool {
+		s.addConfiguredPod()
+		plan := s.leases.intent().PlanID
+		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		s.settleUntil(func() bool { return s.counter.Canaries > 0 && s.podNotRunning(plan) != "" })
+		added := s.replaceControllers()
+		if !s.settle(takeoverLimit, func() bool { return added.runningPlan() == plan }) {
+			s.violate(invariantCanary, "the canary pod blocks recovery: %+v", s.leases.rehearsal)
+		}
+		return len(s.currentViolations()) == 0
+	})
+}

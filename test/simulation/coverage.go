@@ -1,0 +1,91 @@
+package simulation
+
+import (
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// Coverage counts notable events in schedules. It shows whether the simulation exercises the
+// behavior that it claims to check.
+type Coverage struct {
+	Claims, Intents, Loads, Recoveries, Promotions, Collected int
+	// RehearsedYes and RehearsedNo count the leader's predictions that recovery would and would
+	// not work, where the prediction was tested with a real outage.
+	RehearsedYes, RehearsedNo int
+	Restores                  int
+	// Rebases counts the server deltas with a new base, and DeltaRecoveries the pods that were
+	// started while the intended output had no checkpoint of its own.
+	Rebases, DeltaRecoveries int
+	// Canaries counts the canaries that reached a pod, and Rejections the recorded rejections.
+	Canaries, Rejections int
+}
+
+// Add adds the counts of o to c.
+func (c *Coverage) Add(o Coverage) {
+	c.Claims += o.Claims
+	c.Intents += o.Intents
+	c.Loads += o.Loads
+	c.Recoveries += o.Recoveries
+	c.Promotions += o.Promotions
+	c.Collected += o.Collected
+	c.RehearsedYes += o.RehearsedYes
+	c.RehearsedNo += o.RehearsedNo
+	c.Restores += o.Restores
+	c.Rebases += o.Rebases
+	c.Canaries += o.Canaries
+	c.Rejections += o.Rejections
+	c.DeltaRecoveries += o.DeltaRecoveries
+}
+
+// coverageCounter is a checker that computes the Coverage of a schedule.
+type coverageCounter struct {
+	noopChecker
+	leases   *leaseHistory
+	pointers *pointerChecker
+	Coverage
+	claim, plan string
+	rejected    bool
+	newest      checkpoint.Pointer
+	base        checkpoint.OutputID
+}
+
+func (c *coverageCounter) onChange(change fakeapi.Change) {
+	intent := c.leases.intent()
+	if intent.Claim != c.claim {
+		c.Claims++
+	} else if intent.PlanID != c.plan {
+		c.Intents++
+	}
+	if intent.Canary.IsRejected() && !c.rejected {
+		c.Rejections++
+	}
+	c.claim, c.plan, c.rejected = intent.Claim, intent.PlanID, intent.Canary.IsRejected()
+	if intent.Delta != nil && intent.Delta.Base != c.base {
+		c.base = intent.Delta.Base
+		c.Rebases++
+	}
+	if newest := c.pointers.newest(); newest != c.newest {
+		c.newest = newest
+		c.Promotions++
+	}
+	if _, child := childResources[change.GVR.Resource]; child && change.Type == "DELETED" {
+		c.Collected++
+	}
+}
+
+func (c *coverageCounter) onApply(_, _ string, m *api.Manifest) {
+	if m.Canary != nil {
+		c.Canaries++
+	}
+}
+
+func (c *coverageCounter) onLoad(l load) {
+	c.Loads++
+	if l.token.RenderSeq == 0 {
+		c.Recoveries++
+		if intent := c.leases.intent(); intent.Delta != nil && c.pointers.newest().Checksum != intent.Checksum {
+			c.DeltaRecoveries++
+		}
+	}
+}

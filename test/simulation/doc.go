@@ -1,0 +1,101 @@
+// Package simulation runs the production controllers against a fake API server and simulated
+// agents. It injects faults in a seeded random order, in virtual time, and checks that the
+// invariants below always hold.
+//
+// The controllers are the real code, including client-go's leader election, clientsets and
+// informers. Their environment is simulated: the API server (package fakeapi), the agents,
+// HAProxy's configuration check, and the network. Every request, response and watch event waits on
+// the network until the simulation delivers or drops it. ARCHITECTURE.md defines output, receipt,
+// checkpoint, pointer, intent, term, epoch and claim.
+//
+// # Schedules, traces and scenarios
+//
+// A schedule is one random run. It has a safety phase with faults, followed by a liveness phase
+// without them.
+//
+// The Go scheduler is not deterministic, even under testing/synctest. The simulation therefore
+// waits until all goroutines are blocked and then makes exactly one decision: it releases one
+// waiting network item, advances the clock, or injects a fault. The recorded decisions form a
+// trace, which replays the run.
+//
+// One schedule in three starts in strict mode. One in four has tenants: watched objects that
+// change, conflict and depend on each other, and an EndpointSlice.
+//
+// A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
+//
+//	go test ./test/simulation -run TestSchedules -schedules 200
+//	go test ./test/simulation -run TestSchedules -schedules 200 -tenants
+//	go test ./test/simulation -run TestReplay -replay FILE
+//	go test ./test/simulation -run TestScenarios
+//
+// # Invariants
+//
+// These rules must hold at all times, whatever faults occur. A violation names the rule by its
+// number.
+//
+//  1. A replaced leader cannot configure a pod, and recovery never starts a pod with an outdated
+//     configuration. Once a pod has seen an epoch, it loads nothing from a lower epoch, or from
+//     another controller with the same epoch. Recovery loads only the output that the newest
+//     intent names, only immediately after checking the Leases, and only if all configured pods
+//     run that output. Outside strict mode, it may ignore a pod that is unreachable and has been
+//     not Ready for 10 s, or whose output was recorded earlier and differs only in servers. A
+//     controller records no new intent while its recovery applies are in flight.
+//  2. A leader records what it deploys before it deploys it. An output reaches a pod only if the
+//     sending term had it as the intent while it held the leader-election Lease. A new leader
+//     preserves the recorded output, and no controller writes under another term's claim.
+//  3. Every checkpoint in the pointer list is usable. For as long as it is listed, it has all its
+//     files, passes verification and carries a pod's receipt.
+//  4. Garbage collection deletes only garbage. No controller deletes a file that a stored
+//     checkpoint references, and every deletion has UID and resourceVersion preconditions.
+//  5. Recovery starts only bootstrap pods. It never changes a pod that already has a
+//     configuration.
+//  6. Leadership is handed over cleanly. After an undisturbed graceful stop, the newest checkpoint
+//     is the one that the intent names. A controller publishes only immediately after seeing that
+//     it holds the leader-election Lease, and never releases a Lease that another controller
+//     holds.
+//  7. Epochs never decrease, on the Leases or on a pod. Each new claim has a higher epoch than the
+//     claim that it replaces.
+//  8. A leader change or controller restart alone never changes what is served. No pod goes back
+//     to an older revision of the template, of an object or of the endpoints.
+//  9. A route that is being served is never removed because the template, or an object in another
+//     namespace, is invalid. It may be removed if it was deleted, if a deletion in its own
+//     namespace broke it, if it became invalid while no leader saw its served revision, or if the
+//     operator set the override.
+//  10. An output that HAProxy's configuration check rejects is never recorded as the intent or sent
+//     to a pod.
+//  11. The search for an invalid input ends. One tenant's invalid object delays the others by a
+//     bounded number of configuration checks, and endpoint changes keep arriving meanwhile.
+//  12. A new template becomes the intent only after a pod has passed its canary, except in strict
+//     mode, with the override, or if no Ready pod has a configuration. A canary goes only to the pod
+//     that the intent names for it, and a claim preserves that record. A rejected template is not
+//     tried again. Rules 2 and 8 do not apply to the canary's own output, and recovery may ignore a
+//     pod that runs it.
+//
+// Six more rules are reported by name:
+//
+//   - stored inputs: the Secrets with the last known good inputs exist before an intent references
+//     them and for as long as it does, and a claim preserves the references.
+//   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
+//   - retention: a promotion never drops the checkpoint that the intent names, or the checkpoint
+//     that was newest before. The base of the intent's server delta is always promoted.
+//   - retained: once faults stop, an intent that its leader has deployed becomes recoverable, unless
+//     strict mode has blocked publication. The Retained condition does not stay True for an intent
+//     that is not recoverable, in any mode and whichever term recorded it.
+//   - liveness: within ten virtual minutes after the last fault, a controller leads, every pod
+//     runs the intent, and the newest checkpoint and the stored inputs are intact. The intent has
+//     the newest revision of every input that is valid. Rendering may be blocked only in the cases
+//     that package quarantine documents. Then every bootstrap pod is recovered or an Event
+//     explains why not, and a repair of the inputs ends the outage. Outside strict mode, a
+//     crash at any moment while only endpoints change still lets a new pod start.
+//   - rehearsal: the leader's prediction of whether recovery would work is correct. One schedule
+//     in three tests it by breaking rendering, replacing all controllers and adding a pod. That
+//     pod must be recovered if, and only if, the prediction was True. An unreachable pod makes
+//     it False exactly if the pod is Ready or the mode is strict.
+//
+// # Limitations
+//
+// All processes share one clock. A clock that jumps ahead is simulated by showing that process an
+// expired Lease. Pausing a process stops only its network traffic; its timers keep running.
+// Pods are not compared with their earlier outputs after a restore of the store, which takes all
+// inputs back. The template has no HTTP resources.
+package simulation

@@ -1,0 +1,117 @@
+package simulation
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// latchChecker checks that a process that has reported rendering as blocked in strict mode
+// publishes nothing until the inputs change.
+type latchChecker struct {
+	noopChecker
+	w *world
+	// ordinary holds the versions of the template's ordinary (non-checkpoint) HAProxyCfg, by
+	// resourceVersion.
+	ordinary map[string]*v1alpha1.HAProxyCfg
+	// blocked maps each process that set Validated=False on a strict template to the
+	// step in which it did so.
+	blocked map[string]int
+}
+
+func (c *latchChecker) onChange(change fakeapi.Change) {
+	if change.GVR.Resource == resourceOutputs && change.Name == checkpoint.OrdinaryName(templateName) {
+		cfg := decode[v1alpha1.HAProxyCfg](change.JSON)
+		c.ordinary[cfg.ResourceVersion] = cfg
+	}
+	// A restore reuses generations, so a late status could be mistaken for a current one.
+	if change.GVR.Resource != "haproxytemplateconfigs" || change.New == nil || c.w.restored {
+		return
+	}
+	if change.Client == fakeapi.Admin {
+		clear(c.blocked)
+		return
+	}
+	template := decode[v1alpha1.HAProxyTemplateConfig](change.JSON)
+	validated := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionValidated)
+	if validated == nil || validated.Status != "False" || validated.ObservedGeneration != template.Generation {
+		return
+	}
+	// A tenant can end an outage without a change of the template, unless the template fails
+	// whatever the tenants are.
+	if state := c.w.inputs.state; c.w.profile.tenants && state != inputsBroken && state != inputsRefused {
+		return
+	}
+	// An unavailable input can return without a change of the template.
+	if validated.Reason != string(render.ReasonInputUnavailable) && template.Spec.Recovery.Strict {
+		c.blocked[change.Client] = c.w.step
+	}
+}
+
+func (c *latchChecker) onSend(i *item) {
+	step, blocked := c.blocked[i.process]
+	if blocked && step < c.w.step && i.class == classWrite && isPublication(i) && !c.onlyEntries(i) {
+		c.w.violate(invariantLatch, "%s sent %q while rendering was blocked", i.process, i.target)
+	}
+}
+
+// onlyEntries reports whether a write only removes pod entries from the ordinary output or a file,
+// which is allowed while blocked. It compares the write with the version on which it is based,
+// because a write from before the block may have arrived since.
+func (c *latchChecker) onlyEntries(i *item) bool {
+	if strings.Contains(i.target, "/status ") && !strings.HasPrefix(i.target, "update "+resourceOutputs) {
+		return true
+	}
+	var sent v1alpha1.HAProxyCfg
+	if i.target != "update "+resourceOutputs+"/status "+checkpoint.OrdinaryName(templateName) || json.Unmarshal(i.body, &sent) != nil {
+		return false
+	}
+	stored := c.ordinary[sent.ResourceVersion]
+	return stored != nil &&
+		reflect.DeepEqual(sent.Status.RetainedConfigs, stored.Status.RetainedConfigs) &&
+		reflect.DeepEqual(sent.Status.AuxiliaryFiles, stored.Status.AuxiliaryFiles)
+}
+
+// retentionChecker checks that a promotion keeps the checkpoint that the intent names, the base of
+// its server delta, and the previously newest checkpoint. It also checks that a server delta is
+// only recorded against a promoted checkpoint.
+type retentionChecker struct {
+	noopChecker
+	w        *world
+	leases   *leaseHistory
+	pointers *pointerChecker
+	before   []checkpoint.Pointer
+}
+
+func (c *retentionChecker) onChange(change fakeapi.Change) {
+	before, now := c.before, c.pointers.pointers
+	c.before = now
+	// A restore can take back a promotion under a running leader.
+	if delta := c.leases.intent().Delta; delta != nil && !c.w.restored &&
+		!slices.ContainsFunc(now, func(p checkpoint.Pointer) bool { return p.Checksum == delta.Base.Checksum }) {
+		c.w.violate(invariantRetention, "after a write by %s, no pointer names %s, the base of the server delta", change.Client, delta.Base.Checksum)
+	}
+	if change.Name != checkpoint.OrdinaryName(templateName) || change.Type != "MODIFIED" || len(before) == 0 || len(now) == 0 {
+		return
+	}
+	intended := c.leases.intent().Checksum
+	for i, pointer := range before {
+		if slices.Contains(now, pointer) {
+			continue
+		}
+		if pointer.Checksum == intended {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which the intent names", change.Client, pointer.Name)
+		}
+		if i == 0 && now[0] != pointer {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which was the newest before this promotion", change.Client, pointer.Name)
+		}
+	}
+}

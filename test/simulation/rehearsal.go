@@ -1,0 +1,79 @@
+package simulation
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+const (
+	// rehearsalSettleTime is how long the rehearsal's inputs must be unchanged before its result
+	// is tested. No watch reports an unreachable pod or a deleted Lease, so a result can be one
+	// drift interval old, plus the time for the rehearsal's own requests. The grace period for a
+	// checkpoint that is still being published is shorter than that.
+	rehearsalSettleTime = fleet.DefaultDriftInterval + 15*time.Second
+	// takeoverLimit is several times as long as it takes for a Lease to expire and for the new
+	// leader to recover a pod.
+	takeoverLimit = 2 * time.Minute
+)
+
+// rehearsalInputs returns a fingerprint of the state that determines a rehearsal's result.
+func (s *schedule) rehearsalInputs() string {
+	intent := s.leases.intent()
+	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged())
+	for _, a := range s.proxies() {
+		a.mu.Lock()
+		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID)
+		a.mu.Unlock()
+	}
+	return text
+}
+
+// testRehearsal tests the leader's prediction of whether recovery would work. It breaks rendering,
+// replaces all controllers and adds a pod, while unreachable pods stay unreachable. It returns
+// false if any invariant was violated.
+func (s *schedule) testRehearsal() bool {
+	fingerprint, since := "", time.Now()
+	current := func() bool {
+		if now := s.rehearsalInputs(); now != fingerprint {
+			fingerprint, since = now, time.Now()
+		}
+		return s.leases.election.Holder != "" && time.Since(since) > rehearsalSettleTime
+	}
+	responded := s.settle(livenessLimit, current)
+	result, before := s.leases.rehearsal, s.inputs
+	switch {
+	case len(s.currentViolations()) > 0:
+		return false
+	case !responded || result == nil:
+		s.violate(invariantRehearsal, "no leader reported a rehearsal result")
+		return false
+	case result.Answer == fencing.RehearsalUnknown:
+		return true
+	}
+	s.note("the rehearsal says %s, %s", result.Answer, result.Reason)
+	s.checkUnreachablePods(result)
+	plan, pod := s.leases.intent().PlanID, s.replaceControllers()
+	served := s.settle(takeoverLimit, func() bool {
+		pod.mu.Lock()
+		defer pod.mu.Unlock()
+		return pod.state.Phase == api.PhaseConfigured && pod.state.RunningPlanID == plan
+	})
+	if len(s.currentViolations()) > 0 {
+		return false
+	}
+	if served != (result.Answer == fencing.RehearsalTrue) {
+		s.violate(invariantRehearsal, "the rehearsal result was %s (%s), but pod %s recovered = %t", result.Answer, result.Reason, pod.name, served)
+		return false
+	}
+	if served {
+		s.counter.RehearsedYes++
+	} else {
+		s.counter.RehearsedNo++
+	}
+	s.setInputs(before)
+	return true
+}

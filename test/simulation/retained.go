@@ -1,0 +1,55 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// checkRetained waits until the intent is recoverable or the Retained condition admits that it is
+// not. It must be called without faults. It returns false if any invariant was violated.
+//
+// It does not check every instant, because a checkpoint follows its receipt, and the condition
+// follows the next verification.
+func (s *schedule) checkRetained() bool {
+	if s.retainedProblem() != "" && !s.settle(livenessLimit, func() bool { return s.retainedProblem() == "" }) {
+		s.violate(invariantRetained, "%s after faults stopped, %s", livenessLimit, s.retainedProblem())
+	}
+	return len(s.currentViolations()) == 0
+}
+
+func (s *schedule) retainedProblem() string {
+	intent := s.leases.intent()
+	if !intent.HasPlan() || s.isStored(intent.Checksum) || !s.strict && intent.Delta != nil && s.isStored(intent.Delta.Base.Checksum) {
+		return ""
+	}
+	// A term that has not noticed a restore believes that its own output is still the intent.
+	if slices.ContainsFunc(s.leases.intents, func(r recordedIntent) bool { return r.restored && r.intent.Claim == intent.Claim }) {
+		return ""
+	}
+	// ADR-0033 allows two causes: the term that had the output has ended, or strict mode blocks its
+	// publication. Pods have no faults now, so they acknowledge every other intent.
+	if s.leases.author != "" && (!s.strict || !s.mayBeBlocked()) {
+		return fmt.Sprintf("%s has recorded plan %s, which no checkpoint can restore", s.leases.author, intent.PlanID)
+	}
+	template, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(s.t.Context(), templateName, metav1.GetOptions{})
+	s.must(err)
+	if meta.IsStatusConditionTrue(template.Status.Conditions, v1alpha1.ConditionRetained) {
+		return fmt.Sprintf("Retained is True, but no checkpoint can restore the intended plan %s", intent.PlanID)
+	}
+	return ""
+}
+
+// isStored reports whether an intact, promoted checkpoint has the checksum.
+func (s *schedule) isStored(checksum string) bool {
+	return slices.ContainsFunc(s.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == checksum && s.pointers.isIntact(p) })
+}
+
+// strictAndDamaged reports whether strict mode must refuse recovery because a promoted checkpoint
+// is damaged. A leader repairs only the newest and the intended checkpoint.
+func (s *schedule) strictAndDamaged() bool { return s.strict && s.ifAllIntact() == nil }

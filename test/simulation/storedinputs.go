@@ -1,0 +1,178 @@
+package simulation
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// inputSecretKey is the key of the compressed content in a Secret with last known good inputs.
+const inputSecretKey = "content.gz"
+
+// inputSecret is a Secret with last known good inputs.
+type inputSecret struct {
+	// reference is the SHA-256 of the content. It is empty if the content is damaged.
+	reference string
+	// revisions are the references that a quarantine list contains.
+	revisions map[string]string
+}
+
+// storedInputsChecker checks that the Secrets that the intent references exist, and that a claim
+// preserves the references.
+type storedInputsChecker struct {
+	noopChecker
+	w *world
+	// secrets is keyed by name.
+	secrets map[string]inputSecret
+	// tampered holds the references of the Secrets that a fault has deleted.
+	tampered map[string]bool
+	intent   fencing.Intent
+	// complete is false if the current leader may have started without a complete record.
+	complete bool
+	// warmClaim is the claim of the last term that is known to have accepted an output.
+	warmClaim string
+}
+
+// isFileSecret reports whether a Secret stores a file of an output, as opposed to last known good
+// inputs or the key for server deltas.
+func isFileSecret(raw []byte) bool {
+	return decode[corev1.Secret](raw).Labels[v1alpha1.LabelType] != ""
+}
+
+func isInputSecret(raw []byte) bool {
+	return decode[corev1.Secret](raw).Labels[v1alpha1.LabelInputsFor] != ""
+}
+
+func parseInputSecret(raw []byte) inputSecret {
+	r, err := gzip.NewReader(bytes.NewReader(decode[corev1.Secret](raw).Data[inputSecretKey]))
+	if err != nil {
+		return inputSecret{}
+	}
+	content, err := io.ReadAll(r)
+	var list struct{ Revisions map[string]string }
+	if err != nil || json.Unmarshal(content, &list) != nil {
+		return inputSecret{}
+	}
+	sum := sha256.Sum256(content)
+	return inputSecret{hex.EncodeToString(sum[:]), list.Revisions}
+}
+
+func (c *storedInputsChecker) onChange(change fakeapi.Change) {
+	switch {
+	case change.GVR.Resource == resourceSecrets && isInputSecret(change.JSON):
+		c.changedSecret(change)
+	case change.GVR.Resource == "leases" && change.Name == retainedName:
+		c.changedIntent(change.Client)
+	}
+}
+
+func (c *storedInputsChecker) changedSecret(change fakeapi.Change) {
+	if change.Type != "DELETED" {
+		c.secrets[change.Name] = parseInputSecret(change.JSON)
+		c.complete = c.complete || change.Client == c.w.leases.claimant && c.isStored()
+		return
+	}
+	reference := c.secrets[change.Name].reference
+	delete(c.secrets, change.Name)
+	if change.Client == fakeapi.Admin {
+		c.tampered[reference], c.complete = true, false
+	} else if slices.Contains(c.missing(), reference) && !c.w.restored {
+		c.w.violate(invariantInputs, "%s deleted Secret %s, which the intent references", change.Client, change.Name)
+	}
+}
+
+func (c *storedInputsChecker) changedIntent(process string) {
+	before, next := c.intent, c.w.leases.intent()
+	c.intent = next
+	changed := !reflect.DeepEqual(before.Inputs, next.Inputs)
+	switch {
+	case next.Claim == "":
+		c.complete = false
+	case next.Claim != before.Claim:
+		if changed && next.PlanID == before.PlanID {
+			c.w.violate(invariantInputs, "%s claimed the retained-state Lease with the inputs %+v instead of preserving %+v", process, next.Inputs, before.Inputs)
+		}
+	case changed || next.PlanID != before.PlanID:
+		for _, reference := range c.missing() {
+			if !c.tampered[reference] && !c.w.restored {
+				c.w.violate(invariantInputs, "%s recorded the reference %s, which no Secret has", process, reference)
+			}
+		}
+		c.warmClaim, c.complete = next.Claim, c.isStored()
+	}
+}
+
+func (c *storedInputsChecker) onLoad(l load) {
+	if l.token.RenderSeq > 0 && !l.canary && l.term == c.intent.Claim {
+		c.warmClaim = l.term
+	}
+}
+
+// missing returns the intent's references that have no intact Secret.
+func (c *storedInputsChecker) missing() []string {
+	wanted, found := []string{c.intent.Inputs.Template, c.intent.Inputs.Quarantine}, map[string]bool{"": true}
+	for _, secret := range c.secrets {
+		if found[secret.reference] = true; secret.reference == c.intent.Inputs.Quarantine {
+			wanted = slices.AppendSeq(wanted, maps.Values(secret.revisions))
+		}
+	}
+	return slices.DeleteFunc(wanted, func(reference string) bool { return found[reference] })
+}
+
+// isStored reports whether a new leader could restore all last known good inputs.
+func (c *storedInputsChecker) isStored() bool {
+	return c.intent.Inputs.Template != "" && c.intent.Inputs.ResourceVersions != nil && len(c.missing()) == 0
+}
+
+// isLost reports whether the current leader may lack the last known good inputs.
+func (c *storedInputsChecker) isLost() bool {
+	return !c.complete && c.warmClaim != c.intent.Claim || c.intent.Claim == ""
+}
+
+func (c *storedInputsChecker) onRestore() {
+	clear(c.secrets)
+	for _, tree := range c.w.server.Objects(resourceSecrets) {
+		if raw := encode(tree); isInputSecret(raw) {
+			c.secrets[decode[corev1.Secret](raw).Name] = parseInputSecret(raw)
+		}
+	}
+	c.intent, c.complete, c.warmClaim = c.w.leases.intent(), false, ""
+}
+
+// inputSecretFaults returns the subjects of the "lose inputs" fault: "delete NAME" or "damage NAME".
+func (s *schedule) inputSecretFaults() (out []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.stored.secrets)) {
+		out = append(out, "delete "+name, "damage "+name)
+	}
+	return out
+}
+
+// loseInputSecret deletes a Secret. To damage it, it then recreates it, because it is immutable.
+func (s *schedule) loseInputSecret(subject string) error {
+	how, name, _ := strings.Cut(subject, " ")
+	client, ctx := s.core.CoreV1().Secrets(namespace), s.t.Context()
+	secret, err := client.Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	if err := client.Delete(ctx, name, metav1.DeleteOptions{}); err != nil || how == "delete" {
+		return err
+	}
+	secret.UID, secret.ResourceVersion, secret.Data[inputSecretKey] = "", "", []byte("damaged")
+	_, err = client.Create(ctx, secret, metav1.CreateOptions{})
+	return err
+}

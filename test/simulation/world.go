@@ -1,0 +1,286 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/go-logr/logr/funcr"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+const (
+	namespace    = "edge"
+	templateName = "web"
+	electionName = templateName + "-leader"
+	agentPort    = 9444
+
+	// The template watches these resources in all namespaces.
+	resourceTenants   = "configmaps"
+	resourceEndpoints = "endpointslices"
+)
+
+var (
+	retainedName = checkpoint.RetainedStateLeaseName(templateName)
+	podLabels    = map[string]string{"app": "proxy"}
+)
+
+// world is the simulated environment of one run: API server, network, proxy pods and controller
+// processes.
+type world struct {
+	// restored is true once the store has been restored. A generation or resourceVersion can then
+	// refer to two different contents.
+	restored bool
+	t        testing.TB
+	server   *fakeapi.Server
+	network  *network
+	core     kubernetes.Interface
+	haptic   versioned.Interface
+	verbose  bool
+
+	mu      sync.Mutex
+	history history
+	fleet   map[string]*agent // Keyed by address.
+	fleetMu sync.Mutex
+	sending sync.Mutex
+	pods    int
+	// processes holds every process that was started, in order.
+	processes []*process
+	starts    map[string]int
+	backup    *backup
+	inputState
+	// templates lists every revision of the template, and overridden those that had the override.
+	templates, overridden []inputs
+	// serial is the serial number of the last input change, and upgraded that of the HAProxy
+	// upgrade, if any.
+	serial, upgraded int
+	// deletedUnder maps each deleted object to the term that is known to have seen it.
+	deletedUnder map[string]string
+	// outputs is keyed by plan ID.
+	outputs map[string]*output
+	// checks counts the configuration checks since the last input change. lastActivity is the time
+	// of the last input change or the end of the last check.
+	checks        int
+	lastActivity  time.Time
+	checkDuration time.Duration
+	repaired      time.Time // When the inputs were last repaired.
+	profile       profile
+	// step counts decisions and deliveries.
+	step       int
+	violations []string
+	checkers   []checker
+	leases     *leaseHistory
+	pointers   *pointerChecker
+	drains     *drainChecker
+	serving    *servingChecker
+	stored     *storedInputsChecker
+	counter    *coverageCounter
+}
+
+// inputState describes the inputs in the store.
+type inputState struct {
+	inputs inputs
+	// strict is spec.recovery.strict. overriding is true if the override names the template's
+	// current generation.
+	strict, overriding bool
+	objects            objects
+	// endpoint is the port of the only endpoint. It increases with every change.
+	endpoint int
+}
+
+func newWorld(t testing.TB, verbose bool) *world {
+	clearDecodeCache()
+	w := &world{
+		t: t, server: fakeapi.New(fakeapi.Options{TrackFromApply: true}), network: newNetwork(), verbose: verbose,
+		history: history{start: time.Now()}, fleet: map[string]*agent{}, starts: map[string]int{},
+		inputState: inputState{objects: objects{}}, deletedUnder: map[string]string{}, outputs: map[string]*output{},
+	}
+	w.core = kubernetes.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
+	w.haptic = versioned.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
+	w.server.Hooks(fakeapi.Hooks{Event: w.parkEvent})
+	w.checkers = newCheckers(w)
+	w.server.Observe(w.onChange)
+	w.network.onSend = w.onSend
+	w.network.onReply = w.onReply
+	return w
+}
+
+// parkEvent holds a watch event on the network until the schedule releases it.
+func (w *world) parkEvent(ctx context.Context, c fakeapi.Call, kind, name string) error {
+	key := fmt.Sprintf("%s event %s %s %s", c.Client, c.Resource, kind, name)
+	if w.network.park(ctx, &item{key: key, process: c.Client, class: classEvent}) != fateDeliver {
+		return errNetwork
+	}
+	return nil
+}
+
+func (w *world) note(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.history.add(format, args...)
+}
+
+// logger returns a logger that writes to the history in verbose mode.
+func (w *world) logger(process string) logr.Logger {
+	if !w.verbose {
+		return logr.Discard()
+	}
+	return funcr.New(func(_, args string) { w.note("%s log %s", process, args) }, funcr.Options{Verbosity: 2})
+}
+
+// violate records a violation of an invariant.
+func (w *world) violate(invariant, format string, args ...any) {
+	text := invariant + ": " + fmt.Sprintf(format, args...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.violations) < 20 {
+		w.violations = append(w.violations, text)
+	}
+	w.history.add("VIOLATION %s", text)
+}
+
+func (w *world) currentViolations() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.violations)
+}
+
+// onChange passes a committed change to the checkers. It runs under the store's lock.
+func (w *world) onChange(c fakeapi.Change) {
+	if w.verbose && c.GVR.Resource != "events" {
+		w.note("   stored %s %s %s by %s%s", c.Type, c.GVR.Resource, c.Name, c.Client, leaseText(c))
+	}
+	for _, check := range w.checkers {
+		check.onChange(c)
+	}
+}
+
+func leaseText(c fakeapi.Change) string {
+	if c.GVR.Resource != "leases" {
+		return ""
+	}
+	lease := decode[coordinationv1.Lease](c.JSON)
+	if c.Name == electionName {
+		l := convert.ElectionLease(lease)
+		return fmt.Sprintf(": holder %q epoch %d", l.Holder, l.Epoch)
+	}
+	r := convert.RetainedLease(lease).Intent.Intent
+	return fmt.Sprintf(": epoch %d plan %s holder %s active %v template %.6s quarantine %.6s versions %v canary %+v",
+		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Quarantine, r.Inputs.ResourceVersions, r.Canary)
+}
+
+// onSend passes a request to the checkers. It needs a lock, because a process can send concurrent
+// requests in one step.
+func (w *world) onSend(i *item) {
+	w.sending.Lock()
+	defer w.sending.Unlock()
+	for _, check := range w.checkers {
+		check.onSend(i)
+	}
+}
+
+func (w *world) onReply(process, target string, body []byte) {
+	for _, check := range w.checkers {
+		check.onReply(process, target, body)
+	}
+}
+
+func (w *world) onApply(process, pod string, m *api.Manifest) {
+	for _, check := range w.checkers {
+		check.onApply(process, pod, m)
+	}
+}
+
+func (w *world) onLoad(l load) {
+	w.note("   pod %s loads %s with token %d/%d, was %s: %v", l.pod, l.plan, l.token.LeaderEpoch, l.token.RenderSeq, l.previous, w.output(l.plan))
+	for _, check := range w.checkers {
+		check.onLoad(l)
+	}
+}
+
+func (w *world) onAcknowledge(process string, m *api.Manifest) {
+	for _, check := range w.checkers {
+		check.onAcknowledge(process, m)
+	}
+}
+
+func (w *world) onStaleEpoch(process string, m *api.Manifest) {
+	for _, check := range w.checkers {
+		check.onStaleEpoch(process, m)
+	}
+}
+
+// addPod adds a proxy pod that runs the bootstrap configuration.
+func (w *world) addPod() *agent {
+	w.mu.Lock()
+	w.pods++
+	n := w.pods
+	w.mu.Unlock()
+	name, ip := fmt.Sprintf("p%d", n), fmt.Sprintf("10.244.0.%d", n)
+	pod, err := w.core.CoreV1().Pods(namespace).Create(w.t.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: podLabels},
+		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
+	}, metav1.CreateOptions{})
+	w.must(err)
+	a := newAgent(name, string(pod.UID), fmt.Sprintf("%s:%d", ip, agentPort), &w.fleetMu)
+	a.reloadInterval, a.onLoad, a.isHarmful = w.profile.reloadInterval, w.onLoad, w.isHarmful
+	w.mu.Lock()
+	w.fleet[a.address] = a
+	w.mu.Unlock()
+	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip}
+	_, err = w.core.CoreV1().Pods(namespace).UpdateStatus(w.t.Context(), pod, metav1.UpdateOptions{})
+	w.must(err)
+	return a
+}
+
+// removePod deletes a pod and its agent immediately.
+func (w *world) removePod(name string) {
+	w.mu.Lock()
+	for address, a := range w.fleet {
+		if a.name == name {
+			delete(w.fleet, address)
+		}
+	}
+	w.mu.Unlock()
+	w.noteNothingServed()
+	w.must(w.core.CoreV1().Pods(namespace).Delete(w.t.Context(), name, metav1.DeleteOptions{}))
+}
+
+func (w *world) agentAt(address string) *agent {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.fleet[address]
+}
+
+// proxies returns the agents of all proxy pods, sorted by name.
+func (w *world) proxies() []*agent {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := make([]*agent, 0, len(w.fleet))
+	for _, a := range w.fleet {
+		all = append(all, a)
+	}
+	slices.SortFunc(all, func(a, b *agent) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatalf("simulated world: %v", err)
+	}
+}
