@@ -230,11 +230,15 @@ func (d *decision) tlsHosts(c *ingressInfo, i int) (out []string) {
 // including the file name.
 const maxFilterBytes = 10000
 
+// defaultFilter is the only filter of the default certificate's first line. That line must not
+// change with the certificate's hosts, because HAProxy cannot replace it without a reload.
+const defaultFilter = "default.invalid"
+
 // addFilter appends an SNI filter to the last crt-list line if it fits, because HAProxy keeps a
 // copy of the certificate for each line.
 func (c *Certificate) addFilter(words string) {
 	last := len(c.Filters) - 1
-	if last < 0 || len(c.Filters[last])+len(words) > maxFilterBytes {
+	if last < 0 || c.Filters[last] == defaultFilter || len(c.Filters[last])+len(words) > maxFilterBytes {
 		c.Filters = append(c.Filters, words)
 		return
 	}
@@ -262,7 +266,7 @@ func (d *decision) groupByCertificate(chosen map[string]*Secret, fallback *Secre
 	if fallback != nil {
 		bySecret[fallback] = &Certificate{File: defaultFile, Secret: fallback.Object, KeyPair: fallback.pair}
 		// Without a filter, HAProxy would serve it for all names in the certificate.
-		bySecret[fallback].addFilter("default.invalid")
+		bySecret[fallback].addFilter(defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {
 		secret, filter := chosen[host], d.sniFilter(host)

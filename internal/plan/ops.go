@@ -35,13 +35,19 @@ const (
 	OpMapReplace OperationKind = "map_replace"
 	// OpCertReplace replaces a certificate with its new file.
 	OpCertReplace OperationKind = "cert_replace"
+	// OpCertAdd loads a new certificate, which an OpCRTListUpdate then puts to use.
+	OpCertAdd OperationKind = "cert_add"
+	// OpCertDelete unloads a certificate that is no longer used.
+	OpCertDelete OperationKind = "cert_delete"
+	// OpCRTListUpdate adds and deletes the lines in which a crt-list differs from its new file.
+	OpCRTListUpdate OperationKind = "crt_list_update"
 )
 
 // OperationKinds returns all operation kinds in declaration order.
 func OperationKinds() []OperationKind {
 	return []OperationKind{
 		OpServerAddress, OpServerWeight, OpServerState, OpServerAdd, OpServerDelete, OpBackendAdd, OpBackendDelete,
-		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpCertReplace,
+		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpCertReplace, OpCertAdd, OpCertDelete, OpCRTListUpdate,
 	}
 }
 
@@ -73,12 +79,18 @@ type Operation struct {
 // another, in the order they must be applied. The result is deterministic and may be empty. It
 // returns false if the change needs a reload, because operations cannot express it or more than
 // MaxOperations would be needed.
-func DiffOperations(from, to *Plan) ([]Operation, bool) {
-	d := differ{from: from, to: to}
+//
+// A plan does not show which general files are crt-lists. crtLists names the files that may be
+// updated as such; see FindCRTLists.
+func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
+	if from == nil || to == nil || from.SchemaVersion != SchemaVersion || to.SchemaVersion != SchemaVersion {
+		return nil, false
+	}
+	d := differ{from: from, to: to, crtLists: crtLists}
+	before, after := byPath(from.Files), byPath(to.Files)
 	switch {
-	case from == nil || to == nil,
-		from.SchemaVersion != SchemaVersion || to.SchemaVersion != SchemaVersion,
-		!d.onlyBackendsDiffer(), !d.diffBackends(), !d.diffFiles(), !d.removeBackends():
+	case len(before) != len(from.Files) || len(after) != len(to.Files),
+		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.removeBackends():
 		return nil, false
 	}
 	return d.ops, true
@@ -88,6 +100,7 @@ func DiffOperations(from, to *Plan) ([]Operation, bool) {
 // a reload.
 type differ struct {
 	from, to *Plan
+	crtLists []string
 	ops      []Operation
 }
 
@@ -137,12 +150,8 @@ func sharedSections(p, other *Plan) (sections []Section, ok bool) {
 
 func sameCRTList(before, after CRTList) bool { return reflect.DeepEqual(before, after) }
 
-// diffFiles adds the operations for all files except the configuration.
-func (d *differ) diffFiles() bool {
-	before, after := byPath(d.from.Files), byPath(d.to.Files)
-	if len(before) != len(d.from.Files) || len(after) != len(d.to.Files) {
-		return false
-	}
+// diffFiles adds the operations for the files that diffCertificates left, except the configuration.
+func (d *differ) diffFiles(before, after map[string]File) bool {
 	if !sectionsCoverConfig(d.from, before[ConfigPath]) || !sectionsCoverConfig(d.to, after[ConfigPath]) {
 		return false
 	}
@@ -151,6 +160,7 @@ func (d *differ) diffFiles() bool {
 			return false
 		}
 	}
+	maps.DeleteFunc(after, func(path string, file File) bool { return before[path] == file })
 	for _, path := range slices.Sorted(maps.Keys(after)) {
 		if path != ConfigPath && !d.diffFile(before[path], after[path]) {
 			return false
@@ -159,19 +169,15 @@ func (d *differ) diffFiles() bool {
 	return true
 }
 
-// diffFile adds the operations for one file. before is the zero File if the file is new.
+// diffFile adds the operations for one changed file. before is the zero File if the file is new.
 func (d *differ) diffFile(before, after File) bool {
 	switch {
-	case before == after:
-		return true
 	case !loadedByWorker(after):
 		return before == File{} || !loadedByWorker(before)
 	case before.Kind != after.Kind || before.ReloadOnChange || after.ReloadOnChange:
 		return false
 	case after.Kind == FileMap:
 		return d.diffMap(after.Path)
-	case after.Kind == FileCert:
-		return d.add(Operation{Kind: OpCertReplace, Path: after.Path})
 	}
 	return false
 }

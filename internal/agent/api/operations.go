@@ -41,8 +41,8 @@ type OpResult struct {
 	Message string `json:"message,omitempty"`
 }
 
-// validateOps validates the operations against the manifest's files.
-func (m *Manifest) validateOps() error {
+// ValidateOps is the part of Validate that checks the operations against the manifest's files.
+func (m *Manifest) ValidateOps() error {
 	switch {
 	case !m.InPlaceOps && len(m.Ops) > 0:
 		return fieldError("ops", "must be empty without in_place_ops")
@@ -106,9 +106,19 @@ func checkOp(op plan.Operation, files map[string]string) string {
 	case plan.OpMapReplace:
 		expected = plan.Operation{Path: op.Path}
 		problem = checkKind(files[op.Path], plan.FileMap)
-	case plan.OpCertReplace:
+	case plan.OpCertReplace, plan.OpCertAdd:
 		expected = plan.Operation{Path: op.Path}
 		problem = checkKind(files[op.Path], plan.FileCert)
+	case plan.OpCertDelete:
+		expected = plan.Operation{Path: op.Path}
+		if files[op.Path] != "" || ValidatePath(op.Path) != nil {
+			problem = "path must be a valid path that is not among the files"
+		}
+	case plan.OpCRTListUpdate:
+		expected = plan.Operation{Path: op.Path}
+		if files[op.Path] != plan.FileGeneral {
+			problem = checkKind(files[op.Path], plan.FileCRTList)
+		}
 	default:
 		return "unknown operation kind"
 	}

@@ -33,6 +33,9 @@ func everyOp() []plan.Operation {
 		{Kind: plan.OpMapDelete, Path: "a.map", Key: "k"},
 		{Kind: plan.OpMapReplace, Path: "a.map"},
 		{Kind: plan.OpCertReplace, Path: "a.pem"},
+		{Kind: plan.OpCertAdd, Path: "a.pem"},
+		{Kind: plan.OpCertDelete, Path: "gone.pem"},
+		{Kind: plan.OpCRTListUpdate, Path: "a.txt"},
 	}
 }
 
@@ -55,7 +58,7 @@ func TestValidateOps(t *testing.T) {
 		for name, change := range map[string]func(*plan.Operation){
 			"backend": func(o *plan.Operation) { o.Backend += "/x" }, "profile": func(o *plan.Operation) { o.Profile += " x" }, "server": func(o *plan.Operation) { o.Server += ";x" },
 			"address": func(o *plan.Operation) { o.Address += "%eth0" }, "port": func(o *plan.Operation) { o.Port += 65535 },
-			"weight": func(o *plan.Operation) { o.Weight = new(int64(257)) }, "path": func(o *plan.Operation) { o.Path += "x" },
+			"weight": func(o *plan.Operation) { o.Weight = new(int64(257)) }, "path": func(o *plan.Operation) { o.Path += "/" },
 			"key": func(o *plan.Operation) { o.Key += "\n" }, "value": func(o *plan.Operation) { o.Value += "\nx" },
 		} {
 			changed := op
@@ -87,6 +90,8 @@ func TestValidateOps_RejectsInvalidOperations(t *testing.T) {
 		{"no weight", "ops[0]", withOps(plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s"})},
 		{"map operation on a certificate", "ops[0]", withOps(plan.Operation{Kind: plan.OpMapReplace, Path: "a.pem"})},
 		{"certificate operation on the configuration", "ops[0]", withOps(plan.Operation{Kind: plan.OpCertReplace, Path: ConfigPath})},
+		{"deletion of a certificate that stays", "ops[0]", withOps(plan.Operation{Kind: plan.OpCertDelete, Path: "a.pem"})},
+		{"crt-list operation on a CA file", "ops[0]", withOps(plan.Operation{Kind: plan.OpCRTListUpdate, Path: "ca.pem"})},
 		{"a key of two words", "ops[0]", withOps(row(plan.OpMapAdd, "a b", ""))},
 		{"a key that is a comment", "ops[0]", withOps(row(plan.OpMapAdd, "#1", ""))},
 		{"set with an empty value", "ops[0]", withOps(row(plan.OpMapSet, "a", ""))},

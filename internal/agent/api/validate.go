@@ -44,7 +44,7 @@ func (m *Manifest) Validate() error {
 			return err
 		}
 	}
-	return m.validateOps()
+	return m.ValidateOps()
 }
 
 func validateFiles(files []File) error {
@@ -53,21 +53,21 @@ func validateFiles(files []File) error {
 	}
 	var total int64
 	for i, f := range files {
-		field := fmt.Sprintf("files[%d]", i)
+		field := func(name string) string { return fmt.Sprintf("files[%d].%s", i, name) }
 		if err := ValidatePath(f.Path); err != nil {
-			return fieldError(field+".path", "%v", err)
+			return fieldError(field("path"), "%v", err)
 		}
 		switch {
 		case !IsDigest(f.Digest):
-			return fieldError(field+".digest", "must be 16 lower-case hex digits")
+			return fieldError(field("digest"), "must be 16 lower-case hex digits")
 		case !IsProof(f.Proof):
-			return fieldError(field+".proof", "must be sha256: followed by 64 lower-case hex digits")
+			return fieldError(field("proof"), "must be sha256: followed by 64 lower-case hex digits")
 		case f.Size < 0 || f.Size > MaxApplyBytes:
-			return fieldError(field+".size", "must be between 0 and %d", int64(MaxApplyBytes))
+			return fieldError(field("size"), "must be between 0 and %d", int64(MaxApplyBytes))
 		case !slices.Contains([]string{plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral}, f.Kind):
-			return fieldError(field+".kind", "unknown file kind %q", f.Kind)
+			return fieldError(field("kind"), "unknown file kind %q", f.Kind)
 		case (f.Kind == plan.FileConfig) != (f.Path == ConfigPath):
-			return fieldError(field+".kind", "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)
+			return fieldError(field("kind"), "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)
 		}
 		total += f.Size
 	}

@@ -240,6 +240,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 	if a.filesErr == nil || before != nil {
 		return nil
 	}
+	a.slots.distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()
 	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)
 	a.journal.Disowned = true

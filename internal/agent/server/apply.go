@@ -3,10 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -21,7 +18,9 @@ import (
 // written to a staging directory.
 type upload struct {
 	manifest api.Manifest
-	template templateRef
+	// manifestHash identifies a retry of the same manifest.
+	manifestHash string
+	template     templateRef
 	// term is the claim of the sender's leadership term.
 	term    string
 	plan    []byte
@@ -39,6 +38,7 @@ type upload struct {
 // apply validates an upload against the pod's state and applies it. When it returns, the staging
 // directory has been either recorded in the journal or discarded.
 func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
+	defer up.staging.root.Close()
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return nil, errors.Join(err, up.staging.discard())
 	}
@@ -58,8 +58,6 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 
 func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
 	m := &up.manifest
-	canonical, _ := json.Marshal(m)                             // Marshaling strings and numbers cannot fail.
-	manifestHash := fmt.Sprintf("%x", sha256.Sum256(canonical)) // Identifies a retry of the same manifest.
 	a.observe(ctx)
 	if c := checkTemplate(up.template, a.journal.template()); c != nil {
 		return nil, c
@@ -71,7 +69,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if c := checkFence(a.journal, m, up.term); c != nil {
 		return nil, c
 	}
-	if a.isRetry(m, manifestHash) {
+	if a.isRetry(m, up.manifestHash) {
 		return a.journal.LastApply, up.staging.discard()
 	}
 	// Raise the fence before acting on the request. It is persisted together with the result.
@@ -87,7 +85,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 		j.TemplateUID, a.dirty = up.template.uid, true
 	}
 	a.learnTemplateName(up.template)
-	pending := pendingApply{Token: m.Token, Manifest: manifestHash}
+	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
 	if takeover {
 		pending.NewTemplateUID = up.template.uid
 	}
@@ -149,10 +147,10 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		}
 		staged.NonceSetID, staged.UpdatedWorker = "", nil // Fall back to a reload, which needs a new nonce.
 	}
-	if err := a.reuseUnsentFiles(up); err != nil {
-		return nil, err
-	}
-	if err := up.staging.finish(staged); err != nil {
+	if err := a.completeSet(up, staged); err != nil {
+		if len(act.ops) > 0 {
+			a.journal.RollbackWorker, a.dirty = &workerID{}, true
+		}
 		return nil, err
 	}
 	if !fileOnly {
@@ -173,6 +171,18 @@ func (a *agent) isInSync(ctx context.Context) bool {
 		a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
 }
 
+// completeSet completes a set that HAProxy may have to load. Every file of it has been hashed
+// during this apply.
+func (a *agent) completeSet(up *upload, staged *fileSet) error {
+	if err := up.staging.verifyLeftovers(); err != nil {
+		return err
+	}
+	if err := a.reuseUnsentFiles(up); err != nil {
+		return err
+	}
+	return up.staging.finish(staged)
+}
+
 // reuseUnsentFiles takes the files that the request omitted from existing sets. If any are
 // unavailable, it returns an api.Missing error. That error also lists the files that were sent,
 // because this upload is discarded and the next request has to include them again.
@@ -180,6 +190,9 @@ func (a *agent) reuseUnsentFiles(up *upload) error {
 	sent := slices.Collect(maps.Keys(up.staging.have))
 	var missing []string
 	for _, f := range up.manifest.Files {
+		if _, ok := up.staging.leftovers[f.Path]; ok {
+			continue
+		}
 		for _, source := range a.journal.reusableSets() {
 			if err := up.staging.reuse(f, source); err != nil {
 				return err
@@ -192,6 +205,7 @@ func (a *agent) reuseUnsentFiles(up *upload) error {
 	if len(missing) == 0 {
 		return nil
 	}
+	a.slots.distrust() // A file may be missing because it was modified.
 	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
 }
 

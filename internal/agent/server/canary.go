@@ -81,10 +81,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 
 	// 3. Complete the new set.
 	staged := &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
-	if err := a.reuseUnsentFiles(up); err != nil {
-		return nil, err
-	}
-	if err := up.staging.finish(staged); err != nil {
+	if err := a.completeSet(up, staged); err != nil {
 		return nil, err
 	}
 	if !a.makeRoomForReload(ctx, a.observed) {

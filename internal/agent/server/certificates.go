@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // certificatesPerQuery is the number of certificates queried in one CLI line. That many 255-byte
@@ -18,8 +19,11 @@ const certificatesPerQuery = 40
 
 // compareCertificates compares the fingerprint of each certificate that the worker loaded from the
 // set. HAProxy does not show private keys, but it rejects a key that does not match its
-// certificate.
+// certificate. After an update, each changed certificate must also be loaded and in use.
 func (c *runtimeClient) compareCertificates(ctx context.Context) error {
+	if !c.comparesKind(plan.FileCert) {
+		return nil
+	}
 	response, err := c.queryWithRetry(ctx, "show ssl cert")
 	if err != nil {
 		return err
@@ -29,10 +33,11 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 		if open, ok := strings.CutPrefix(path, "*"); ok && c.files[open].Path != "" {
 			return &driftError{violationCertificates, open + ": a transaction is open"}
 		}
-		if _, ok := c.files[path]; ok && !strings.ContainsAny(path, " ;<\"'") {
+		if c.compares(path) && !strings.ContainsAny(path, " ;<\"'") {
 			paths = append(paths, path)
 		}
 	}
+	verified := make(map[string]bool, len(paths))
 	for batch := range slices.Chunk(paths, certificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
 		if err != nil {
@@ -44,6 +49,7 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 			if !ok {
 				continue // This HAProxy version does not show fingerprints.
 			}
+			verified[path] = true
 			content, err := c.root.ReadFile(path)
 			if err != nil {
 				return err
@@ -51,6 +57,16 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 			if want := fingerprint(content); want != "" && got != want {
 				return &driftError{violationCertificates, path + ": the worker has a different certificate"}
 			}
+			// A worker can lose track of the listeners that use a certificate. An update then
+			// succeeds, but clients never see the new certificate.
+			if c.changed != nil && !strings.Contains("\n"+shown, "\nStatus: Used\n") {
+				return &driftError{violationCertificates, path + ": the worker does not use the certificate"}
+			}
+		}
+	}
+	for path := range c.changed {
+		if c.files[path].Kind == plan.FileCert && !verified[path] {
+			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
 		}
 	}
 	return nil
@@ -77,18 +93,95 @@ func fingerprint(content []byte) string {
 // plainPath matches paths that are safe as CLI arguments without escaping.
 var plainPath = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_./-]*$`)
 
-// replaceCertificate replaces a certificate in one HAProxy transaction, which it always either
-// commits or aborts.
+// replaceCertificate replaces a certificate that the worker has loaded.
 func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) error {
+	loaded, err := c.checkCertificate(ctx, file)
+	if err != nil {
+		return err
+	}
+	if err := checkLoadedOnce(loaded, file); err != nil {
+		return err
+	}
+	lists, err := c.crtLists()
+	if err != nil {
+		return err
+	}
+	for _, list := range lists {
+		if list.contested[file] {
+			return errContestedFilter
+		}
+	}
+	return c.storeCertificate(ctx, file)
+}
+
+// addCertificate loads a new certificate. No client sees it until a crt-list refers to it.
+func (c *runtimeClient) addCertificate(ctx context.Context, file string) error {
+	if _, err := c.checkCertificate(ctx, file); err != nil {
+		return err
+	}
+	// HAProxy keeps a certificate directory as a crt-list. A reload would add the file to it.
+	response, err := c.query(ctx, "show ssl crt-list")
+	if err != nil {
+		return err
+	}
+	for name := range strings.SplitSeq(response, "\n") {
+		if _, isFile := c.files[name]; name != "" && !isFile {
+			return opError("worker may load certificates from a directory")
+		}
+	}
+	if err := c.exec(ctx, "new ssl cert "+file, "New empty certificate store"); err != nil {
+		return err
+	}
+	return c.storeCertificate(ctx, file)
+}
+
+// deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it.
+func (c *runtimeClient) deleteCertificate(ctx context.Context, file string) error {
+	loaded, err := c.checkCertificate(ctx, file)
+	if err != nil {
+		return err
+	}
+	if err := checkLoadedOnce(loaded, file); err != nil {
+		return err
+	}
+	return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
+}
+
+// checkCertificate verifies that a certificate consists of this file alone, and that no transaction
+// was open when the update began. It returns the names of the certificates that the worker had then.
+func (c *runtimeClient) checkCertificate(ctx context.Context, file string) ([]string, error) {
+	if !plainPath.MatchString(file) {
+		return nil, opError("certificate path is not a valid CLI argument")
+	}
+	// HAProxy also loads keys, OCSP responses and issuers from files named <certificate>.<suffix>.
+	companion := file + "."
+	for other := range c.files {
+		if strings.HasPrefix(other, companion) {
+			return nil, opError("certificate may depend on another file")
+		}
+	}
+	if c.loadedCerts == nil {
+		response, err := c.query(ctx, "show ssl cert")
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains("\n"+response, "\n*") {
+			return nil, opError("another transaction is open")
+		}
+		c.loadedCerts = strings.Split(response, "\n")
+	}
+	return c.loadedCerts, nil
+}
+
+// storeCertificate sends a certificate's file in one HAProxy transaction, which it always either
+// commits or aborts.
+func (c *runtimeClient) storeCertificate(ctx context.Context, file string) error {
 	content, err := c.root.ReadFile(file)
 	if err != nil {
 		return err
 	}
 	payload, err := certificatePayload(content)
 	if err != nil {
-		return err
-	}
-	if err := c.checkCertificate(ctx, file); err != nil {
 		return err
 	}
 	if err := c.commitCertificate(ctx, file, payload, fingerprint(content)); err != nil {
@@ -100,65 +193,24 @@ func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) err
 	return nil
 }
 
-// checkCertificate verifies that the worker loaded the certificate from this file alone, and that
-// no transaction is open.
-func (c *runtimeClient) checkCertificate(ctx context.Context, file string) error {
-	if !plainPath.MatchString(file) {
-		return opError("certificate path is not a valid CLI argument")
-	}
-	for other := range c.files {
-		// HAProxy also loads keys, OCSP responses and issuers from files named
-		// <certificate>.<suffix>.
-		if strings.HasPrefix(other, file+".") {
-			return opError("certificate may depend on another file")
-		}
-	}
-	response, err := c.query(ctx, "show ssl cert")
-	if err != nil {
-		return err
-	}
-	if strings.Contains("\n"+response, "\n*") {
-		return opError("another transaction is open")
-	}
-	return checkLoadedOnce(strings.Split(response, "\n"), file)
-}
-
 // commitCertificate uploads a certificate, verifies that the worker parsed the expected one, and
-// commits it.
+// commits it. compareCertificates verifies the result once all operations have run.
 func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload, want string) error {
 	if err := c.exec(ctx, "set ssl cert "+file+" <<\n"+payload, "Transaction created for certificate"); err != nil {
 		return err
 	}
-	if _, err := c.verifyFingerprint(ctx, "*"+file, want); err != nil {
-		return err
-	}
-	response, err := c.query(ctx, "commit ssl cert "+file)
+	shown, err := c.query(ctx, "show ssl cert *"+file)
 	if err != nil {
 		return err
-	}
-	if !strings.HasSuffix(strings.TrimSpace(response), "Success!") {
-		return errRejectedByWorker
-	}
-	shown, err := c.verifyFingerprint(ctx, file, want)
-	if err == nil && !strings.Contains(shown, "\nStatus: Used\n") {
-		// A worker can lose track of the listeners that use a certificate. The commit then
-		// succeeds, but clients never see the new certificate.
-		err = opError("worker reports the certificate as unused")
-	}
-	return err
-}
-
-// verifyFingerprint checks that the named certificate has the wanted fingerprint, and returns the
-// "show ssl cert" response.
-func (c *runtimeClient) verifyFingerprint(ctx context.Context, name, want string) (string, error) {
-	shown, err := c.query(ctx, "show ssl cert "+name)
-	if err != nil {
-		return "", err
 	}
 	if got, _ := parseFingerprint(shown); got != want {
-		return "", opError("worker reports a different certificate fingerprint")
+		return opError("worker reports a different certificate fingerprint")
 	}
-	return shown, nil
+	response, err := c.query(ctx, "commit ssl cert "+file)
+	if err == nil && !strings.HasSuffix(strings.TrimSpace(response), "Success!") {
+		return errRejectedByWorker
+	}
+	return err
 }
 
 // certificatePayload converts a PEM file into a CLI payload. Only the PEM blocks are sent, because

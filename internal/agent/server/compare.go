@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,8 @@ func (c *runtimeClient) compare(ctx context.Context, justLoaded bool) error {
 	checks := []func(context.Context) error{
 		func(ctx context.Context) error { return c.comparePatterns(ctx, "map") },
 		func(ctx context.Context) error { return c.comparePatterns(ctx, "acl") },
-		c.compareCertificates, c.compareServers,
+		func(ctx context.Context) error { return cmp.Or(c.compareCertificates(ctx), c.compareCRTLists(ctx)) },
+		c.compareServers,
 	}
 	if justLoaded {
 		checks = checks[:2]
@@ -55,6 +57,22 @@ func (c *runtimeClient) compare(ctx context.Context, justLoaded bool) error {
 		return drift // A definite difference takes precedence over read errors.
 	}
 	return err
+}
+
+// compares reports whether path is a file of the set that comparisons cover.
+func (c *runtimeClient) compares(path string) bool {
+	_, ok := c.files[path]
+	return ok && (c.changed == nil || c.changed[path])
+}
+
+// comparesKind reports whether comparisons may cover a file of the given kind.
+func (c *runtimeClient) comparesKind(kind string) bool {
+	for path := range c.changed {
+		if c.files[path].Kind == kind {
+			return true
+		}
+	}
+	return c.changed == nil
 }
 
 // verifyLoadedMaps compares the maps and ACLs of a new worker with their files. HAProxy splits a
@@ -109,7 +127,7 @@ func (c *runtimeClient) comparePatterns(ctx context.Context, kind string) error 
 	}
 	loaded := patternFiles(response)
 	for _, path := range slices.Sorted(maps.Keys(loaded)) {
-		if _, ok := c.files[path]; !ok {
+		if !c.compares(path) {
 			continue
 		}
 		file, err := c.root.Open(path)

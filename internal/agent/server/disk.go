@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
 // maxDirBytes limits the length of the agent's directory path. Unix socket paths are limited to
@@ -168,6 +170,35 @@ func (d *disk) remove(path string) error {
 		return nil
 	}
 	return d.step("remove", path, func() error { return os.RemoveAll(path) })
+}
+
+// unlink removes a file below root, and the directories that this leaves empty.
+func (d *disk) unlink(root *os.Root, path string) error {
+	return d.step("unlink", path, func() error {
+		if err := root.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for dir := filepath.Dir(path); dir != "."; dir = filepath.Dir(dir) {
+			if root.Remove(dir) != nil {
+				break // The directory has other files.
+			}
+		}
+		return nil
+	})
+}
+
+// prune removes each of files that differs from its entry in keep, both from root and from files.
+func (d *disk) prune(root *os.Root, files, keep map[string]api.File) error {
+	for path, file := range files {
+		if keep[path] == file {
+			continue
+		}
+		if err := d.unlink(root, path); err != nil {
+			return err
+		}
+		delete(files, path)
+	}
+	return nil
 }
 
 // write writes a small file. It is not atomic, so nothing may read the path yet.

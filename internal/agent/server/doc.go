@@ -39,14 +39,18 @@
 // # Verified reads
 //
 // A verified read is a state request with verify=1. It hashes the files and
-// compares the worker's maps, ACLs, certificates and servers with them, as far as
-// the HAProxy version exposes these. A difference is called drift. Verified reads
-// wait for applies, because the new worker would appear foreign during one.
+// compares the worker's maps, ACLs, certificates, crt-lists and servers with them,
+// as far as the HAProxy version exposes these. A difference is called drift.
+// Verified reads wait for applies, because the new worker would appear foreign
+// during one.
+//
+// An update without a reload hashes and compares only the files that it changes,
+// and the servers. Every file is hashed before a reload.
 //
 // # Limitations
 //
 // HAProxy does not show private keys, so only certificates are compared.
-// Certificate lists and CA files are not compared, and neither are servers if the
-// configuration has conditional blocks (".if"). The agent does not start HAProxy;
-// it gets the version from the running process.
+// CA files and crt-lists with options or without SNI filters are not compared, and
+// neither are servers if the configuration has conditional blocks (".if"). The agent
+// does not start HAProxy; it gets the version from the running process.
 package server

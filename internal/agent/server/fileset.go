@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -34,6 +35,20 @@ type fileSet struct {
 
 	// plan is the encoded plan, which is stored in a separate file.
 	plan []byte
+	// states caches the result of fileStates.
+	states map[string]api.FileState
+}
+
+// fileStates returns the states of the set's files by path. Published snapshots share the result,
+// so it must not be modified.
+func (s *fileSet) fileStates() map[string]api.FileState {
+	if s.states == nil {
+		s.states = make(map[string]api.FileState, len(s.Files))
+		for _, f := range s.Files {
+			s.states[f.Path] = f.FileState
+		}
+	}
+	return s.states
 }
 
 // planRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
@@ -49,7 +64,31 @@ func (s *fileSet) ref() planRef { return planRef{ID: s.PlanID, Proof: s.PlanProo
 func (s *fileSet) isOutput() bool { return s.PlanID != "" }
 
 // sameFiles reports whether files declares the same files as the set, in any order.
-func (s *fileSet) sameFiles(files []api.File) bool { return maps.Equal(byPath(s.Files), byPath(files)) }
+func (s *fileSet) sameFiles(files []api.File) bool {
+	for range s.changes(files) {
+		return false
+	}
+	return true
+}
+
+// changes yields the set's and the new declaration of each file that differs. A zero api.File
+// stands for the missing side of an added or removed file.
+func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
+	return func(yield func(was, now api.File) bool) {
+		left := byPath(s.Files)
+		for _, now := range files {
+			was := left[now.Path]
+			if delete(left, now.Path); was != now && !yield(was, now) {
+				return
+			}
+		}
+		for _, was := range left {
+			if !yield(was, api.File{}) {
+				return
+			}
+		}
+	}
+}
 
 func byPath(files []api.File) map[string]api.File {
 	found := make(map[string]api.File, len(files))

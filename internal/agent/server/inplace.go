@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -42,7 +41,7 @@ func (m *updatedWorker) is(seen observation) bool {
 // the committed plan is the one the sender expects, and manifest validation ensures that the
 // sender expects one.
 func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
-	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m.Files) {
+	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m) {
 		return false
 	}
 	known := supportedOps(a.workerIdentity().Version)
@@ -60,9 +59,9 @@ func (a *agent) loadedPlan() planRef {
 }
 
 // updateInPlace updates the worker to the staged set with runtime operations and makes the set
-// current. The operations run first, because they need only the changed files and traffic sees
-// their effect at once. The set is then completed and synced to disk while the worker is compared
-// with it.
+// current. The operations run as soon as the set is complete, because traffic sees their effect at
+// once. The set is then synced to disk while the worker is compared with the changed files. Files
+// that did not change are neither hashed nor compared; verified reads and reloads do that.
 //
 // A nil result with a nil error means that the caller must reload: an operation failed, its effect
 // is unknown, or the worker does not match the set. The worker may then be partially updated.
@@ -70,6 +69,9 @@ func (a *agent) loadedPlan() planRef {
 func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
 	staged := act.staged
 	ctx = context.WithoutCancel(ctx)
+	if err := a.reuseUnsentFiles(up); err != nil {
+		return nil, err
+	}
 	// Write the metadata first, to detect a full disk before the worker is changed.
 	staged.inherit(a.current, a.observed)
 	staged.UpdatedWorker = &updatedWorker{workerID: a.observed.worker(), Loaded: a.loadedPlan()}
@@ -85,24 +87,22 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		return nil, err
 	}
 	defer worker.close()
+	worker.changed = a.changedPaths(&up.manifest)
 	opsCtx, cancel := context.WithTimeout(ctx, inPlaceTimeout)
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
-	err = a.reuseUnsentFiles(up)
 	var saving errgroup.Group
-	if err == nil {
-		saving.Go(func() error {
-			if err := up.staging.sync(); err != nil {
-				return err
-			}
-			return a.prepareSwitch(ctx, act, true)
-		})
-	}
-	if err == nil && updateErr == nil {
+	saving.Go(func() error {
+		if err := up.staging.sync(staged); err != nil {
+			return err
+		}
+		return a.prepareSwitch(ctx, act, true)
+	})
+	if updateErr == nil {
 		updateErr = worker.verifyUpdate(opsCtx, up.manifest.Ops)
 	}
-	if err := cmp.Or(err, saving.Wait()); err != nil {
+	if err := saving.Wait(); err != nil {
 		a.journal.RollbackWorker, a.dirty = &workerID{}, true
 		return nil, err
 	}
@@ -167,14 +167,43 @@ func (a *agent) isFileOnlyChange(files []api.File) bool {
 		!a.current.sameFiles(files)
 }
 
-// opsCoverChanges reports whether runtime operations can cover every changed file. The agent
-// checks this itself instead of trusting the sender, because other loaded files, such as
-// certificate lists, cannot be compared with the worker afterwards.
-func (a *agent) opsCoverChanges(files []api.File) bool {
-	return a.allChangesMatch(files, func(was, now api.File) bool {
-		operable := now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert
-		return !isLoadedByWorker(was) && !isLoadedByWorker(now) || operable && was.Kind == now.Kind && !was.ReloadOnChange && !now.ReloadOnChange
+// opsCoverChanges reports whether the runtime operations can cover every changed file. The agent
+// checks this itself instead of trusting the sender, because other loaded files, such as CA
+// bundles, cannot be compared with the worker afterwards.
+func (a *agent) opsCoverChanges(m *api.Manifest) bool {
+	has := func(kind plan.OperationKind, path string) bool {
+		return slices.Contains(m.Ops, plan.Operation{Kind: kind, Path: path})
+	}
+	return a.allChangesMatch(m.Files, func(was, now api.File) bool {
+		switch {
+		case !isLoadedByWorker(was) && !isLoadedByWorker(now):
+			return true
+		case was.Kind == now.Kind && has(plan.OpCRTListUpdate, now.Path):
+			return true // The operation fails unless the worker uses the file only as a crt-list.
+		case was.ReloadOnChange || now.ReloadOnChange:
+			return false
+		case was.Kind == "":
+			return has(plan.OpCertAdd, now.Path)
+		case now.Kind == "":
+			return was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path)
+		}
+		return was.Kind == now.Kind && (now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert)
 	})
+}
+
+// changedPaths returns the paths in which a worker can differ from the manifest after its
+// operations: those of changed files, and those that an operation names.
+func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
+	changed := map[string]bool{}
+	for was, now := range a.current.changes(m.Files) {
+		changed[cmp.Or(now.Path, was.Path)] = true
+	}
+	for _, op := range m.Ops {
+		if op.Path != "" {
+			changed[op.Path] = true
+		}
+	}
+	return changed
 }
 
 // isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in
@@ -184,11 +213,14 @@ func isLoadedByWorker(file api.File) bool {
 }
 
 // allChangesMatch reports whether allowed is true for every file that differs from the committed
-// set. A zero api.File stands for an added or removed file's missing side.
+// set.
 func (a *agent) allChangesMatch(files []api.File, allowed func(was, now api.File) bool) bool {
-	was, now := byPath(a.current.Files), byPath(files)
-	paths := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(now))
-	return !slices.ContainsFunc(paths, func(path string) bool { return was[path] != now[path] && !allowed(was[path], now[path]) })
+	for was, now := range a.current.changes(files) {
+		if !allowed(was, now) {
+			return false
+		}
+	}
+	return true
 }
 
 // commitWithoutReload commits a set that became current while the worker kept running. The set

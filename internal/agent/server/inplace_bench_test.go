@@ -74,3 +74,49 @@ func TestOperationLatency(t *testing.T) {
 		}
 	}
 }
+
+// TestOperationLatency_ManyCertificates logs the duration of in-place updates beside 3,000
+// certificates.
+func TestOperationLatency_ManyCertificates(t *testing.T) {
+	if os.Getenv(envBench) == "" {
+		t.Skip("set " + envBench + " to measure")
+	}
+	p := newPod(t)
+	o, lines := p.manyHostsOutput(3000)
+	o, weight := p.fillSlots(o)
+	times := map[string][]time.Duration{}
+	measure := func(name string, next output, ops ...plan.Operation) {
+		state := p.state(false)
+		p.seq++
+		request := next.request(api.Token{LeaderEpoch: 1, RenderSeq: p.seq})
+		m := &request.Manifest
+		m.ExpectedPrevPlanID, m.ExpectedPrevPlanProof, m.ExpectedPrevToken = state.AppliedPlanID, state.AppliedPlanProof, state.AppliedToken
+		m.InPlaceOps, m.Ops, request.Held, request.Features = true, ops, state.Files, state.Features
+		began := time.Now()
+		result, err := p.client.Apply(t.Context(), p.target, request)
+		if err != nil || result.Mode != api.OutcomeRuntime {
+			t.Fatalf("%s: %+v, %v", name, result, err)
+		}
+		times[name], o = append(times[name], time.Since(began)), next
+	}
+	for range 7 {
+		weight++
+		measure("server", o.edit(t, api.ConfigPath, fmt.Sprint("weight ", weight-1), fmt.Sprint("weight ", weight)),
+			plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(weight)})
+		next := o.with("ssl/h7.pem", p.newPEM())
+		measure("renewal", next, certificateOps(t, o, next)...)
+		next = p.withLines(o, append(lines, "new new.example")...)
+		measure("new host", next, certificateOps(t, o, next)...)
+		next = p.withLines(o, lines...)
+		measure("removed host", next, certificateOps(t, o, next)...)
+	}
+	for name, all := range times {
+		slices.Sort(all)
+		t.Logf("%s: median %s, best %s", name, all[len(all)/2].Round(time.Millisecond), all[0].Round(time.Millisecond))
+	}
+	began := time.Now()
+	if state := p.state(true); state.InvariantViolation != "" {
+		t.Errorf("unexpected invariant violation %s", state.InvariantViolation)
+	}
+	t.Logf("verified read: %s", time.Since(began).Round(time.Millisecond))
+}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -153,9 +151,8 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	p.checkNoLeftovers("afterwards")
 }
 
-// A file that cannot be reused is noticed only after the operations have run. The update must not
-// be committed, and the next apply must repair the pod.
-func TestInPlace_MissingFilePreventsCommit(t *testing.T) {
+// A file that cannot be reused is requested before any operation runs.
+func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")
@@ -165,12 +162,12 @@ func TestInPlace_MissingFilePreventsCommit(t *testing.T) {
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
 	must(t, os.Remove(filepath.Join(p.layout.current(), "paths.lst")))
-	var conflict *client.ConflictError
-	if result, err := p.client.Apply(t.Context(), p.target, request); !errors.As(err, &conflict) || conflict.Conflict.Reason != api.ReasonUnknownBaseline {
+	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}
-	p.mustLoad(next)
-	p.mustRun(next, "after the file was sent again")
+	if state := p.state(true); state.Phase != api.PhaseConfigured || state.InvariantViolation != "" {
+		t.Errorf("phase %s, violation %q", state.Phase, state.InvariantViolation)
+	}
 	p.checkNoLeftovers("afterwards")
 }
 

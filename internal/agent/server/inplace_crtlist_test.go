@@ -77,7 +77,7 @@ func (p *pod) mustServeCertificate(port int, o output, name string, from string)
 	}
 }
 
-// Adding a host to a certificate list needs a reload. Renewing its certificate does not.
+// Adding a host to a certificate list with options needs a reload. Renewing its certificate does not.
 func TestInPlace_RenewsCertificateFromList(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)

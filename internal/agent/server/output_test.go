@@ -59,7 +59,7 @@ func (o output) request(token api.Token) client.ApplyRequest {
 	plan := "plan of"
 	for _, path := range slices.Sorted(maps.Keys(o)) {
 		parts[path] = []byte(o[path])
-		file := api.Declare(api.File{Path: path, Kind: kindOf(path)}, parts[path])
+		file := api.Declare(api.File{Path: path, Kind: kindOf(path), ReloadOnChange: path == sniList}, parts[path])
 		files = append(files, file)
 		plan += " " + path + "=" + file.Digest
 	}

@@ -61,6 +61,12 @@ type runtimeClient struct {
 	files  map[string]api.File
 	config func() (string, error)
 	mapIDs map[string]string // cached map IDs by path
+	// crtLists caches the result of readCRTLists.
+	crtLists func() (map[string]crtList, error)
+	// loadedCerts caches the names of the certificates that the worker had before the update.
+	loadedCerts []string
+	// changed limits comparisons to these paths. If it is nil, all files are compared.
+	changed map[string]bool
 }
 
 func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
@@ -72,7 +78,9 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 		content, err := root.ReadFile(api.ConfigPath)
 		return string(content), err
 	})
-	return &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}, nil
+	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}
+	c.crtLists = sync.OnceValues(c.readCRTLists)
+	return c, nil
 }
 
 func (c *runtimeClient) close() { _ = c.root.Close() } // The root is only read from.
@@ -107,7 +115,7 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 		config, err := c.config()
 		switch {
 		case err != nil:
-			return opError("cannot read the configuration from the upload; it may be unchanged")
+			return opError("cannot read the configuration")
 		case isConditional(config):
 			return opError("configuration has conditional blocks, so servers cannot be verified")
 		case op.Kind == plan.OpServerAdd && hasDefaultServer(config, op.Backend):
@@ -145,6 +153,12 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 		return c.replaceMap(ctx, op.Path)
 	case plan.OpCertReplace:
 		return c.replaceCertificate(ctx, op.Path)
+	case plan.OpCertAdd:
+		return c.addCertificate(ctx, op.Path)
+	case plan.OpCertDelete:
+		return c.deleteCertificate(ctx, op.Path)
+	case plan.OpCRTListUpdate:
+		return c.updateCRTList(ctx, op.Path)
 	}
 	return opError("unknown operation kind")
 }

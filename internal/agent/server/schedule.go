@@ -85,7 +85,9 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 // scheduled one, without waiting for the reload. Failures are harmless because the reload loads
 // the whole output. Until then, the worker matches neither set and is not compared.
 func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.Operation) {
-	ops = slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" && op.Key == "" })
+	// Map rows must not route a host whose certificate waits for the reload.
+	skipRows := slices.ContainsFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpCRTListUpdate })
+	ops = slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" && (op.Key == "" || skipRows) })
 	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {
 		return
 	}

@@ -6,17 +6,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
 // maxSlots allows for the committed set, the good sets, one pending or scheduled set, all
 // concurrent uploads, and one spare.
 const maxSlots = 1 + maxGoodSets + 1 + maxUploads + 1
 
-// slotPool manages the directories (slots) that hold file sets. A slot is emptied and reused, but
+// slotPool manages the directories (slots) that hold file sets. A slot is reused, but
 // never removed or renamed. With "default-path config", a failed reload leaves the master's
 // working directory inside that set, and the master could never reload again if the directory
 // disappeared.
+//
+// A free slot keeps the files that it has in common with the committed set. The next set in that
+// slot then needs disk operations only for the files that have changed since.
 type slotPool struct {
 	disk   *disk
 	layout layout
@@ -24,24 +30,30 @@ type slotPool struct {
 	mu     sync.Mutex
 	staged map[string]bool // being written and not yet in the journal
 	kept   map[string]bool // referenced by the journal
+	// files holds the contents of the slots that this process has filled. Any other slot is emptied
+	// before it is reused.
+	files map[string]map[string]api.File
 }
 
 func newSlots(d *disk, l layout) *slotPool {
-	return &slotPool{disk: d, layout: l, staged: make(map[string]bool), kept: make(map[string]bool)}
+	return &slotPool{disk: d, layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
 }
 
-// claim empties a free slot and returns the ID for a new set in it. It skips slots that cannot be
-// emptied, for example because a file is mounted into them.
-func (s *slotPool) claim() (string, error) {
+// claim returns the ID for a new set in the free slot with the most leftover files, and those files.
+// It skips slots that cannot be cleaned, for example because a file is mounted into them.
+func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lastErr := errors.New("no free slot for a file set")
+	var free []string
 	for i := range maxSlots {
-		slot := fmt.Sprintf("s%d", i)
-		if s.staged[slot] || s.kept[slot] {
-			continue
+		if slot := fmt.Sprintf("s%d", i); !s.staged[slot] && !s.kept[slot] {
+			free = append(free, slot)
 		}
-		err := s.empty(slot)
+	}
+	slices.SortStableFunc(free, func(a, b string) int { return len(s.files[b]) - len(s.files[a]) })
+	lastErr := errors.New("no free slot for a file set")
+	for _, slot := range free {
+		err := s.retire(slot, s.files[slot])
 		if err == nil {
 			err = s.disk.mkdir(filepath.Join(s.layout.slot(slot), setFiles))
 		}
@@ -49,10 +61,27 @@ func (s *slotPool) claim() (string, error) {
 			lastErr = fmt.Errorf("emptying slot: %w", err)
 			continue
 		}
+		leftovers = s.files[slot]
+		delete(s.files, slot)
 		s.staged[slot] = true
-		return newSetID(slot), nil
+		return newSetID(slot), leftovers, nil
 	}
-	return "", lastErr
+	return "", nil, lastErr
+}
+
+// record notes that a set's slot holds exactly the set's files.
+func (s *slotPool) record(set *fileSet) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files[slotOf(set.ID)] = byPath(set.Files)
+}
+
+// distrust forgets the contents of all slots. Slots share files through hard links, so a file that
+// was modified in one slot must not be taken from another.
+func (s *slotPool) distrust() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.files)
 }
 
 // release frees and empties the slot of a staged set.
@@ -74,7 +103,7 @@ func (s *slotPool) markStaged(id string) {
 	s.staged[slotOf(id)] = true
 }
 
-// reconcile keeps the slots that the journal references and empties all others that are not
+// reconcile keeps the slots that the journal references and retires all others that are not
 // staged, including those left by a previous agent process.
 func (s *slotPool) reconcile(j *journal) error {
 	s.mu.Lock()
@@ -94,15 +123,46 @@ func (s *slotPool) reconcile(j *journal) error {
 		case s.kept[slot]:
 			delete(s.staged, slot) // The journal protects the slot from now on.
 		case !s.staged[slot]:
-			errs = append(errs, s.empty(slot))
+			errs = append(errs, s.retire(slot, s.files[slotOf(j.Current)]))
 		}
 	}
 	return errors.Join(errs...)
 }
 
+// retire removes a slot's metadata and all files except those in keep. It empties the slot if its
+// contents are unknown or cannot be removed one by one.
+func (s *slotPool) retire(slot string, keep map[string]api.File) error {
+	if err := s.prune(slot, keep); err != nil || len(s.files[slot]) == 0 {
+		return s.empty(slot)
+	}
+	return nil
+}
+
+func (s *slotPool) prune(slot string, keep map[string]api.File) error {
+	if len(s.files[slot]) == 0 {
+		return nil
+	}
+	dir := s.layout.slot(slot)
+	if err := errors.Join(checkRealDir(dir), checkRealDir(filepath.Join(dir, setFiles))); err != nil {
+		return err
+	}
+	for _, name := range []string{setMeta, setPlan, setNonce} {
+		if err := s.disk.remove(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	root, err := os.OpenRoot(filepath.Join(dir, setFiles))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return s.disk.prune(root, s.files[slot], keep)
+}
+
 // empty removes the contents of a slot. The metadata goes first, so that a partially emptied slot
 // is never mistaken for a set.
 func (s *slotPool) empty(slot string) error {
+	delete(s.files, slot)
 	dir := s.layout.slot(slot)
 	for _, path := range []string{dir, filepath.Join(dir, setFiles)} {
 		// Remove a symlink instead of following it, so that nothing outside the slot is deleted or

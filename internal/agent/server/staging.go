@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,17 +30,20 @@ type staging struct {
 	*slotPool
 	id   string
 	root *os.Root
+	// have holds the files that were written or linked, and hashed, for this set.
 	have map[string]bool
+	// leftovers holds the files that an earlier set left in the slot. They have not been hashed again.
+	leftovers map[string]api.File
 	// written lists the files that still need an fsync.
 	written []string
 }
 
 func newStaging(s *slotPool) (*staging, error) {
-	id, err := s.claim()
+	id, leftovers, err := s.claim()
 	if err != nil {
 		return nil, err
 	}
-	st := &staging{slotPool: s, id: id, have: make(map[string]bool)}
+	st := &staging{slotPool: s, id: id, have: make(map[string]bool), leftovers: leftovers}
 	if st.root, err = os.OpenRoot(filepath.Join(s.layout.set(id), setFiles)); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening set: %w", err), s.release(id))
 	}
@@ -53,6 +57,13 @@ func (st *staging) discard() error {
 
 // write stores a file. It returns a contentError if the content does not match the declaration.
 func (st *staging) write(file api.File, content io.Reader) (err error) {
+	if _, ok := st.leftovers[file.Path]; ok {
+		// Other sets share the file, so it must not be overwritten.
+		if err := st.disk.unlink(st.root, file.Path); err != nil {
+			return err
+		}
+		delete(st.leftovers, file.Path)
+	}
 	if err := st.makeParentDir(file.Path); err != nil {
 		return err
 	}
@@ -127,12 +138,42 @@ func (st *staging) reuse(file api.File, from string) error {
 	return st.write(file, source)
 }
 
+// verifyLeftovers hashes the leftover files. It removes those that were modified, and any file
+// that the agent did not put into the slot.
+func (st *staging) verifyLeftovers() error {
+	if len(st.leftovers) == 0 {
+		return nil
+	}
+	intact := make(map[string]api.File, len(st.leftovers))
+	var foreign []string
+	err := fs.WalkDir(st.root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || st.have[name] {
+			return err
+		}
+		want := st.leftovers[name]
+		if got, mode, err := hashFile(st.root, name); err == nil && got == want.FileState && mode == fileMode(want.Kind) {
+			intact[name] = want
+		} else {
+			foreign = append(foreign, name)
+		}
+		return nil
+	})
+	for _, name := range foreign {
+		err = cmp.Or(err, st.disk.unlink(st.root, name))
+	}
+	if len(intact) < len(st.leftovers) {
+		st.distrust()
+	}
+	st.leftovers = intact
+	return err
+}
+
 // finish writes the set's metadata and syncs the set to disk.
 func (st *staging) finish(s *fileSet) error {
 	if err := st.writeMetadata(s); err != nil {
 		return err
 	}
-	return st.sync()
+	return cmp.Or(st.sync(s), st.root.Close())
 }
 
 // writeMetadata writes set.json, nonce.cfg and the plan.
@@ -153,21 +194,21 @@ func (st *staging) writeMetadata(s *fileSet) error {
 	return nil
 }
 
-// sync calls fsync on the written files and on the set's directories.
-func (st *staging) sync() error {
-	dir := st.layout.set(st.id)
-	paths := append(st.written, dir, st.layout.sets())
-	err := filepath.WalkDir(filepath.Join(dir, setFiles), func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() {
-			paths = append(paths, name)
+// sync calls fsync on the written files and on the directories of the complete set.
+func (st *staging) sync(s *fileSet) error {
+	dirs := map[string]bool{".": true}
+	for _, f := range s.Files {
+		for dir := path.Dir(f.Path); !dirs[dir]; dir = path.Dir(dir) {
+			dirs[dir] = true
 		}
-		return err
-	})
-	if err == nil {
-		err = st.disk.sync(paths...)
 	}
-	if err != nil {
+	paths := append(st.written, st.layout.set(st.id), st.layout.sets())
+	for dir := range dirs {
+		paths = append(paths, filepath.Join(st.root.Name(), dir))
+	}
+	if err := st.disk.sync(paths...); err != nil {
 		return fmt.Errorf("syncing file set to disk: %w", err)
 	}
-	return st.root.Close()
+	st.record(s)
+	return nil
 }

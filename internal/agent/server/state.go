@@ -28,16 +28,14 @@ func (a *agent) publishState() {
 		next.state.ViolationDetail = a.drift.detail
 	}
 	// Report the files even for a disowned pod, so that the client can skip sending them. This is
-	// safe because each file is hashed before it is reused.
+	// safe because such a pod needs a reload, before which every file is hashed.
 	accepted := a.current
 	if j.Scheduled != nil {
 		accepted = a.scheduled
 		next.state.ReloadPendingAt = &j.Scheduled.Due
 	}
 	if accepted != nil && accepted.isOutput() {
-		for _, f := range accepted.Files {
-			next.state.Files[f.Path] = f.FileState
-		}
+		next.state.Files = accepted.fileStates()
 	}
 	if next.state.AppliedPlanID != "" {
 		next.state.AppliedPlan = accepted.plan

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -61,6 +62,7 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 	if err != nil {
 		return badRequest(api.StageManifest, "%w", err)
 	}
+	up.manifestHash = fmt.Sprintf("%x", sha256.Sum256(raw))
 	return nil
 }
 
@@ -82,6 +84,9 @@ func decodeStrict(raw []byte, into any) error {
 
 func (up *upload) readParts(form *multipart.Reader) error {
 	declared := byPath(up.manifest.Files)
+	if err := up.staging.disk.prune(up.staging.root, up.staging.leftovers, declared); err != nil {
+		return fmt.Errorf("removing outdated files from the slot: %w", err)
+	}
 	for count := 1; ; count++ {
 		part, err := form.NextRawPart()
 		if errors.Is(err, io.EOF) {

@@ -150,7 +150,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 	// When moving to a new output, reuse the state predicted by the last apply to save a request.
 	// Drift checks and retries of the same output always read the state.
 	state := m.lastState
-	if m.lastState = nil; m.output == o {
+	if m.lastState = nil; m.output == o || time.Since(m.verifiedAt) > f.settings.DriftInterval {
 		state = nil
 	}
 	var lastErr error
@@ -163,6 +163,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			if state, err = f.deps.Agents.State(ctx, target, verifiedState); err != nil {
 				return applyResult{}, errors.Join(lastErr, err)
 			}
+			m.verifiedAt = time.Now()
 		}
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
@@ -192,6 +193,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
 			m.needsApply = false
+			if response.Mode != api.OutcomeRuntime {
+				m.verifiedAt = time.Now()
+			}
 			applied, err := o.parseResponse(pod, response)
 			if err == nil && !applied.isScheduled() {
 				m.lastState = o.stateAfter(state, response)
@@ -285,6 +289,9 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	switch {
 	case m.confirmed:
 		m.failures, m.lastGood = 0, &report.Entry
+		if report.Entry.Mode == string(api.OutcomeRuntime) {
+			delay -= time.Since(m.verifiedAt)
+		}
 	case m.scheduled:
 		delay = nextFollowUp(time.Until(result.loadsAt))
 	default:

@@ -123,6 +123,9 @@ type member struct {
 	// lastState is the pod's predicted state after the last apply, or nil if the state must be
 	// read.
 	lastState *api.State
+	// verifiedAt is when the agent last verified all files. Runtime operations verify only the files
+	// that they change, so they do not postpone the next drift check.
+	verifiedAt time.Time
 	// repairAttempted is true if the output was applied again because the pod reported an
 	// invariant violation.
 	repairAttempted bool

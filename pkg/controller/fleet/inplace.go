@@ -3,6 +3,8 @@ package fleet
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +48,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	}
 	// Compute the operations once for all pods that run the same plan.
 	composed, _ := o.composed.LoadOrStore(current.AppliedPlanProof, sync.OnceValues(func() ([]plan.Operation, bool) {
-		return plan.DiffOperations(from, o.Plan)
+		return plan.DiffOperations(from, o.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))...)
 	}))
 	ops, ok := composed.(func() ([]plan.Operation, bool))()
 	if !ok || !current.SupportsOps(ops) {
@@ -54,7 +56,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	}
 	extended := *m
 	extended.InPlaceOps, extended.Ops = true, ops
-	if err := extended.Validate(); err != nil {
+	if err := extended.ValidateOps(); err != nil { // Prepare has validated the files.
 		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.Plan.ID, "err", err)
 		return
 	}

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -150,6 +152,65 @@ func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 			t.Error("operations were computed from a plan that does not match the pod's proof")
 		}
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
+			t.Errorf("reports (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// Runtime operations verify only the files that they change, so a stream of them must not postpone
+// the drift check. Other applies in the stream need no state request.
+func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
+	for name, applyTime := range map[string]time.Duration{"pod is idle between outputs": 0, "pod is never idle": 14 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			f := newEnvWithPods(t, "a")
+			a := f.agent("a")
+			a.supportOps(plan.OperationKinds()...)
+			a.delay = applyTime
+			inTerm(t, f, func(t *testing.T, d *Fleet) {
+				for i, began := uint64(1), time.Now(); time.Since(began) < 3*DefaultDriftInterval; i++ {
+					d.Deploy(outputWithMap(t, i, "one", fmt.Sprintf("a %d\n", i)))
+					advanceTime(DefaultDriftInterval / 11)
+				}
+				a.mu.Lock()
+				defer a.mu.Unlock()
+				if a.reads < 3 || a.reads > 4 {
+					t.Errorf("%d state requests in three drift intervals, want the first one and one per interval", a.reads)
+				}
+			})
+		})
+	}
+}
+
+// outputWithCRTList returns an output whose only auxiliary file is a crt-list.
+func outputWithCRTList(t *testing.T, sequence uint64, lines string) *Prepared {
+	t.Helper()
+	const path, config = "files/l", "bind :443 ssl crt-list files/l\n"
+	p := &plan.Plan{
+		SchemaVersion: plan.SchemaVersion,
+		Sections:      []plan.Section{{Kind: plan.SectionCore, TextDigest: plan.DigestString(config), Length: int64(len(config))}},
+		Files: []plan.File{
+			{Path: plan.ConfigPath, Kind: plan.FileConfig, Digest: plan.DigestString(config), Size: int64(len(config))},
+			{Path: path, Kind: plan.FileGeneral, ReloadOnChange: true, Digest: plan.DigestString(lines), Size: int64(len(lines))},
+		},
+	}
+	if _, err := p.AssignID(); err != nil {
+		t.Fatal(err)
+	}
+	list := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.General, RuntimePath: path}, Content: []byte(lines)}
+	return prepared(t, &checkpoint.Output{Configuration: []byte(config), Plan: p, Artifacts: []checkpoint.Artifact{list}}, sequence)
+}
+
+// During an upgrade, agents that do not know the crt-list operation get a reload.
+func TestInPlaceOps_CRTListNeedsAgentSupport(t *testing.T) {
+	f := newEnvWithPods(t, "new", "old")
+	f.agent("new").supportOps(plan.OperationKinds()...)
+	f.agent("old").supportOps(plan.OpMapReplace, plan.OpCertReplace)
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(outputWithCRTList(t, 1, "a.pem a.example\n"))
+		synctest.Wait()
+		d.Deploy(outputWithCRTList(t, 2, "a.pem a.example b.example\n"))
+		synctest.Wait()
+		if diff := cmp.Diff(map[string]string{"new": "runtime receipt", "old": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)
 		}
 	})

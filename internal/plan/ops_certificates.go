@@ -1,0 +1,122 @@
+package plan
+
+import (
+	"bytes"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+)
+
+// diffCertificates adds the operations for certificates and crt-lists, and removes the files that
+// they cover from before and after. A certificate is loaded before a crt-list refers to it, and
+// deleted after the last reference is gone. These operations precede all others, so that a host has
+// its certificate before a map redirects it to HTTPS.
+func (d *differ) diffCertificates(before, after map[string]File) bool {
+	var loads, lists, deletes []Operation
+	for name, now := range after {
+		switch was, exists := before[name]; {
+		case was == now:
+		case !exists && isRuntimeCertificate(now):
+			loads = append(loads, Operation{Kind: OpCertAdd, Path: name})
+		case isRuntimeCertificate(was) && isRuntimeCertificate(now):
+			loads = append(loads, Operation{Kind: OpCertReplace, Path: name})
+		case d.isCRTListChange(was, now):
+			lists = append(lists, Operation{Kind: OpCRTListUpdate, Path: name})
+		}
+	}
+	for name, was := range before {
+		if _, exists := after[name]; !exists && isRuntimeCertificate(was) {
+			deletes = append(deletes, Operation{Kind: OpCertDelete, Path: name})
+		}
+	}
+	for _, ops := range [][]Operation{loads, lists, deletes} {
+		slices.SortFunc(ops, func(a, b Operation) int { return strings.Compare(a.Path, b.Path) })
+	}
+	ops := slices.Concat(loads, lists, deletes)
+	for _, op := range ops {
+		// Only a crt-list can start or stop using a certificate at runtime. A file with another
+		// extension may be the key, issuer or OCSP response of a second certificate.
+		if (op.Kind == OpCertAdd || op.Kind == OpCertDelete) && (len(lists) == 0 || path.Ext(op.Path) != ".pem") {
+			return false
+		}
+		delete(before, op.Path)
+		delete(after, op.Path)
+	}
+	return d.add(ops...)
+}
+
+func isRuntimeCertificate(file File) bool { return file.Kind == FileCert && !file.ReloadOnChange }
+
+func (d *differ) isCRTListChange(before, after File) bool {
+	return slices.Contains(d.crtLists, after.Path) && before.Kind == after.Kind && (after.Kind == FileCRTList || after.Kind == FileGeneral)
+}
+
+// CRTListUse describes how the listeners of a configuration use a crt-list.
+type CRTListUse struct {
+	// StrictSNI is true if no listener serves the list's first certificate as its default.
+	StrictSNI bool
+}
+
+// FindCRTLists returns, by path, the crt-lists of a configuration whose lines alone decide which
+// certificate a client gets. It omits a list if a listener has other certificates too, if the
+// configuration uses the file in another way, or if the lines may name something other than files
+// relative to the configuration.
+func FindCRTLists(config []byte) map[string]CRTListUse {
+	for _, directive := range []string{"crt-base", "crt-store"} {
+		for words := range linesContaining(config, directive) {
+			if words[0] == directive {
+				return nil
+			}
+		}
+	}
+	lists := map[string]CRTListUse{}
+	for words := range linesContaining(config, "crt-list") {
+		if name := onlyCRTList(words); name != "" {
+			lists[name] = CRTListUse{}
+		}
+	}
+	for name := range lists {
+		strict, exclusive := true, true
+		for words := range linesContaining(config, name) {
+			exclusive = exclusive && onlyCRTList(words) == name
+			strict = strict && slices.Contains(words, "strict-sni") && !slices.Contains(words, "no-strict-sni")
+		}
+		if lists[name] = (CRTListUse{StrictSNI: strict}); !exclusive {
+			delete(lists, name)
+		}
+	}
+	return lists
+}
+
+// onlyCRTList returns the crt-list of a bind line that has no other certificates, or "".
+func onlyCRTList(words []string) string {
+	at := slices.Index(words, "crt-list")
+	if words[0] != "bind" || at < 0 || at+1 == len(words) ||
+		slices.Contains(words[at+1:], "crt-list") || slices.Contains(words, "crt") || slices.Contains(words, "default-crt") {
+		return ""
+	}
+	return words[at+1]
+}
+
+// linesContaining yields the words of each line that contains text, up to the first word that
+// starts a comment. It skips lines that are only a comment.
+func linesContaining(config []byte, text string) iter.Seq[[]string] {
+	return func(yield func([]string) bool) {
+		for rest := config; ; {
+			at := bytes.Index(rest, []byte(text))
+			if at < 0 {
+				return
+			}
+			var line []byte
+			line, rest, _ = bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
+			words := strings.Fields(string(line))
+			if end := slices.IndexFunc(words, func(word string) bool { return word[0] == '#' }); end >= 0 {
+				words = words[:end]
+			}
+			if len(words) > 0 && !yield(words) {
+				return
+			}
+		}
+	}
+}
