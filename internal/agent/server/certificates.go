@@ -5,7 +5,6 @@ import (
 	"crypto/sha1" //nolint:gosec // the one fingerprint that HAProxy shows
 	"encoding/pem"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -90,8 +89,16 @@ func fingerprint(content []byte) string {
 	return ""
 }
 
-// plainPath matches paths that are safe as CLI arguments without escaping.
-var plainPath = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_./-]*$`)
+// isPlainPath reports whether a path is safe as a CLI argument without escaping.
+func isPlainPath(path string) bool {
+	for i, c := range []byte(path) {
+		isWord := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+		if !isWord && (i == 0 || c != '_' && c != '.' && c != '/' && c != '-') {
+			return false
+		}
+	}
+	return path != ""
+}
 
 // replaceCertificate replaces a certificate that the worker has loaded.
 func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) error {
@@ -150,7 +157,7 @@ func (c *runtimeClient) deleteCertificate(ctx context.Context, file string) erro
 // checkCertificate verifies that a certificate consists of this file alone, and that no transaction
 // was open when the update began. It returns the names of the certificates that the worker had then.
 func (c *runtimeClient) checkCertificate(ctx context.Context, file string) ([]string, error) {
-	if !plainPath.MatchString(file) {
+	if !isPlainPath(file) {
 		return nil, opError("certificate path is not a valid CLI argument")
 	}
 	// HAProxy also loads keys, OCSP responses and issuers from files named <certificate>.<suffix>.

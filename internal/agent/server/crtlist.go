@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -29,9 +28,11 @@ func (l crtListLine) hosts() []string {
 	return slices.DeleteFunc(strings.Fields(strings.ToLower(string(l)))[1:], func(filter string) bool { return filter[0] == '!' })
 }
 
-// sniFilter matches a host or wildcard, which may be negated. It does not match "*", which makes a
-// certificate a default.
-var sniFilter = regexp.MustCompile(`^!?(\*\.)?[A-Za-z0-9_.-]+$`)
+// isSNIFilter reports whether word is a host or a wildcard, which may be negated. It is false for
+// "*", which makes a certificate a default.
+func isSNIFilter(word string) bool {
+	return isPlainPath(strings.TrimPrefix(strings.TrimPrefix(word, "!"), "*."))
+}
 
 // parseCRTList parses a crt-list in which each line names a certificate among files and the hosts
 // to serve it for. It returns nil for any other list. HAProxy takes the hosts of a line without
@@ -43,8 +44,8 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 		if len(words) == 0 || text[0] == '#' {
 			continue
 		}
-		if len(text) >= api.MaxLineBytes || files[words[0]].Kind != plan.FileCert || !plainPath.MatchString(words[0]) ||
-			slices.ContainsFunc(words[1:], func(filter string) bool { return !sniFilter.MatchString(filter) }) ||
+		if len(text) >= api.MaxLineBytes || files[words[0]].Kind != plan.FileCert || !isPlainPath(words[0]) ||
+			slices.ContainsFunc(words[1:], func(filter string) bool { return !isSNIFilter(filter) }) ||
 			!slices.ContainsFunc(words[1:], func(filter string) bool { return filter[0] != '!' }) {
 			return nil
 		}
@@ -88,7 +89,7 @@ func (c *runtimeClient) readCRTLists() (map[string]crtList, error) {
 	}
 	lists := map[string]crtList{}
 	for path, use := range plan.FindCRTLists([]byte(config)) {
-		if file, ok := c.files[path]; !ok || file.Size > maxCRTListBytes || !plainPath.MatchString(path) {
+		if file, ok := c.files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
 			continue
 		}
 		content, err := c.root.ReadFile(path)

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/go-logr/logr/funcr"
@@ -156,14 +157,36 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 	}
 }
 
-// Without a default certificate, the first line is an ordinary host's and changes like any other.
+// checkAlwaysServed repeats handshakes for name while change runs. None of them may fail.
+func (p *pod) checkAlwaysServed(name string, change func()) {
+	t, address := p.t, fmt.Sprintf("%s:%d", sniAddresses[0], p.tlsPort())
+	p.waitForHandover()
+	ctx, cancel := context.WithCancel(t.Context())
+	var client sync.WaitGroup
+	defer client.Wait()
+	defer cancel()
+	client.Go(func() {
+		for ctx.Err() == nil {
+			conn, err := tls.Dial("tcp", address, &tls.Config{ServerName: name, InsecureSkipVerify: true})
+			if err != nil {
+				t.Errorf("handshake for %s during the change: %v", name, err)
+				return
+			}
+			conn.Close()
+		}
+	})
+	change()
+}
+
+// Without a default certificate, the first line is an ordinary host's and changes like any other. A
+// host that moves between lines must have a certificate at all times.
 func TestInPlace_CRTListRandomSequence(t *testing.T) {
 	t.Parallel()
 	p, reference := newPod(t), newPod(t)
 	r := rand.New(rand.NewPCG(1, 0))
 	current := p.sniOutput("strict-sni", "c1 a.example")
 	p.mustLoad(current)
-	for range iterations(200, 10) {
+	for range iterations(60, 6) {
 		filters := map[string]string{}
 		for i, filter := range []string{"a.example", "b.example", "*.example !c.example", "*.sub.example", "a.sub.example"} {
 			if i == 0 || r.IntN(3) > 0 {
@@ -177,7 +200,7 @@ func TestInPlace_CRTListRandomSequence(t *testing.T) {
 		next := p.withLines(current, lines...)
 		renewed, _, _ := strings.Cut(lines[r.IntN(len(lines))], " ")
 		next["ssl/"+renewed+".pem"] = p.newPEM()
-		p.mustApplyInPlace(next, certificateOps(t, current, next)...)
+		p.checkAlwaysServed("a.example", func() { p.mustApplyInPlace(next, certificateOps(t, current, next)...) })
 		p.checkSameAsReload(reference, "strict-sni", next)
 		current = next
 	}

@@ -224,7 +224,8 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 		return api.FileState{}, 0, err
 	}
 	defer file.Close()
-	got, err := api.Identify(io.LimitReader(file, api.MaxApplyBytes+1))
+	// The limit also sizes the copy buffer, which matters for thousands of small files.
+	got, err := api.Identify(io.LimitReader(file, min(info.Size(), api.MaxApplyBytes)+1))
 	return got, info.Mode().Perm(), err
 }
 
