@@ -42,11 +42,12 @@ demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for m
 	@hack/demo.sh down
 
 # The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
+# At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
 .PHONY: test
 test: ## Run the unit tests, then the integration tests and the simulation. LANES=1 runs them serially.
 	@MAKE='$(MAKE)' hack/test.sh 'deps build test-unit helm definitions etcd-tools test-acceptance test-outages' \
-		test-race test-integration conformance 'test-install test-release test-cluster' 'tenants test-sim'
+		'test-integration test-install' 'conformance test-release test-cluster' 'test-race tenants test-sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 test-unit test-race test-release test-integration test-install test-acceptance outages: export GOGC := 400
@@ -295,7 +296,7 @@ bench: build ## Run the benchmarks and print one line per performance target.
 
 .PHONY: conformance
 conformance: build helm definitions ## Compare the API server with a built-in resource and test it behind the aggregator.
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -v ./test/integration/conformance ./test/integration/aggregation
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v ./test/integration/conformance ./test/integration/aggregation
 
 SOAK ?= 10m
 CHECKPOINTS ?= 100

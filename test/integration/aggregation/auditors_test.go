@@ -39,7 +39,12 @@ const certificate = "ssl/site.pem"
 // single ClusterRole, and compares the output with a cluster administrator's.
 func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 	serve(t, "")
-	kube(t, "apply", "-f", "../../../manifests/base/apiserver/viewer-roles.yaml")
+	// Helm refuses to install over these ClusterRoles, so they must not outlive the test.
+	roles, err := os.ReadFile("../../../manifests/base/apiserver/viewer-roles.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	applyForTest(t, string(roles))
 	o := retain(t)
 	admin, viewer, reader, auditor := os.Getenv("KUBECONFIG"), serviceAccountKubeconfig(t, "retained-viewer"), serviceAccountKubeconfig(t, "retained-config-reader"), serviceAccountKubeconfig(t, "retained-auditor")
 	eventually(t, "the checkpoint is recoverable", settleTimeout, func(ctx context.Context) error {

@@ -32,6 +32,9 @@ const (
 
 	// settleTimeout limits how long a test waits for the cluster to converge.
 	settleTimeout = time.Minute
+	// openAPITimeout limits the wait for the aggregator to serve our OpenAPI documents. It retries a
+	// failed download only after one minute, and doubles that delay after each further failure.
+	openAPITimeout = 4 * time.Minute
 )
 
 func core(t *testing.T) kubernetes.Interface {

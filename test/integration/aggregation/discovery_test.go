@@ -64,7 +64,13 @@ func TestOpenAPI_DefinesOurKindsOnce(t *testing.T) {
 		Paths      map[string]json.RawMessage
 		Components struct{ Schemas map[string]definition }
 	}
-	checkRefsResolve(t, getJSON(t, merged, "/openapi/v3"+groupPath, &v3), v3.Components.Schemas)
+	// The aggregator downloads our documents some time after the APIService becomes available.
+	var text string
+	eventually(t, "the OpenAPI v3 document is served", openAPITimeout, func(ctx context.Context) (err error) {
+		text, err = getJSON(ctx, merged, "/openapi/v3"+groupPath, &v3)
+		return err
+	})
+	checkRefsResolve(t, text, v3.Components.Schemas)
 	for path := range v3.Paths {
 		if !strings.HasPrefix(path, groupPath) {
 			t.Errorf("our OpenAPI document has the path %s of another group", path)
@@ -72,9 +78,10 @@ func TestOpenAPI_DefinesOurKindsOnce(t *testing.T) {
 	}
 	checkOnlyOurKinds(t, v3.Components.Schemas)
 	var v2 struct{ Definitions map[string]definition }
-	text := ""
-	eventually(t, "the schema is merged", settleTimeout, func(ctx context.Context) error {
-		text = getJSON(t, merged, "/openapi/v2", &v2)
+	eventually(t, "the schema is merged", openAPITimeout, func(ctx context.Context) (err error) {
+		if text, err = getJSON(ctx, merged, "/openapi/v2", &v2); err != nil {
+			return err
+		}
 		if _, found := v2.Definitions["org.haproxy-haptic.retained.v1alpha1.RetainedCheckpoint"]; !found {
 			return fmt.Errorf("none of the %d definitions is RetainedCheckpoint", len(v2.Definitions))
 		}
@@ -136,14 +143,13 @@ func checkRefsResolve(t *testing.T, document string, schemas map[string]definiti
 }
 
 // getJSON decodes a response into the given value and returns the raw body.
-func getJSON(t *testing.T, c client, path string, into any) string {
-	t.Helper()
-	got, err := c.get(t.Context(), path)
-	if err != nil || got.code != http.StatusOK {
-		t.Fatal(path, got.code, err)
+func getJSON(ctx context.Context, c client, path string, into any) (string, error) {
+	got, err := c.get(ctx, path)
+	if err != nil {
+		return "", err
 	}
-	if err := json.Unmarshal([]byte(got.body), into); err != nil {
-		t.Fatal(path, err)
+	if got.code != http.StatusOK {
+		return "", fmt.Errorf("GET %s returned status %d", path, got.code)
 	}
-	return got.body
+	return got.body, json.Unmarshal([]byte(got.body), into)
 }

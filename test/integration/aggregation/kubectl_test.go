@@ -62,7 +62,7 @@ func TestKubectl_Output(t *testing.T) {
 	damaged, damagedMap := storeCheckpoint(t, "damaged")
 	tamper(t, damagedMap, "tampered 1\n")
 	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "True", damaged: "False"}))
-	eventually(t, "the OpenAPI schema is served", settleTimeout, func(ctx context.Context) error {
+	eventually(t, "the OpenAPI schema is served", openAPITimeout, func(ctx context.Context) error {
 		_, err := tryKube(ctx, "explain", "rckpt")
 		return err
 	})
