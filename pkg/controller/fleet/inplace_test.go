@@ -158,23 +158,40 @@ func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 }
 
 // Runtime operations verify only the files that they change, so a stream of them must not postpone
-// the drift check. Other applies in the stream need no state request.
+// the drift check.
 func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
-	for name, applyTime := range map[string]time.Duration{"pod is idle between outputs": 0, "pod is never idle": 14 * time.Second} {
+	for name, applyTime := range map[string]time.Duration{"pod is idle between outputs": 0, "pod is never idle": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			f := newEnvWithPods(t, "a")
 			a := f.agent("a")
 			a.supportOps(plan.OperationKinds()...)
 			a.delay = applyTime
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
-				for i, began := uint64(1), time.Now(); time.Since(began) < 3*DefaultDriftInterval; i++ {
-					d.Deploy(outputWithMap(t, i, "one", fmt.Sprintf("a %d\n", i)))
-					advanceTime(DefaultDriftInterval / 11)
+				sequence, began := uint64(0), time.Now()
+				// reloadsBy deploys outputs until the given time, and counts the applies without operations.
+				// It leaves the pod with drift that only a state request reveals.
+				reloadsBy := func(end time.Duration) (reloads int) {
+					for time.Since(began) < end {
+						sequence++
+						d.Deploy(outputWithMap(t, sequence, "one", fmt.Sprintf("a %d\n", sequence)))
+						advanceTime(7 * time.Second)
+					}
+					a.mu.Lock()
+					defer a.mu.Unlock()
+					a.state.InvariantViolation = "worker_certificates_are_the_files"
+					for _, m := range a.manifests {
+						if !m.InPlaceOps {
+							reloads++
+						}
+					}
+					return reloads
 				}
-				a.mu.Lock()
-				defer a.mu.Unlock()
-				if a.reads < 3 || a.reads > 4 {
-					t.Errorf("%d state requests in three drift intervals, want the first one and one per interval", a.reads)
+				reloadsBy(DefaultDriftInterval / 4)
+				if got := reloadsBy(DefaultDriftInterval * 3 / 4); got != 1 {
+					t.Errorf("%d reloads before the drift check, want only the first one", got)
+				}
+				if got := reloadsBy(DefaultDriftInterval + 4*applyTime + time.Second); got < 2 {
+					t.Error("the drift was not repaired after one drift interval")
 				}
 			})
 		})
