@@ -54,6 +54,13 @@ func supportedOps(running string) []string {
 // runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
 type runtimeClient struct {
+	// crtLists caches the result of readCRTLists.
+	crtLists func() (map[string]crtList, error)
+	// loadedCerts caches the names of the certificates that the worker had before the update.
+	loadedCerts []string
+	// changed limits comparisons to these paths. If it is nil, all files are compared.
+	changed map[string]bool
+
 	cli    *cliClient
 	socket string
 	prefix string   // "@!PID " when socket is the master's
@@ -61,12 +68,6 @@ type runtimeClient struct {
 	files  map[string]api.File
 	config func() (string, error)
 	mapIDs map[string]string // cached map IDs by path
-	// crtLists caches the result of readCRTLists.
-	crtLists func() (map[string]crtList, error)
-	// loadedCerts caches the names of the certificates that the worker had before the update.
-	loadedCerts []string
-	// changed limits comparisons to these paths. If it is nil, all files are compared.
-	changed map[string]bool
 }
 
 func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
