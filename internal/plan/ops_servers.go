@@ -91,7 +91,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 	if len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers) || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
 		return false
 	}
-	dynamic := before.Shape == ShapeDynamic && after.Shape == ShapeDynamic && len(after.DefaultServer) == 0
+	dynamic := hasDynamicServers(before) && hasDynamicServers(after)
 	var adds, changes, deletes []Operation
 	for _, s := range after.Servers {
 		old, exists := beforeByName[s.Name]
@@ -121,6 +121,19 @@ func (d *differ) diffServers(before, after Backend) bool {
 		deletes = append(deletes, Operation{Kind: OpServerDelete, Backend: after.Name, Server: s.Name})
 	}
 	return d.add(adds...) && d.add(changes...) && d.add(deletes...)
+}
+
+// hasDynamicServers reports whether servers can be added to and deleted from a backend at runtime.
+// The shape alone does not tell: it is structural for any default-server line, and that cannot
+// change, because the shape is part of the stored format.
+func hasDynamicServers(b Backend) bool {
+	if len(b.DefaultServer) == 0 {
+		return b.Shape == ShapeDynamic
+	}
+	keywords := b.DefaultServer
+	b.DefaultServer = nil
+	shape, _ := b.ComputeShape()
+	return shape == ShapeDynamic && AreProtocolKeywords(FormatKeywords(keywords))
 }
 
 func byName(servers []Server) map[string]Server {
@@ -168,10 +181,10 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	if before.Disabled != after.Disabled {
 		ops = append(ops, Operation{Kind: OpServerState, Backend: backend.Name, Server: after.Name, Disabled: after.Disabled})
 	}
-	if len(ops) > 0 && !(areRuntimeSafe(after.Extra) && areRuntimeSafe(backend.DefaultServer)) {
-		return nil, false
+	if len(ops) == 0 {
+		return nil, true
 	}
-	return ops, true
+	return ops, areRuntimeSafe(after.Extra) && (areRuntimeSafe(backend.DefaultServer) || AreProtocolKeywords(FormatKeywords(backend.DefaultServer)))
 }
 
 func isAddress(s Server) bool {

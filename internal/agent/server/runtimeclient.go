@@ -61,6 +61,8 @@ type runtimeClient struct {
 	files  map[string]api.File
 	config func() (string, error)
 	mapIDs map[string]string // cached map IDs by path
+
+	serverDefaults *backendConfig // parsed before the first server is added
 }
 
 func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
@@ -110,8 +112,8 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 			return opError("cannot read the configuration from the upload; it may be unchanged")
 		case isConditional(config):
 			return opError("configuration has conditional blocks, so servers cannot be verified")
-		case op.Kind == plan.OpServerAdd && hasDefaultServer(config, op.Backend):
-			return opError("configuration has default-server settings, which servers added at runtime do not inherit")
+		case op.Kind == plan.OpServerAdd && c.serverDefaults == nil:
+			c.serverDefaults = parseServerDefaults(config)
 		}
 	}
 	switch op.Kind {
@@ -210,10 +212,14 @@ func (c *runtimeClient) setState(ctx context.Context, server string, disabled bo
 	return c.exec(ctx, "set server "+server+" state "+state)
 }
 
-// addServer adds a server and, unless it is disabled, takes it out of its initial maintenance
-// state.
+// addServer adds a server with its backend's default-server keywords and, unless it is disabled,
+// takes it out of its initial maintenance state.
 func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
-	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port))
+	keywords, ok := c.serverDefaults.inheritedKeywords(op.Backend)
+	if !ok {
+		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
+	}
+	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
 	if op.Weight != nil {
 		command += fmt.Sprintf(" weight %d", *op.Weight)
 	}
@@ -223,13 +229,14 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if err := c.exec(ctx, command, "New server registered."); err != nil {
 		return err
 	}
-	config, err := c.config()
-	if err == nil && hasDynamicCookies(config, op.Backend) {
+	if c.serverDefaults.hasDynamicCookies(op.Backend) {
 		// HAProxy 2.6 gives a new server no cookie. This command computes all cookies again.
-		err = c.exec(ctx, "enable dynamic-cookie backend "+op.Backend)
+		if err := c.exec(ctx, "enable dynamic-cookie backend "+op.Backend); err != nil {
+			return err
+		}
 	}
-	if err != nil || op.Disabled {
-		return err
+	if op.Disabled {
+		return nil
 	}
 	return c.setState(ctx, server, false)
 }

@@ -32,9 +32,12 @@ type backendConfig struct {
 	hasTemplate   map[string]bool // by backend name; true if a server-template adds unlisted servers
 	list          []serverConfig  // in configuration order, which is also HAProxy's order
 	plainDefaults bool            // no default-server line can change weights or states
-	// defaults is the set of backends that have a default-server line. The empty name stands for
-	// any "defaults" section.
-	defaults map[string]bool
+	// defaults holds the keywords of the default-server lines by backend, each preceded by a space.
+	// The empty name stands for any "defaults" section.
+	defaults map[string]string
+	// lateDefaults is the set of backends in which a default-server line follows a server, so that
+	// not all servers have the same defaults.
+	lateDefaults map[string]bool
 	// dynamicCookies is the set of backends that have a "cookie ... dynamic" line. The empty name
 	// has the same meaning as in defaults.
 	dynamicCookies map[string]bool
@@ -80,7 +83,10 @@ func parseServers(config string) *backendConfig {
 		return nil
 	}
 	lines := strings.Count(config, "server ") // A close upper bound on the number of servers.
-	found := &backendConfig{hasTemplate: make(map[string]bool), defaults: make(map[string]bool), dynamicCookies: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true}
+	found := &backendConfig{
+		hasTemplate: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true,
+		defaults: make(map[string]string), lateDefaults: make(map[string]bool), dynamicCookies: make(map[string]bool),
+	}
 	var fields []string
 	current := "" // the enclosing backend, if any
 	for line := range strings.Lines(config) {
@@ -101,10 +107,7 @@ func parseServers(config string) *backendConfig {
 		case slices.Contains(nonBackendSections, word):
 			current = ""
 		case word == "default-server":
-			found.defaults[current] = true
-			for _, option := range strings.Fields(line)[1:] {
-				found.plainDefaults = found.plainDefaults && plan.IsRuntimeSafeKeyword(option)
-			}
+			found.addDefaults(current, strings.Fields(line)[1:])
 		case word == "cookie":
 			found.dynamicCookies[current] = slices.Contains(strings.Fields(line), "dynamic")
 		case word == "server-template" && current != "":
@@ -112,6 +115,17 @@ func parseServers(config string) *backendConfig {
 		}
 	}
 	return found
+}
+
+// addDefaults records the words of a default-server line.
+func (b *backendConfig) addDefaults(backend string, words []string) {
+	keywords := " " + strings.Join(words, " ")
+	b.defaults[backend] += keywords
+	if len(b.list) > 0 && b.list[len(b.list)-1].backend == backend {
+		b.lateDefaults[backend] = true
+	}
+	isUnsafe := func(word string) bool { return !plan.IsRuntimeSafeKeyword(word) }
+	b.plainDefaults = b.plainDefaults && (!slices.ContainsFunc(words, isUnsafe) || plan.AreProtocolKeywords(keywords))
 }
 
 // firstWord returns the first whitespace-separated word of a line.
@@ -143,24 +157,27 @@ func parseServerLine(backend string, fields []string) serverConfig {
 	return server
 }
 
-// hasDefaultServer reports whether a default-server line in the backend or in any "defaults"
-// section applies to the backend. Servers added at runtime do not inherit these settings.
-func hasDefaultServer(config, name string) bool {
-	if !strings.Contains(config, "default-server") {
-		return false // The common case; avoids parsing a large configuration.
-	}
-	found := parseServers(config)
-	return found.defaults[""] || found.defaults[name]
+// inheritedKeywords returns the keywords that a backend's servers inherit from default-server
+// lines, each preceded by a space. A server that is added at runtime inherits nothing, so its
+// command must repeat them. It returns false if that might not have the same effect.
+func (b *backendConfig) inheritedKeywords(backend string) (string, bool) {
+	keywords := b.defaults[backend]
+	return keywords, b.defaults[""] == "" && !b.lateDefaults[backend] && plan.AreProtocolKeywords(keywords)
 }
 
 // hasDynamicCookies reports whether a backend derives its cookies from the servers' addresses.
-func hasDynamicCookies(config, name string) bool {
-	if !strings.Contains(config, "dynamic-cookie-key") {
-		return false // The common case; avoids parsing a large configuration.
+func (b *backendConfig) hasDynamicCookies(backend string) bool {
+	dynamic, hasOwnLine := b.dynamicCookies[backend]
+	return dynamic || !hasOwnLine && b.dynamicCookies[""]
+}
+
+// parseServerDefaults is parseServers for callers that need only inheritedKeywords and
+// hasDynamicCookies. It avoids parsing a large configuration that has neither setting.
+func parseServerDefaults(config string) *backendConfig {
+	if !strings.Contains(config, "default-server") && !strings.Contains(config, "dynamic-cookie-key") {
+		return &backendConfig{}
 	}
-	found := parseServers(config)
-	dynamic, hasOwnLine := found.dynamicCookies[name]
-	return dynamic || !hasOwnLine && found.dynamicCookies[""]
+	return parseServers(config)
 }
 
 // nonBackendSections are the section keywords that end a backend.

@@ -1,0 +1,45 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDiffOperations_ServersWithDefaults(t *testing.T) {
+	for keywords, inPlace := range map[string]bool{
+		"proto h2": true,
+		"ssl verify none alpn h2,http/1.1 sni req.hdr(host),field(1,:)":                  true,
+		"ssl verify required ca-file ssl/ca.pem verifyhost a.example sni str(a.example)": true,
+
+		"ssl verify none check":              false, // checks of an added server do not start by themselves
+		"ssl verify none crt client.pem":     false,
+		"ssl verify":                         false,
+		"ssl verify optional":                false,
+		"proto fcgi":                         false,
+		"ssl ca-file ${CA}":                  false,
+		`ssl ca-file "a b"`:                  false,
+		"ssl verifyhost a;shutdown":          false,
+		"ssl sni req.hdr(host),map(sni.map)": false,
+	} {
+		t.Run(keywords, func(t *testing.T) {
+			withServer := func(balance string, s Server) *Plan {
+				words := strings.Fields(keywords)
+				b := Backend{Balance: balance, DefaultServer: []Keyword{{Name: words[0], Args: words[1:]}}, Servers: []Server{s}}
+				b.Shape, b.ShapeReason = b.ComputeShape()
+				spec := baseSpec()
+				spec.backends["b"] = b
+				return spec.plan(t)
+			}
+			first := Server{Name: "s1", Address: "10.0.0.1", Port: 80}
+			replaced, moved := Server{Name: "s2", Address: "10.0.0.2", Port: 80}, Server{Name: "s1", Address: "10.0.0.2", Port: 80}
+			for change, next := range map[string]Server{"replaced": replaced, "moved": moved} {
+				if ops, ok := DiffOperations(withServer("", first), withServer("", next)); ok != inPlace {
+					t.Errorf("server %s: DiffOperations() = %+v, %t, want %t", change, ops, ok, inPlace)
+				}
+			}
+			if ops, ok := DiffOperations(withServer("source", first), withServer("source", replaced)); ok {
+				t.Errorf("server replaced with hash balancing: DiffOperations() = %+v, want a reload", ops)
+			}
+		})
+	}
+}
