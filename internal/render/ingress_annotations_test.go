@@ -37,13 +37,8 @@ func respondOK(http.ResponseWriter, *http.Request) {}
 // serveOnTCP serves objects with the Ingress library after edit has changed it.
 func serveOnTCP(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTemplateConfig)) (address string) {
 	t.Helper()
-	template := loadTemplate(t, ingressTemplate)
-	edit(template)
-	out, err := renderOnce(t, template, readObjects(t, []byte(objects), template))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startOnTCP(t, out, string(out.Configuration), "127.0.0.1")
+	out := renderEdited(t, edit, objects)
+	return startOnTCP(t, out.Output, string(out.Configuration), "127.0.0.1")
 }
 
 func unchanged(*v1alpha1.HAProxyTemplateConfig) {}

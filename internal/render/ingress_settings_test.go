@@ -9,29 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
-
-// renderWithSetting renders the Ingress library after replacing one of its settings.
-func renderWithSetting(t *testing.T, from, to, objects string, secrets ...*unstructured.Unstructured) *Output {
-	t.Helper()
-	template := loadTemplate(t, ingressTemplate)
-	replaceSetting(from, to)(template)
-	snapshot := readObjects(t, []byte(objects), template)
-	kind := snapshot["certificates"]
-	kind.Objects = append(kind.Objects, secrets...)
-	snapshot["certificates"] = kind
-	r, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
 
 // The PROXY header provides the client's address, but its port must not decide the scheme, even
 // when an old worker hands the request over.
@@ -40,7 +18,7 @@ func TestIngressLibrary_ProxyProtocolKeepsAddressAndScheme(t *testing.T) {
 		_, _ = fmt.Fprint(w, r.Header["X-Forwarded-For"], " ", r.Header.Get("X-Forwarded-Proto"))
 	}), "spec: {", "spec: {tls: [{secretName: tls}], ", 1)
 	certificate, key := keyPair(t, "shop.example")
-	out := renderWithSetting(t, `"proxyProtocol":false`, `"proxyProtocol":true`, objects, tlsSecret("shop", "tls", certificate, key))
+	out := renderEdited(t, replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`), objects, tlsSecret("shop", "tls", certificate, key))
 	direct := string(out.Configuration)
 	handedOver := strings.Replace(direct, "{ stopping } { var(proc.replaced) -m bool }", "!{ so_name handover }", 1)
 	if handedOver == direct {
@@ -76,7 +54,7 @@ func TestIngressLibrary_AccessLogCanBeDisabled(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = log.Close() })
-		out := renderWithSetting(t, `"accessLog":true`, fmt.Sprintf(`"accessLog":%t`, enabled), "")
+		out := renderEdited(t, replaceSetting(`"accessLog":true`, fmt.Sprintf(`"accessLog":%t`, enabled)), "")
 		p := startProxy(t, out.Output, strings.NewReplacer("log stdout", "log "+log.LocalAddr().String(), "option dontlog-normal", "").Replace(string(out.Configuration)))
 		get := func(socket, path string) {
 			connection := dial(t, socket)

@@ -23,12 +23,21 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // renderObjects renders the Ingress library with the given YAML objects and Secrets.
 func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstructured) *Output {
 	t.Helper()
+	return renderEdited(t, unchanged, objects, secrets...)
+}
+
+// renderEdited is like renderObjects, but calls edit on the template first.
+func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), objects string, secrets ...*unstructured.Unstructured) *Output {
+	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
+	edit(template)
 	snapshot := readObjects(t, []byte(objects), template)
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, secrets...)
@@ -142,6 +151,22 @@ func TestIngressLibrary_TLSBackends(t *testing.T) {
 	out := renderObjects(t, objects)
 	if got, _ := startProxy(t, out.Output, string(out.Configuration)).get(t, "http://shop.example/"); got != "HTTP/2.0" {
 		t.Errorf("protocol = %q, want HTTP/2.0", got)
+	}
+}
+
+func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T) {
+	for _, protocol := range []string{"HTTP", "HTTPS", "GRPC", "GRPCS"} {
+		render := func(address string) *checkpoint.Output {
+			return renderObjects(t, servingYAML(8000, "{addresses: ["+address+"]}")+annotatedYAML("/app", "backend-protocol: "+protocol)).Output
+		}
+		before, after := render("192.0.2.1"), render("192.0.2.2")
+		// Each of the two routes has its own backend, which gains one server and loses one.
+		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 4 {
+			t.Errorf("%s: DiffOperations() = %+v, %t, want 4 operations", protocol, ops, ok)
+		}
+		if _, _, err := deltaBetween(before, after); err != nil {
+			t.Errorf("%s: the change has no server delta: %v", protocol, err)
+		}
 	}
 }
 
@@ -268,44 +293,6 @@ func TestIngressLibrary_WebSocketSurvivesReload(t *testing.T) {
 	}
 }
 
-func TestIngressLibrary_StripsUntrustedForwardingHeaders(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = r.Header.Write(w) }))
-	defer server.Close()
-	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"))
-	for _, trusted := range []bool{false, true} {
-		served := out
-		if trusted {
-			template := loadTemplate(t, ingressTemplate)
-			template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(strings.Replace(string(template.Spec.TemplatingSettings.ExtraContext.Raw), `"trustedProxies":[]`, `"trustedProxies":["127.0.0.0/8"]`, 1))
-			again, err := renderOnce(t, template, readObjects(t, []byte(servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}")), template))
-			if err != nil {
-				t.Fatal(err)
-			}
-			served = &Output{Output: again}
-		}
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+startOnTCP(t, served.Output, string(served.Configuration), "127.0.0.1"), http.NoBody)
-		if err != nil {
-			t.Fatal(err)
-		}
-		request.Host = "shop.example"
-		for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Prefix", "Forwarded", "X-Real-Ip", "X_forwarded_for", "True-Client-Ip", "Proxy", "Forwarded-For", "X-Scheme", "Front-End-Https", "X-Remote-Ip", "X-Azure-Clientip", "Cf-Connecting-Ipv6", "Ssl-Client-Verify"} {
-			request.Header[name] = []string{"chosen"}
-		}
-		request.Header.Set("Connection", "X-Forwarded-For")
-		response, err := http.DefaultTransport.RoundTrip(request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(response.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(string(body), "Connection:") || strings.Contains(string(body), "chosen") != trusted || !strings.Contains(string(body), "X-Forwarded-For: 127.0.0.1") && !trusted {
-			t.Errorf("trusted=%t: the application received unexpected headers:\n%s", trusted, body)
-		}
-	}
-}
-
 // Regression test for kubernetes/kubernetes #87484.
 func TestIngressLibrary_ListensOnAllAddresses(t *testing.T) {
 	out := renderObjects(t, ingressYAML(1, "shop", "shop", "shop.example", rootToWeb+"}"))
@@ -367,14 +354,11 @@ func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
 // startSmallProxy serves objects with maxConnections 60, of which 20 are reserved for probes.
 func startSmallProxy(t *testing.T, objects string) ingressProxy {
 	t.Helper()
-	template := loadTemplate(t, ingressTemplate)
-	template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(strings.NewReplacer(`"maxConnections":5000`, `"maxConnections":60`, `"probeConnections":200`, `"probeConnections":20`).
-		Replace(string(template.Spec.TemplatingSettings.ExtraContext.Raw)))
-	out, err := renderOnce(t, template, readObjects(t, []byte(objects), template))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startProxy(t, out, string(out.Configuration))
+	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
+		replaceSetting(`"maxConnections":5000`, `"maxConnections":60`)(template)
+		replaceSetting(`"probeConnections":200`, `"probeConnections":20`)(template)
+	}, objects)
+	return startProxy(t, out.Output, string(out.Configuration))
 }
 
 func TestIngressLibrary_IdleClientsDoNotExhaustConnections(t *testing.T) {

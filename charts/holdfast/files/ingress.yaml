@@ -192,34 +192,40 @@ spec:
           http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
           http-request add-header CDN-Loop holdfast
           # Remove the forwarding headers that applications trust, so that clients cannot spoof
-          # them. Some applications treat _ as -.
-          http-request del-header '^(proxy|(x[-_])?forwarded([-_].*)?|x[-_]original([-_].*)?|x[-_]((url[-_])?scheme|host|rewrite[-_]url)|front[-_]end[-_]https|cf[-_]pseudo[-_]ipv4|x[-_]envoy[-_].*|(x[-_])?ssl[-_]client[-_].*|(.*[-_])?(client|real|remote|user|proxyuser|socket|connecting|originating)[-_]?(ip(v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
+          # them. Some applications treat _ as -. The pattern runs on every header name, so it
+          # captures nothing, and (?=...) checks the end of a name before the costly last part.
+          http-request del-header '^(?:proxy|(?:x[-_])?forwarded(?:[-_].*)?|x[-_]original(?:[-_].*)?|x[-_](?:(?:url[-_])?scheme|host|rewrite[-_]url)|front[-_]end[-_]https|cf[-_]pseudo[-_]ipv4|x[-_]envoy[-_].*|(?:x[-_])?ssl[-_]client[-_].*|(?=.*+(?<=ip|ipv6|addr))(?:.*[-_])?(?:client|real|remote|user|proxyuser|socket|connecting|originating)[-_]?(?:ip(?:v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
           # Clients must not suppress these headers either. The next proxy drops the headers
           # listed in Connection, and an h2c upgrade would bypass all proxy rules.
           http-request del-header Upgrade if { req.hdr(Upgrade) -i -m sub h2c }
-          http-request del-header Connection unless { req.hdr(Upgrade) -m found }
-          http-request set-header Connection upgrade if { req.hdr(Upgrade) -m found }
+          http-request del-header Connection
+          http-request add-header Connection upgrade if { req.hdr(Upgrade) -m found }
           # A request from an old worker is already decrypted, but keeps its destination port.
-          acl has_proto req.hdr(X-Forwarded-Proto) -m found
-          http-request set-header X-Forwarded-Proto https if !has_proto { ssl_fc } || !has_proto { dst_port 8443 }
-          http-request set-header X-Forwarded-Proto http unless has_proto
-          http-request set-header X-Forwarded-Host %[req.hdr(Host)] unless { req.hdr(X-Forwarded-Host) -m found }
+          acl arrived_over_tls ssl_fc
+          acl arrived_over_tls dst_port 8443
+          # Only a request from a trusted proxy can still have these headers, and it keeps them.
+          http-request add-header X-Forwarded-Proto https if arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
+          http-request add-header X-Forwarded-Proto http if !arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
+          http-request add-header X-Forwarded-Host %[req.hdr(Host)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
           # Retry only GET and HEAD, because other methods may have side effects.
           http-request disable-l7-retry unless METH_GET
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
-          # The application still receives the original path.
-          http-request set-var(txn.pathq) pathq
+          # The application still receives the original path. These rules have no effect unless
+          # the path or query contains "%", ";", "//" or "/.", so most requests can skip them.
+          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;]|/[/.]' }
+          acl unusual_path var(txn.pathq) -m found
+          # Do not add a condition to these two. Some HAProxy releases then silently skip them.
           http-request normalize-uri percent-decode-unreserved
           http-request normalize-uri percent-to-uppercase
           # Many applications treat %2F as / and ignore path parameters after a semicolon.
-          http-request set-path %[path,regsub(%2F,/,g)] if { path -m sub %2F }
-          http-request set-path %[path,regsub(;[^/]*,,g)] if { path -m sub ; }
-          http-request normalize-uri path-merge-slashes
-          http-request normalize-uri path-strip-dot
-          http-request normalize-uri path-strip-dotdot full
+          http-request set-path %[path,regsub(%2F,/,g)] if unusual_path { path -m sub %2F }
+          http-request set-path %[path,regsub(;[^/]*,,g)] if unusual_path { path -m sub ; }
+          http-request normalize-uri path-merge-slashes if unusual_path
+          http-request normalize-uri path-strip-dot if unusual_path
+          http-request normalize-uri path-strip-dotdot full if unusual_path
           http-request set-var(txn.path) path
-          http-request set-pathq %[var(txn.pathq)] if { var(txn.pathq) -m found }
+          http-request set-pathq %[var(txn.pathq)] if unusual_path
       {{- include "requestRules" . }}
           # Select the most specific host: the exact name, then its wildcard, then "*".
           http-request set-var(txn.site) var(txn.host)
