@@ -54,6 +54,8 @@ func supportedOps(running string) []string {
 // runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
 type runtimeClient struct {
+	serverDefaults *backendConfig // parsed before the first server is added
+
 	cli    *cliClient
 	socket string
 	prefix string   // "@!PID " when socket is the master's
@@ -61,8 +63,6 @@ type runtimeClient struct {
 	files  map[string]api.File
 	config func() (string, error)
 	mapIDs map[string]string // cached map IDs by path
-
-	serverDefaults *backendConfig // parsed before the first server is added
 }
 
 func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
