@@ -333,7 +333,7 @@ func schema_pkg_apis_haptic_v1alpha1_ConfigPublishingSettings(ref common.Referen
 				Properties: map[string]spec.Schema{
 					"compressionThreshold": {
 						SchemaProps: spec.SchemaProps{
-							Description: "compressionThreshold is the size in bytes above which content is stored compressed. 0 disables compression. Defaults to 1048576 (1 MiB).",
+							Description: "compressionThreshold is the size in bytes above which content is stored compressed. 0 disables compression. Defaults to 4096 (4 KiB).",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},

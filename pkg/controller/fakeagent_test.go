@@ -35,6 +35,8 @@ type proxyPod struct {
 	loads []string
 	// outputs are the files of each output that the pod loaded, by path.
 	outputs []map[string][]byte
+	// keepsWorker is set by keepWorker.
+	keepsWorker bool
 }
 
 func newProxyPod(name, uid string) *proxyPod {
@@ -106,8 +108,10 @@ func (p *proxyPod) apply(ctx context.Context, target client.Target, request clie
 		p.state.Files[f.Path] = f.FileState
 	}
 	p.state.AppliedPlanStored, p.state.AppliedPlan = true, request.Plan
-	p.state.HAProxy.WorkerPID++
-	p.state.HAProxy.WorkerStartTimeUnixMicros += 1000
+	if !p.keepsWorker {
+		p.state.HAProxy.WorkerPID++
+		p.state.HAProxy.WorkerStartTimeUnixMicros += 1000
+	}
 	kind := "rendered"
 	if m.Token.RenderSeq == 0 {
 		kind = "recovered"
@@ -117,6 +121,13 @@ func (p *proxyPod) apply(ctx context.Context, target client.Target, request clie
 	return &api.Result{
 		PlanID: m.PlanID, OK: true, Mode: api.OutcomeReload, Plans: p.state.Plans, AppliedToken: m.Token, HAProxy: p.state.HAProxy,
 	}, nil
+}
+
+// keepWorker makes later applies keep the HAProxy worker, as runtime operations do.
+func (p *proxyPod) keepWorker() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keepsWorker = true
 }
 
 func (p *proxyPod) setDelay(delay time.Duration) {

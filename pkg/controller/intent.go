@@ -75,7 +75,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepar
 	w.confirmSource(source, sourceInputs)
 	if newOutput {
 		// The publisher must know the output before its first receipt, to see that it can wait.
-		w.publisher.EnqueueOutput(output.Output, output.Sequence)
+		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 		w.fleet.Deploy(output)
 		w.current, w.checked = output, false
 		klog.FromContext(ctx).Info("Recorded and deployed an output",

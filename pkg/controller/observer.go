@@ -44,10 +44,14 @@ func (o *observer) OnReport(r fleet.Report) {
 	status.ConsecutiveErrors = r.Failures
 	if !reflect.DeepEqual(o.statuses[r.Pod.UID], status) {
 		o.statuses[r.Pod.UID] = status
-		o.publisher.EnqueuePodStatus(status)
+		var acknowledged uint64
+		if r.Receipt {
+			acknowledged = r.Output.Sequence
+		}
+		o.publisher.EnqueuePodStatus(status, acknowledged)
 	}
 	if r.Receipt {
-		o.publisher.EnqueueReceipt(r.Output.Output, r.Output.Sequence, r.Entry)
+		o.publisher.EnqueueReceipt(r.Output.Output, r.Output.OutputID(), r.Output.Sequence, r.Entry)
 		delete(o.failures, r.Pod.UID)
 	}
 	if r.Rejected {

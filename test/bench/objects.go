@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// compressionThreshold matches the default of HAProxyTemplateConfig.
+// compressionThreshold is the default of HAPTIC. It keeps the maps in plain text, so that the
+// benchmarks can tamper with them.
 const compressionThreshold = 1 << 20
 
 // storedSet holds all objects that the publisher stores for one checkpoint.

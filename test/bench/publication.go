@@ -134,7 +134,7 @@ func (p *publicationRun) publish(ctx context.Context, term *election.Term, publi
 		return err
 	}
 	sequence := uint64(len(p.costs) + 1)
-	publisher.EnqueueOutput(o, sequence)
+	publisher.EnqueueOutput(o, o.ID(), sequence)
 	if err := publisher.Flush(ctx); err != nil {
 		return fmt.Errorf("publishing the ordinary output: %w", err)
 	}
@@ -144,7 +144,7 @@ func (p *publicationRun) publish(ctx context.Context, term *election.Term, publi
 		return err
 	}
 	started := time.Now()
-	publisher.EnqueueReceipt(o, sequence, checkpoint.PodEntry{
+	publisher.EnqueueReceipt(o, o.ID(), sequence, checkpoint.PodEntry{
 		PodName: "proxy-0", PodUID: "7b0f4f46-5d7c-4a2c-9c62-3e8a5d1f0000", PodRuntimeID: "1767225600000000-42",
 		Checksum: o.Checksum(), AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: v1alpha1.ModeReload,
 	})

@@ -66,7 +66,7 @@ spec:
                       compressionThreshold:
                         description: |-
                           compressionThreshold is the size in bytes above which content is stored compressed. 0
-                          disables compression. Defaults to 1048576 (1 MiB).
+                          disables compression. Defaults to 4096 (4 KiB).
                         format: int64
                         minimum: 0
                         type: integer

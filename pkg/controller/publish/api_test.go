@@ -38,6 +38,7 @@ type request struct {
 	Verb, Kind, Name string
 	Failed           bool
 	Client           string
+	MetadataOnly     bool
 }
 
 func (r request) writes() bool { return r.Verb != "get" && r.Verb != "list" }
@@ -85,7 +86,7 @@ func (a *testServer) clients(name string) Clients {
 }
 
 func requestOf(c fakeapi.Call) request {
-	r := request{Verb: c.Verb, Name: c.Name, Client: c.Client}
+	r := request{Verb: c.Verb, Name: c.Name, Client: c.Client, MetadataOnly: c.MetadataOnly}
 	if c.Verb == "update" && c.Subresource == "status" {
 		r.Verb = "status"
 	}

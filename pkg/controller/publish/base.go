@@ -22,10 +22,13 @@ type baseState struct {
 	// promotedAt is when it did so.
 	newest     *checkpoint.Base
 	promotedAt time.Time
+	// newestSequence is the position of the newest checkpoint's output in render order.
+	newestSequence uint64
 	// pinned holds the checksums of the bases that the intent refers to, or may refer to once a
 	// write that is in flight has been stored. They keep their pointers.
 	pinned map[string]bool
-	// delta is the server delta of the last confirmed intent, or nil.
+	// base and delta are those of the last confirmed intent. Either may be nil.
+	base  *checkpoint.Base
 	delta *checkpoint.ServerDelta
 	// Receipts up to deferredSequence are not stored before deferredUntil. This also holds after an
 	// output without a delta was recorded, so that they do not use up the publish interval just
@@ -67,12 +70,13 @@ func (p *Publisher) ConfirmBase(base *checkpoint.Base, delta *checkpoint.ServerD
 		if base != nil {
 			p.bases.pinned[base.ID.Checksum] = true
 		}
-		p.bases.delta = delta
+		p.bases.base, p.bases.delta = base, delta
 	})
 }
 
 // setNewestBase makes a receipt's checkpoint the newest base. The caller must hold p.mu.
 func (p *Publisher) setNewestBase(r receipt) {
+	p.bases.newestSequence = r.sequence
 	if newest := p.bases.newest; newest != nil && newest.ID == r.key {
 		return
 	}

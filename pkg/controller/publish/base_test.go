@@ -51,14 +51,14 @@ func TestPublisher_DeferredReceiptDoesNotDelayNextCheckpoint(t *testing.T) {
 				route := sampleOutput(t, "route")
 				r.ConfirmBase(base, nil)
 				synctest.Wait()
-				r.EnqueueOutput(route, 3)
+				r.EnqueueOutput(route, route.ID(), 3)
 				time.Sleep(2 * time.Second) // the pods reload
 				if !acknowledged {
 					time.Sleep(r.settings.Interval)
 					wantPointers(t, r.api, "endpoint", "base")
 					return
 				}
-				r.EnqueueReceipt(route, 3, entryFor(route, "p1"))
+				r.EnqueueReceipt(route, route.ID(), 3, entryFor(route, "p1"))
 				synctest.Wait()
 				wantPointers(t, r.api, "route", "base")
 			})

@@ -69,7 +69,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if r.detectLostPromotion(want.Name) {
 			p.reportDamage(ctx, r)
 		}
-		if r.files, err = listFiles(ctx, p.clients.files, ""); err != nil {
+		if r.files, err = p.listSharedFiles(ctx, e); err != nil {
 			return false, err
 		}
 	}
@@ -199,10 +199,15 @@ func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg
 	return checkpoints, nil
 }
 
+// listSharedFiles lists all files in the namespace, with the content that a checkpoint of e needs.
+func (p *Publisher) listSharedFiles(ctx context.Context, e *encodedOutput) ([]*storedObject, error) {
+	return p.listFiles(ctx, fileQuery{secrets: e.secretsByName((*encodedFile).sharedName), versions: &p.sharedSecrets})
+}
+
 // verify lists the files from the API server and checks the checkpoint as a reader would after its
 // promotion. It returns errNotVerified unless the checkpoint is complete, intact and acknowledged.
 func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err error) {
-	if r.files, err = listFiles(ctx, p.clients.files, ""); err != nil {
+	if r.files, err = p.listSharedFiles(ctx, r.encoded); err != nil {
 		return err
 	}
 	var files []*checkpoint.StoredChild

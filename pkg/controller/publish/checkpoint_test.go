@@ -247,7 +247,7 @@ func TestCheckpoint_ReusedIfCompressedDifferently(t *testing.T) {
 	p := newPublisher(api, &fakeFence{})
 	o := sampleOutput(t, "a")
 	must(t, p.outputNow(t, o))
-	e, err := encode(o, settingsOf(api.web))
+	e, err := encode(o, settingsOf(api.web), nil)
 	must(t, err)
 	e.payload = recompress(t, e.payload)
 	_, err = p.publishCheckpoint(quietContext(), receiptFor(o, "pod-1", 1), e)
@@ -315,7 +315,7 @@ func TestCheckpoint_KeepsFirstReceipt(t *testing.T) {
 		t.Errorf("the checkpoint has %d entries, want its receipt", len(cfg.Status.DeployedToPods))
 	}
 	again := sampleOutput(t, "a")
-	e, err := encode(again, settingsOf(api.web))
+	e, err := encode(again, settingsOf(api.web), nil)
 	must(t, err)
 	_, err = p.publishCheckpoint(quietContext(), receiptFor(again, "pod-2", 9), e)
 	must(t, err)

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,23 +22,32 @@ type objectKey struct {
 	kind, name string
 }
 
-// listFiles lists the file objects of the given kinds from the API server, with one concurrent
-// request per kind.
-//
-// The files of the ordinary output have the same label in every release, so a selector finds them.
-// Checkpoint files that HAPTIC 0.5 wrote have no label in common, so callers pass an empty
-// selector to list every file in the namespace. Secrets are then still filtered by the type label,
-// which every Secret that stores a file has.
-func listFiles(ctx context.Context, kinds []*kindClient, selector string) ([]*storedObject, error) {
-	lists := make([][]*storedObject, len(kinds))
+// fileQuery selects the file objects that a publication lists.
+type fileQuery struct {
+	// selector is a label selector. The files of the ordinary output have the same label in every
+	// release. Checkpoint files that HAPTIC 0.5 wrote have no label in common, so checkpoints use an
+	// empty selector, which lists every file in the namespace.
+	selector string
+	// secrets holds the files whose content the publication needs, by the name of their Secret.
+	// Other Secrets may be returned without their content.
+	secrets map[string]*encodedFile
+	// versions remembers which of these Secrets are verified.
+	versions *secretVersions
+}
+
+// listFiles lists file objects from the API server, with concurrent requests for the kinds.
+func (p *Publisher) listFiles(ctx context.Context, q fileQuery) ([]*storedObject, error) {
+	lists := make([][]*storedObject, len(p.clients.files))
 	var group errgroup.Group
-	for i, k := range kinds {
+	for i, k := range p.clients.files {
 		group.Go(func() (err error) {
-			selector := selector
-			if selector == "" && k.name == v1alpha1.KindSecret {
-				selector = v1alpha1.LabelType
+			if k.name == v1alpha1.KindSecret {
+				// Every Secret that stores a file has the type label.
+				lists[i], err = q.versions.list(ctx, k, cmp.Or(q.selector, v1alpha1.LabelType), q.secrets)
+			} else {
+				lists[i], err = k.list(ctx, q.selector)
 			}
-			if lists[i], err = k.list(ctx, selector); err != nil {
+			if err != nil {
 				return fmt.Errorf("list %s objects: %w", k.name, err)
 			}
 			return nil

@@ -2,10 +2,12 @@ package publish
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metadatascheme "k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -82,6 +84,26 @@ func (k *kindClient) list(ctx context.Context, selector string) (found []*stored
 		return nil
 	})
 	return found, err
+}
+
+// metadataMediaTypes asks the API server to return only the metadata of listed objects.
+const metadataMediaTypes = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1," +
+	"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+
+// listMetadata is like list but returns only the metadata of the objects.
+func (k *kindClient) listMetadata(ctx context.Context, selector string) ([]metav1.PartialObjectMetadata, error) {
+	result := k.client.Get().Namespace(k.namespace).Resource(k.resource).SetHeader("Accept", metadataMediaTypes).
+		VersionedParams(&metav1.ListOptions{LabelSelector: selector}, scheme.ParameterCodec).Do(ctx)
+	if err := result.Error(); err != nil {
+		return nil, err
+	}
+	raw, _ := result.Raw() // It returns the error that was checked above.
+	var list metav1.PartialObjectMetadataList
+	if err := runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list); err != nil {
+		// Do not wrap err. If the server has returned whole Secrets, it could quote them.
+		return nil, errors.New("the response is not a PartialObjectMetadataList")
+	}
+	return list.Items, nil
 }
 
 func (k *kindClient) get(ctx context.Context, name string) (*storedObject, error) {

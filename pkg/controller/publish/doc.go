@@ -21,6 +21,9 @@
 // preconditions. An object that the API server rejects permanently is not sent again. CheckSize
 // detects oversized outputs before they become the intent.
 //
+// A publication does not read the content of Secrets again if their UIDs and resourceVersions are
+// unchanged. The periodic verification always reads it.
+//
 // # Receipts
 //
 // Receipts wait in a bounded queue, one per output, and their checkpoints are promoted in render
@@ -34,6 +37,10 @@
 // checkpoint is written when changes pause for one interval, when the delta reaches half of its
 // limit, after five minutes, and in a drain. A base keeps its pointer for as long as the intent may
 // refer to it.
+//
+// The ordinary output and the pod entries also wait while only servers change, because each of
+// their writes stores the whole HAProxyCfg again. They are written when changes pause for one
+// interval, and otherwise after maxPacedAge. Errors, reloads and new pods are reported at once.
 //
 // # Pod entries
 //

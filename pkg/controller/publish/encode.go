@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,6 +22,8 @@ type encodedOutput struct {
 	text       string
 	compressed bool
 	files      []encodedFile
+	// fileIndex maps each descriptor to its index in files.
+	fileIndex map[checkpoint.Descriptor]int
 	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of
 	// bytes left for pod entries in the fullest object that carries them.
 	largestObjectBytes, podEntryBudget int
@@ -42,28 +44,53 @@ func (f *encodedFile) sharedName() string { return f.sharedObjectName }
 
 // encode converts an output to its stored form. It returns an error if the output could not be
 // restored from that form, and a *SizeError if it is too large to store.
-func encode(o *checkpoint.Output, s Settings) (*encodedOutput, error) {
+//
+// previous may be nil. Otherwise it must have been encoded with the same settings, and the
+// encodings of its unchanged files are reused.
+func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encodedOutput, error) {
 	payload, err := checkpoint.EncodePayload(o)
 	if err != nil {
 		return nil, err
 	}
-	e := &encodedOutput{output: o, checksum: o.Checksum(), payload: payload}
+	e := &encodedOutput{
+		output: o, checksum: o.Checksum(), payload: payload,
+		files: make([]encodedFile, len(o.Artifacts)), fileIndex: make(map[checkpoint.Descriptor]int, len(o.Artifacts)),
+	}
 	checksums := make([]string, len(o.Artifacts))
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
-		f := encodedFile{Descriptor: a.Descriptor, content: a.Content, checksum: checkpoint.FileChecksum(a.Content)}
-		f.sharedObjectName = checkpoint.SharedChildName(f.Descriptor, f.checksum, s.Template.Name, s.Template.UID)
-		limit := maxObjectBytes - objectOverhead
-		if f.Family.IsSecret() {
-			limit = maxSecretBytes - len(a.Path)
+		if known := previous.file(a.Descriptor); known != nil && bytes.Equal(known.content, a.Content) {
+			e.files[i] = *known
+			e.files[i].content = a.Content // Do not keep the previous output's copy in memory.
+		} else {
+			e.files[i] = encodeFile(a, s)
 		}
-		f.text, f.compressed = compressToFit(a.Content, s.CompressionThreshold, limit)
-		checksums[i] = f.checksum
-		e.files = append(e.files, f)
+		checksums[i], e.fileIndex[a.Descriptor] = e.files[i].checksum, i
 	}
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
 	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxObjectBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
 	return e, e.measure(s.Template.Namespace)
+}
+
+func encodeFile(a *checkpoint.Artifact, s Settings) encodedFile {
+	f := encodedFile{Descriptor: a.Descriptor, content: a.Content, checksum: checkpoint.FileChecksum(a.Content)}
+	f.sharedObjectName = checkpoint.SharedChildName(f.Descriptor, f.checksum, s.Template.Name, s.Template.UID)
+	limit := maxObjectBytes - objectOverhead
+	if f.Family.IsSecret() {
+		limit = maxSecretBytes - len(a.Path)
+	}
+	f.text, f.compressed = compressToFit(a.Content, s.CompressionThreshold, limit)
+	return f
+}
+
+// file returns the file with this descriptor, or nil. e may be nil.
+func (e *encodedOutput) file(d checkpoint.Descriptor) *encodedFile {
+	if e != nil {
+		if i, ok := e.fileIndex[d]; ok {
+			return &e.files[i]
+		}
+	}
+	return nil
 }
 
 // compressToFit compresses content that is longer than threshold. It also compresses shorter
@@ -95,8 +122,8 @@ const (
 
 const (
 	// safeObjectBytes is the estimated size up to which CheckSize skips the exact measurement. The
-	// margin covers reordered lines, which may compress less well.
-	safeObjectBytes = maxObjectBytes * 3 / 4
+	// margin covers unchanged text that compresses differently after a change elsewhere.
+	safeObjectBytes = maxObjectBytes * 15 / 16
 	// growthPerByte is an upper bound for how many bytes an object grows per byte of a new line.
 	// The line is stored as JSON in the configuration or a map, and also compressed, both in the
 	// plan and as text.
@@ -106,34 +133,59 @@ const (
 )
 
 // estimateMaxSize returns an upper estimate of the size of o's largest object without compressing
-// o. It adds the possible growth from new lines to the measured size of e.
+// o. It adds the possible growth from new files and lines to the measured size of e.
 func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
-	if !slices.Equal(e.output.Descriptors(), o.Descriptors()) {
-		return math.MaxInt // The set of files changed, so there is no estimate.
-	}
 	size := e.largestObjectBytes + estimateGrowth(e.output.Configuration, o.Configuration)
 	for i := range o.Artifacts {
-		size += estimateGrowth(e.output.Artifacts[i].Content, o.Artifacts[i].Content)
+		a := &o.Artifacts[i]
+		var before []byte
+		if known := e.file(a.Descriptor); known != nil {
+			before = known.content
+		} else {
+			size += referenceBytes + (len(a.Name)+len(a.Path)+len(a.RuntimePath)+digestBytesPerLine)*growthPerByte
+		}
+		switch {
+		case bytes.Equal(before, a.Content): // The common case. Unchanged files usually share their bytes.
+		case !a.Family.IsSecret():
+			size += estimateGrowth(before, a.Content)
+		case len(a.Content)+len(a.Path) > maxSecretBytes:
+			return math.MaxInt // It can fit only if it is compressed.
+		default:
+			size += digestBytesPerLine * growthPerByte // Other objects have only the digest of a Secret.
+		}
 	}
 	return size
 }
 
+// estimateGrowth returns an upper estimate of how much an object grows if its text changes. A line
+// counts as new unless it follows the same line as before, because reordered lines may compress
+// less well.
 func estimateGrowth(from, to []byte) int {
-	if bytes.Equal(from, to) {
-		return 0 // The common case. It is fast because unchanged files share their bytes.
-	}
 	from, to = trimCommonLines(from, to)
-	known := map[string]bool{}
-	for line := range strings.Lines(string(from)) {
-		known[line] = true
+	known := make(map[string]bool, bytes.Count(from, []byte("\n")))
+	for pair := range linePairs(string(from)) {
+		known[pair] = true
 	}
 	added := max(len(to)-len(from), 0) // Existing lines may be repeated.
-	for line := range bytes.Lines(to) {
-		if !known[string(line)] {
+	for pair, line := range linePairs(string(to)) {
+		if !known[pair] {
 			added += len(line) + digestBytesPerLine
 		}
 	}
 	return added * growthPerByte
+}
+
+// linePairs yields each line of text twice: together with the preceding line, and alone.
+func linePairs(text string) iter.Seq2[string, string] {
+	return func(yield func(pair, line string) bool) {
+		previous, start := 0, 0
+		for line := range strings.Lines(text) {
+			if !yield(text[previous:start+len(line)], line) {
+				return
+			}
+			previous, start = start, start+len(line)
+		}
+	}
 }
 
 // trimCommonLines removes the leading and trailing lines that a and b have in common.

@@ -180,6 +180,11 @@ func (p *Publisher) takeReports() []string {
 	return taken
 }
 
+// accept queues an output without a receipt.
+func (p *Publisher) accept(o *checkpoint.Output, sequence uint64) {
+	p.EnqueueOutput(o, o.ID(), sequence)
+}
+
 func (p *Publisher) outputNow(t testing.TB, o *checkpoint.Output) error {
 	t.Helper()
 	e, err := p.encodeCached(o)

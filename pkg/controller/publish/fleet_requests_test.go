@@ -66,12 +66,12 @@ func outputWithMaps(t *testing.T, version, changed int) *checkpoint.Output {
 // reload simulates deploying an output to one pod after another. Each reload starts a new worker
 // with a new runtime ID.
 func (r *runningPublisher) reload(o *checkpoint.Output, sequence int, pods []string, living map[string]string) {
-	r.EnqueueOutput(o, uint64(sequence))
+	r.EnqueueOutput(o, o.ID(), uint64(sequence))
 	for _, pod := range pods {
 		status := fullStatus(o, pod, living[pod])
 		status.PodRuntimeID = fmt.Sprint("1767225600000000-", sequence)
-		r.EnqueuePodStatus(status)
-		r.EnqueueReceipt(o, uint64(sequence), entryFor(o, pod))
+		r.EnqueuePodStatus(status, 0)
+		r.EnqueueReceipt(o, o.ID(), uint64(sequence), entryFor(o, pod))
 		time.Sleep(time.Millisecond)
 	}
 }

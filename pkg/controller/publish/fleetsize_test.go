@@ -57,15 +57,15 @@ func TestPodStatus_ThreeHundredPodsFitInObjects(t *testing.T) {
 		o := newOutput(t, "global\n"+randomText(64<<10), map[string]string{"maps/hosts.map": randomText(64 << 10)})
 		names, living := manyPods(pods)
 		r.SetPods(living)
-		r.EnqueueOutput(o, 1)
+		r.EnqueueOutput(o, o.ID(), 1)
 		for _, pod := range names {
-			r.EnqueueReceipt(o, 1, entryFor(o, pod))
+			r.EnqueueReceipt(o, o.ID(), 1, entryFor(o, pod))
 		}
 		time.Sleep(time.Second)
 		mapKey := ordinaryMapKey(api)
 		empty := map[objectKey]int{ordinaryKey: storedBytes(t, api, ordinaryKey), mapKey: storedBytes(t, api, mapKey)}
 		for _, pod := range names[:served] {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -118,7 +118,7 @@ func TestPodStatus_OmitsEntriesThatDoNotFit(t *testing.T) {
 		time.Sleep(time.Second)
 		r.Publisher.statuses.budget = 5 * entryBytes(fullStatus(o, names[0], living[names[0]]))
 		for _, pod := range names {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -135,7 +135,7 @@ func TestPodStatus_OmitsEntriesThatDoNotFit(t *testing.T) {
 		}
 		r.SetPods(living)
 		for _, pod := range names[5:] {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -161,7 +161,7 @@ func TestEncode_ReservesSpaceForThreeHundredPods(t *testing.T) {
 		{name: "a large file", o: newOutput(t, "global\n", map[string]string{"files/a.http": randomText(1200 * 1000)})},
 		{name: "a Secret, which carries no entries", o: newOutput(t, "global\n", map[string]string{"ssl/a.pem": randomText(1000 * 1000)})},
 	} {
-		e, err := encode(tc.o, testSettings())
+		e, err := encode(tc.o, testSettings(), nil)
 		must(t, err)
 		if e.podEntryBudget < reservedPodEntryBytes {
 			t.Errorf("%s leaves %d bytes for entries, want %d", tc.name, e.podEntryBudget, reservedPodEntryBytes)

@@ -35,7 +35,7 @@ func createLegacyFiles(api *testServer, e *encodedOutput, owner *metav1.OwnerRef
 // checkpoint owns its files, and their names end with the checkpoint's suffix.
 func createLegacyCheckpoint(t *testing.T, api *testServer, o *checkpoint.Output) (name string) {
 	t.Helper()
-	e, err := encode(o, testSettings())
+	e, err := encode(o, testSettings(), nil)
 	must(t, err)
 	cfg := buildCheckpoint(e, api.web, checkpoint.CheckpointName(api.web.Name, e.checksum, e.payload))
 	suffix := cfg.Name[strings.Index(cfg.Name, "-retained-"):]
@@ -116,7 +116,7 @@ func TestLegacyCheckpoint_FirstReleaseFormatIsReusedAndCollected(t *testing.T) {
 	api := newAPI(t)
 	p := newPublisher(api, &fakeFence{})
 	must(t, p.outputNow(t, sampleOutput(t, "z")))
-	e, err := encode(sampleOutput(t, "z"), testSettings())
+	e, err := encode(sampleOutput(t, "z"), testSettings(), nil)
 	must(t, err)
 	checksums := map[checkpoint.Family]string{}
 	for _, f := range e.files {
@@ -165,7 +165,7 @@ func TestLegacyOutput_IsMigratedAndCleanedUp(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
 	p := newPublisher(api, &fakeFence{})
-	e, err := encode(sampleOutput(t, "a"), testSettings())
+	e, err := encode(sampleOutput(t, "a"), testSettings(), nil)
 	must(t, err)
 	const digest = "3a6eb0790f39ac87c94f3856b2dd2c5d110e6811602261a9a923d3bb23adc8b7"
 	old := buildOrdinary(e, api.web)

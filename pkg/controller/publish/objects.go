@@ -95,17 +95,24 @@ func buildChild(f *encodedFile, meta metav1.ObjectMeta, claim string) metav1.Obj
 }
 
 func buildSecret(f *encodedFile, meta metav1.ObjectMeta) *corev1.Secret {
-	role, key := v1alpha1.SecretTypeCertificate, v1alpha1.SecretKeyCertificate
+	role := v1alpha1.SecretTypeCertificate
 	if f.Family == checkpoint.CA {
-		role, key = v1alpha1.SecretTypeCA, v1alpha1.SecretKeyCA
+		role = v1alpha1.SecretTypeCA
 	}
 	meta.Labels = labels.Merge(labels.Set{v1alpha1.LabelType: role}, meta.Labels)
 	meta.Annotations[v1alpha1.AnnotationAuxiliaryPath] = f.Path
 	meta.Annotations[v1alpha1.AnnotationChecksum] = f.checksum
 	meta.Annotations[v1alpha1.AnnotationCompressed] = strconv.FormatBool(f.compressed)
-	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: map[string][]byte{
-		key: []byte(f.text), v1alpha1.SecretKeyPath: []byte(f.Path),
-	}}
+	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: secretData(f, []byte(f.text))}
+}
+
+// secretData returns the data of the Secret that stores f, with the given form of its content.
+func secretData(f *encodedFile, content []byte) map[string][]byte {
+	key := v1alpha1.SecretKeyCertificate
+	if f.Family == checkpoint.CA {
+		key = v1alpha1.SecretKeyCA
+	}
+	return map[string][]byte{key: content, v1alpha1.SecretKeyPath: []byte(f.Path)}
 }
 
 // references returns the status references to the output's files. The name function returns the

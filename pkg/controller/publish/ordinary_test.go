@@ -276,7 +276,7 @@ func TestOrdinary_IsRepairedWithinDriftInterval(t *testing.T) {
 			p := newPublisher(api, &fakeFence{})
 			p.settings.DriftInterval = drift
 			go p.Run(t.Context())
-			p.EnqueueOutput(sampleOutput(t, "a"), 1)
+			p.accept(sampleOutput(t, "a"), 1)
 			time.Sleep(2 * receiptWait)
 			before := api.names(v1alpha1.KindMapFile)
 			api.remove(objectKey{v1alpha1.KindMapFile, before[0]})

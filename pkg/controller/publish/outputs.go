@@ -99,21 +99,20 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
-	found, err := listFiles(ctx, p.clients.files, ordinaryLabels(want.Name).String())
-	if err != nil {
-		return false, err
-	}
+	query := fileQuery{selector: ordinaryLabels(want.Name).String(), versions: &p.ordinarySecrets}
 	before := map[objectKey]bool{}
 	if current != nil {
-		before = referencedObjects(current)
+		before, query.secrets = referencedObjects(current), e.secretsByName(ordinaryNames(current))
+	}
+	found, err := p.listFiles(ctx, query)
+	if err != nil {
+		return false, err
 	}
 	cfg, wrote, err := p.ensureOutput(ctx, current, want)
 	if err != nil {
 		return wrote, err
 	}
-	name := func(f *encodedFile) string {
-		return checkpoint.OrdinaryChildName(f.Descriptor, f.checksum, cfg.Name, string(cfg.UID))
-	}
+	name := ordinaryNames(cfg)
 	files, changed, err := p.ensureChildren(ctx, e, childSet{
 		owner: outputOwner(cfg), labels: ordinaryLabels(cfg.Name), claim: rand.Text(),
 		name: name, committed: before, listed: found,
@@ -143,6 +142,13 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
 	}
 	return changed, nil
+}
+
+// ordinaryNames returns the function that names the file objects of an ordinary output.
+func ordinaryNames(cfg *v1alpha1.HAProxyCfg) func(*encodedFile) string {
+	return func(f *encodedFile) string {
+		return checkpoint.OrdinaryChildName(f.Descriptor, f.checksum, cfg.Name, string(cfg.UID))
+	}
 }
 
 // setReferences sets the references and observedGeneration in cfg's status, and reports whether

@@ -75,10 +75,11 @@ func (p *Publisher) reportedChecksums(entries []checkpoint.PodEntry) map[string]
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, waiting := range []map[string]v1alpha1.PodDeploymentStatus{p.statuses.entries, p.entries} {
-		for _, entry := range waiting {
-			reported[entry.Checksum] = true
-		}
+	for _, entry := range p.statuses.entries {
+		reported[entry.Checksum] = true
+	}
+	for _, queued := range p.entries {
+		reported[queued.status.Checksum] = true
 	}
 	return reported
 }

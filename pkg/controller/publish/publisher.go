@@ -50,9 +50,10 @@ type Publisher struct {
 	accepted *acceptedOutput
 	receipts receiptQueue
 	bases    baseState
+	series   serverSeries
 	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
-	entries  map[string]v1alpha1.PodDeploymentStatus
+	entries  map[string]queuedEntry
 	// pods maps pod names to UIDs. It is nil until SetPods is called.
 	pods    map[string]string
 	blocked bool
@@ -72,6 +73,14 @@ type Publisher struct {
 	// last output that was rejected permanently.
 	publishedOutput *acceptedOutput
 	rejectedOutput  checkpoint.OutputID
+	// publishedAt is when publishedOutput was first published.
+	publishedAt time.Time
+	// encodings holds the encoding that the ordinary output and the checkpoint each used last, so
+	// that a periodic verification does not encode again.
+	encodings map[string]*encodedOutput
+	// ordinarySecrets and sharedSecrets hold the versions of the verified Secrets of the ordinary
+	// output and of the checkpoints.
+	ordinarySecrets, sharedSecrets secretVersions
 	// lastLeaseCheck is when the Leases were last checked before writing status.deployedToPods.
 	lastLeaseCheck time.Time
 	// gcPending is true if unreferenced objects may exist.
@@ -108,8 +117,10 @@ func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Me
 		Promoted: make(chan struct{}, 1), BaseChanged: make(chan struct{}, 1), bases: baseState{pinned: map[string]bool{}},
 		wake: make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
 		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
-		entries: map[string]v1alpha1.PodDeploymentStatus{},
+		entries: map[string]queuedEntry{}, encodings: map[string]*encodedOutput{},
+		ordinarySecrets: secretVersions{maxAge: settings.refreshInterval()}, sharedSecrets: secretVersions{maxAge: verifyInterval},
 		statuses: &podStatusTracker{
+			taken:  map[string]takenEntry{},
 			budget: reservedPodEntryBytes, entries: map[string]v1alpha1.PodDeploymentStatus{}, dirty: map[string]bool{}, applied: map[appliedKey]appliedEntry{},
 		},
 		// Run garbage collection once at the start, because an earlier term may have left
@@ -119,10 +130,9 @@ func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Me
 }
 
 // EnqueueOutput queues an output for publication. The output must already be recorded as the
-// intent. sequence is its position in render order, and only the output with the highest sequence
-// is published.
-func (p *Publisher) EnqueueOutput(o *checkpoint.Output, sequence uint64) {
-	key := o.ID()
+// intent, and key must equal o.ID(). sequence is its position in render order, and only the output
+// with the highest sequence is published.
+func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID, sequence uint64) {
 	p.updateAndWake(func() {
 		if p.accepted == nil || sequence > p.accepted.sequence {
 			since := time.Now()
@@ -133,18 +143,18 @@ func (p *Publisher) EnqueueOutput(o *checkpoint.Output, sequence uint64) {
 			if until := p.bases.deferUntil(time.Now(), p.settings.Interval); !until.IsZero() {
 				p.bases.deferredSequence, p.bases.deferredUntil = sequence, until
 			}
+			p.series.add(sequence, key, &p.bases, time.Now().Add(p.settings.Interval))
 			p.receipts.intended = key
 		}
 	})
 }
 
 // EnqueueReceipt queues a pod's receipt, so that the output is stored as a checkpoint. It ignores
-// an entry that does not prove that the pod runs the output.
+// an entry that does not prove that the pod runs the output. key must equal o.ID().
 //
 // sequence is the output's position in render order. A late receipt for an older output never
 // displaces the newest checkpoint, and is stored only if the intent names that output.
-func (p *Publisher) EnqueueReceipt(o *checkpoint.Output, sequence uint64, entry checkpoint.PodEntry) {
-	key := o.ID()
+func (p *Publisher) EnqueueReceipt(o *checkpoint.Output, key checkpoint.OutputID, sequence uint64, entry checkpoint.PodEntry) {
 	if !entry.Confirms(key.Checksum, key.PlanID) {
 		return
 	}
@@ -170,9 +180,12 @@ func (p *Publisher) Outcomes() map[string]fencing.DeploymentOutcome {
 
 // EnqueuePodStatus queues a pod's entry for status.deployedToPods. The entry may describe a failed
 // deployment. Long errors and reasons are truncated.
-func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus) {
-	entry = truncateEntry(entry)
-	p.updateAndWake(func() { p.entries[entry.PodName] = entry })
+//
+// If the entry is a receipt, sequence is the position of its output in render order. Otherwise it
+// is 0.
+func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus, sequence uint64) {
+	queued := queuedEntry{status: truncateEntry(entry), sequence: sequence}
+	p.updateAndWake(func() { p.entries[entry.PodName] = queued })
 }
 
 // SetPods sets the complete fleet, as a map from pod name to UID. The entries of all other pods
@@ -254,8 +267,10 @@ func (p *Publisher) Run(ctx context.Context) {
 
 // Defaults for Settings.Interval and Settings.CompressionThreshold.
 const (
-	defaultInterval  = 10 * time.Second
-	defaultThreshold = 1 << 20
+	defaultInterval = 10 * time.Second
+	// Every status update stores the whole object again, so all but small content is compressed.
+	// Small files save little, and stay readable with kubectl.
+	defaultThreshold = 4 << 10
 )
 
 // verifyInterval is how often published objects are verified, so that objects that other clients

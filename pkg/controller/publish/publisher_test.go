@@ -37,8 +37,8 @@ func startPublisher(t *testing.T, api *testServer, f Fence) *runningPublisher {
 
 // deploy queues an output together with a receipt for it.
 func (r *runningPublisher) deploy(o *checkpoint.Output, sequence uint64) {
-	r.EnqueueOutput(o, sequence)
-	r.EnqueueReceipt(o, sequence, entryFor(o, "pod-1"))
+	r.EnqueueOutput(o, o.ID(), sequence)
+	r.EnqueueReceipt(o, o.ID(), sequence, entryFor(o, "pod-1"))
 }
 
 func (r *runningPublisher) ordinary() string {
@@ -80,14 +80,14 @@ func TestPublisher_WaitsForReceiptBeforePublishingOutput(t *testing.T) {
 		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
 		a := sampleOutput(t, "a")
-		r.EnqueueOutput(a, 1)
+		r.EnqueueOutput(a, a.ID(), 1)
 		time.Sleep(receiptWait / 2)
 		synctest.Wait()
 		if got := r.ordinary(); got != "" {
 			t.Errorf("ordinary output %s was published before the wait for a receipt ended", got)
 		}
 		b := sampleOutput(t, "b")
-		r.EnqueueOutput(b, 2)
+		r.EnqueueOutput(b, b.ID(), 2)
 		time.Sleep(receiptWait / 2) // No receipt arrives.
 		synctest.Wait()
 		if got := r.ordinary(); got != b.Checksum() {
@@ -104,7 +104,7 @@ func TestReceipts_OlderOutputDoesNotBecomeNewest(t *testing.T) {
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		a := sampleOutput(t, "a")
-		r.EnqueueReceipt(a, 1, entryFor(a, "pod-2"))
+		r.EnqueueReceipt(a, a.ID(), 1, entryFor(a, "pod-2"))
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
 		wantPointers(t, r.api, "b")
@@ -117,10 +117,10 @@ func TestReceipts_ScheduledReloadIsIgnored(t *testing.T) {
 		r := startPublisher(t, newAPI(t), &fakeFence{})
 		defer r.stop()
 		a := sampleOutput(t, "a")
-		r.EnqueueOutput(a, 1)
+		r.EnqueueOutput(a, a.ID(), 1)
 		scheduled := entryFor(a, "pod-1")
 		scheduled.Mode = v1alpha1.ModeScheduled
-		r.EnqueueReceipt(a, 1, scheduled)
+		r.EnqueueReceipt(a, a.ID(), 1, scheduled)
 		time.Sleep(time.Minute)
 		wantPointers(t, r.api)
 	})
@@ -274,14 +274,14 @@ func TestPublisher_DoesNotRetryPermanentRejection(t *testing.T) {
 			}
 			return nil
 		}, nil)
-		r.EnqueueOutput(sampleOutput(t, "a"), 1)
+		r.accept(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if tries != 1 {
 			t.Errorf("%d attempts, want 1", tries)
 		}
 		api.setHooks(nil, nil)
-		r.EnqueueOutput(sampleOutput(t, "b"), 2)
+		r.accept(sampleOutput(t, "b"), 2)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := r.ordinary(); got != sampleOutput(t, "b").Checksum() {

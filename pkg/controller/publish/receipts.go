@@ -8,8 +8,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// maxReceipts limits the queue, because each receipt keeps a whole output in memory.
-const maxReceipts = 16
+// maxReceipts limits the queue, because each receipt keeps a whole output in memory. There is room
+// for the newest checkpoint, the intended output, the newest receipt, and a fallback in case the
+// API server rejects that receipt's checkpoint.
+const maxReceipts = 4
 
 // receipt is a pod's proof that its worker runs an output.
 type receipt struct {

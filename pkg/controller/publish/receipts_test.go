@@ -82,12 +82,12 @@ func TestReceiptQueue_SelectsReceiptsToPublish(t *testing.T) {
 		{name: "rejected receipt is never retried", script: "a1 =a b2 -b b3", wanted: "a1"},
 		{name: "rejected receipt is not retried for the intent", script: "a1 b2 !a -a", wanted: "b2", fresh: true},
 		{name: "all receipts rejected", script: "a1 b2 -a -b"},
-		{name: "sixteen receipts fit", script: many(0, 15), wanted: "p15", fresh: true},
-		{name: "oldest receipt is dropped", script: many(0, 17), wanted: "r17", fresh: true, dropped: 2},
-		{name: "intended receipt is never dropped", script: "!a " + many(0, 20), wanted: "a0 u20", fresh: true, dropped: 5},
-		{name: "late receipt can be dropped immediately", script: many(5, 20) + "z1", wanted: "u20", fresh: true, dropped: 1},
-		{name: "evicting a stored receipt does not count as a drop", script: "!a a1 =a b2 =b !z " + many(3, 17), wanted: "r17", fresh: true},
-		{name: "receipt of the newest checkpoint is never dropped", script: "a1 =a " + many(2, 17), wanted: "r17", fresh: true, dropped: 1},
+		{name: "four receipts fit", script: many(0, 3), wanted: "d3", fresh: true},
+		{name: "oldest receipt is dropped", script: many(0, 5), wanted: "f5", fresh: true, dropped: 2},
+		{name: "intended receipt is never dropped", script: "!a " + many(0, 8), wanted: "a0 i8", fresh: true, dropped: 5},
+		{name: "late receipt can be dropped immediately", script: many(5, 8) + "z1", wanted: "i8", fresh: true, dropped: 1},
+		{name: "evicting a stored receipt does not count as a drop", script: "!a a1 =a b2 =b !z " + many(3, 5), wanted: "f5", fresh: true},
+		{name: "receipt of the newest checkpoint is never dropped", script: "a1 =a " + many(2, 5), wanted: "f5", fresh: true, dropped: 1},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -143,18 +143,18 @@ func TestReceipts_LateIntendedReceiptIsStoredAfterNewest(t *testing.T) {
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		a := sampleOutput(t, "a")
-		r.EnqueueReceipt(a, 1, entryFor(a, "pod-2"))
+		r.EnqueueReceipt(a, a.ID(), 1, entryFor(a, "pod-2"))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		wantPointers(t, r.api, "b")
 
 		f.set(setIntent(a))
-		r.EnqueueOutput(a, 3) // a is the intent again.
+		r.EnqueueOutput(a, a.ID(), 3) // a is the intent again.
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		wantPointers(t, r.api, "b", "a")
 
-		r.EnqueueReceipt(a, 3, entryFor(a, "pod-2"))
+		r.EnqueueReceipt(a, a.ID(), 3, entryFor(a, "pod-2"))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		wantPointers(t, r.api, "a", "b")
@@ -170,16 +170,16 @@ func TestReceipts_SurviveBlockButNotEndOfTerm(t *testing.T) {
 		r.Block()
 		r.deploy(intended, 1)
 		for i := range 20 {
-			if i == 10 {
-				r.EnqueueOutput(intended, 100)
+			if i == 2 {
+				r.EnqueueOutput(intended, intended.ID(), 100)
 			}
 			r.deploy(sampleOutput(t, fmt.Sprint("other", i)), uint64(i+2))
 			synctest.Wait()
 		}
 		time.Sleep(time.Hour)
 		wantPointers(t, r.api)
-		if got := metricValue(t, r.metrics.DroppedReceipts); got != 5 {
-			t.Errorf("%v receipts were dropped, want 5", got)
+		if got := metricValue(t, r.metrics.DroppedReceipts); got != 17 {
+			t.Errorf("%v receipts were dropped, want 17", got)
 		}
 		r.Unblock()
 		time.Sleep(time.Minute)
@@ -207,7 +207,7 @@ func TestFlush_StoresNewestAndIntendedReceipts(t *testing.T) {
 			r.deploy(sampleOutput(t, version), uint64(i+2))
 		}
 		f.set(setIntent(sampleOutput(t, "b")))
-		r.EnqueueOutput(sampleOutput(t, "b"), 5)
+		r.accept(sampleOutput(t, "b"), 5)
 		must(t, r.Flush(t.Context()))
 		// The intended output b was acknowledged before d, so it is promoted first and ends up
 		// second.
@@ -222,7 +222,7 @@ func TestReceipts_RejectedCheckpointFallsBackToPrevious(t *testing.T) {
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
 		synctest.Wait()
-		e, err := encode(sampleOutput(t, "c"), testSettings())
+		e, err := encode(sampleOutput(t, "c"), testSettings(), nil)
 		must(t, err)
 		refused := checkpoint.CheckpointName("web", e.checksum, e.payload)
 		tries := 0
@@ -262,7 +262,7 @@ func TestCheckpoint_NotStoredWithoutReceipt(t *testing.T) {
 		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Minute)
 		f.set(setIntent(sampleOutput(t, "b")))
-		r.EnqueueOutput(sampleOutput(t, "b"), 2)
+		r.accept(sampleOutput(t, "b"), 2)
 		time.Sleep(time.Hour)
 		must(t, r.Flush(t.Context()))
 		wantPointers(t, r.api, "a")

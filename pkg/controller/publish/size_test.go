@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // An output is either stored and verified, or CheckSize rejects it with an error that names the
@@ -38,7 +42,7 @@ func TestCheckSize_AcceptsOnlyStorableOutputs(t *testing.T) {
 		{name: "a map of 2 MB", file: "maps/a.map", content: randomText(2 * MB), refused: "object"},
 		{name: "a repetitive map of 3 MB", file: "maps/a.map", content: strings.Repeat(line, 3*MB/len(line))},
 		{
-			name: "an error page below the threshold that doubles when it is stored", file: "files/a.http",
+			name: "an error page that would double if it were stored as JSON", file: "files/a.http",
 			content: strings.Repeat("\"\n", 500*kB),
 		},
 		{name: "a Secret of 900 kB", file: "ssl/a.pem", content: randomText(900 * kB)},
@@ -99,6 +103,7 @@ func TestCheckSize_MeasuresWhenEstimateIsHigh(t *testing.T) {
 		{name: "one row added", file: "maps/a.map", content: before + rows(5000, 5001)},
 		{name: "rows changed at both ends", file: "maps/a.map", content: "a b\n" + before[strings.Index(before, "\n")+1:] + "c d\n"},
 		{name: "rows reordered", file: "maps/a.map", content: rows(2500, 5000) + rows(0, 2500)},
+		{name: "rows shuffled", file: "maps/a.map", content: strings.Join(slices.Sorted(strings.Lines(before)), ""), measured: true},
 		{name: "existing rows repeated", file: "maps/a.map", content: strings.Repeat(before, 3), measured: true},
 		{name: "same length with all new content", file: "maps/a.map", content: randomText(len(before)), measured: true},
 		{name: "too large", file: "maps/a.map", content: randomText(2 << 20), measured: true, refused: true},
@@ -116,16 +121,65 @@ func TestCheckSize_MeasuresWhenEstimateIsHigh(t *testing.T) {
 			if bound := last.estimateMaxSize(next); tc.measured != (bound > safeObjectBytes) {
 				t.Errorf("estimate is %d bytes and the threshold for measuring is %d; want measured: %t", bound, safeObjectBytes, tc.measured)
 			}
-			if exact, err := encode(next, p.settings); err == nil && !tc.measured && exact.largestObjectBytes > safeObjectBytes {
+			if exact, err := encode(next, p.settings, nil); err == nil && !tc.measured && exact.largestObjectBytes > safeObjectBytes {
 				t.Errorf("an object of %d bytes was accepted without being measured", exact.largestObjectBytes)
 			}
 		})
 	}
 }
 
+// An output with thousands of certificates is close to the limit. Small changes must still not
+// encode it.
+func TestCheckSize_SmallChangesNearLimitAreNotMeasured(t *testing.T) {
+	t.Parallel()
+	configuration := randomText(maxObjectBytes*85/100) + "\n"
+	p := newPublisher(newAPI(t), &fakeFence{})
+	must(t, p.CheckSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": "one"})))
+	measured := p.lastEncoded.Load()
+	for name, o := range map[string]*checkpoint.Output{
+		"a new server":      newOutput(t, configuration+"  server s 10.0.0.1:80\n", map[string]string{"ssl/a.pem": "one"}),
+		"a renewal":         newOutput(t, configuration, map[string]string{"ssl/a.pem": randomText(20_000)}),
+		"a new certificate": newOutput(t, configuration, map[string]string{"ssl/a.pem": "one", "ssl/b.pem": "two"}),
+	} {
+		must(t, p.CheckSize(o))
+		if p.lastEncoded.Load() != measured {
+			t.Fatalf("%s: the output was encoded", name)
+		}
+	}
+	if err := p.CheckSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": randomText(maxSecretBytes)})); err == nil {
+		t.Error("a renewal that does not fit into a Secret was accepted")
+	}
+}
+
+func TestEncode_ReusesOnlyUnchangedFiles(t *testing.T) {
+	t.Parallel()
+	previous, err := encode(sampleOutput(t, "a"), testSettings(), nil)
+	must(t, err)
+	for i := range previous.files {
+		previous.files[i].text = "reused"
+	}
+	next, err := encode(sampleOutput(t, "b"), testSettings(), previous)
+	must(t, err)
+	for _, f := range next.files {
+		if reused := f.text == "reused"; reused == (f.Path == "maps/hosts.map") {
+			t.Errorf("%s: reused = %t", f.Path, reused)
+		}
+	}
+}
+
+func TestSettingsFor_CompressesAllButSmallContentByDefault(t *testing.T) {
+	t.Parallel()
+	o := newOutput(t, strings.Repeat("# comment\n", 500), map[string]string{"maps/a.map": strings.Repeat("a b\n", 100)})
+	e, err := encode(o, SettingsFor(&v1alpha1.HAProxyTemplateConfig{}), nil)
+	must(t, err)
+	if !e.compressed || e.files[0].compressed {
+		t.Errorf("compressed = %t for 5,000 bytes and %t for 400 bytes, want true and false", e.compressed, e.files[0].compressed)
+	}
+}
+
 func TestEncode_RejectsOversizedConfiguration(t *testing.T) {
 	t.Parallel()
-	_, err := encode(newOutput(t, randomText(1500*1000), nil), testSettings())
+	_, err := encode(newOutput(t, randomText(1500*1000), nil), testSettings(), nil)
 	var size *SizeError
 	if !errors.As(err, &size) || size.File != "haproxy.cfg" {
 		t.Errorf("CheckSize() = %v, want a SizeError for haproxy.cfg", err)
@@ -137,7 +191,7 @@ func TestEncode_ZeroThresholdDisablesCompression(t *testing.T) {
 	s := testSettings()
 	s.CompressionThreshold = 0
 	o := newOutput(t, "global\n", map[string]string{"maps/a.map": strings.Repeat("a "+strings.Repeat("b", 1<<10)+"\n", 2<<10)})
-	if _, err := encode(o, s); err == nil {
+	if _, err := encode(o, s, nil); err == nil {
 		t.Error("an object of 2 MiB was accepted")
 	}
 }
@@ -146,7 +200,7 @@ func TestCheckSize_RejectsUnrestorableOutput(t *testing.T) {
 	t.Parallel()
 	o := sampleOutput(t, "a")
 	o.Plan.ID = "0000000000000000"
-	if _, err := encode(o, testSettings()); err == nil {
+	if _, err := encode(o, testSettings(), nil); err == nil {
 		t.Error("a plan under a wrong ID was accepted")
 	}
 	p := newPublisher(newAPI(t), &fakeFence{})

@@ -76,7 +76,7 @@ func (s *throttle) record(now time.Time, err error, interval time.Duration) {
 func (p *Publisher) step(ctx context.Context) time.Duration {
 	now := time.Now()
 	p.mu.Lock()
-	accepted, blocked := p.accepted, p.blocked
+	accepted, blocked, series := p.accepted, p.blocked, p.series
 	receipts, fresh := p.receipts.latest() != nil, p.receipts.hasUnstored()
 	wait := time.Duration(0)
 	if accepted != nil && p.receipts.index(accepted.key) < 0 {
@@ -92,8 +92,15 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 		if wait > 0 {
 			delay = wait
 		} else if accepted != nil && accepted.key != p.rejectedOutput {
-			delay = min(delay, p.runIfDue(now, &p.outputThrottle, accepted != p.publishedOutput, p.settings.refreshInterval(), func() error {
-				return p.syncOutput(ctx, accepted)
+			// While only servers change, the published output stays and is only verified.
+			shown := accepted
+			if published := p.publishedOutput; published != nil && published != accepted {
+				if until := series.deferUntil(published.sequence, p.publishedAt, maxPacedAge); until.After(now) {
+					shown, delay = published, min(delay, until.Sub(now))
+				}
+			}
+			delay = min(delay, p.runIfDue(now, &p.outputThrottle, shown != p.publishedOutput, p.settings.refreshInterval(), func() error {
+				return p.syncOutput(ctx, shown)
 			}))
 		}
 		if deferred > 0 {
@@ -153,6 +160,9 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 
 func (p *Publisher) syncOutput(ctx context.Context, accepted *acceptedOutput) error {
 	err := p.attempt(ctx, whatOutput, accepted.output, p.publishOrdinary)
+	if accepted != p.publishedOutput {
+		p.publishedAt = time.Now()
+	}
 	p.publishedOutput = nil
 	switch {
 	case err == nil:
@@ -180,16 +190,27 @@ func (p *Publisher) CheckSize(o *checkpoint.Output) error {
 // encodeCached encodes an output and caches the result, so that CheckSize, the ordinary output and
 // the checkpoint share one encoding.
 func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {
-	if e := p.lastEncoded.Load(); e != nil && e.output == o {
-		return e, nil
+	last := p.lastEncoded.Load()
+	if last != nil && last.output == o {
+		return last, nil
 	}
-	e, err := encode(o, p.settings)
+	e, err := encode(o, p.settings, last)
 	if err != nil {
 		return nil, err
 	}
 	p.metrics.LargestObject.Set(float64(e.largestObjectBytes))
 	p.lastEncoded.Store(e)
 	return e, nil
+}
+
+// encodingFor returns the encoding of o for a publication, and keeps it for the next publication of
+// the same kind.
+func (p *Publisher) encodingFor(what string, o *checkpoint.Output) (e *encodedOutput, err error) {
+	if e = p.encodings[what]; e == nil || e.output != o {
+		e, err = p.encodeCached(o)
+		p.encodings[what] = e
+	}
+	return e, err
 }
 
 // attempt runs one publication and records its result in logs and metrics. Block can cancel it.
@@ -205,7 +226,7 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 		return errBlocked
 	}
 	changed := false
-	e, err := p.encodeCached(o)
+	e, err := p.encodingFor(what, o)
 	if err != nil {
 		err = errors.Join(errRejected, err)
 	} else {

@@ -2,6 +2,7 @@ package fakeapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -62,7 +63,11 @@ func (s *Server) list(r *request) (apiResponse, error) {
 		return apiResponse{}, err
 	}
 	var body bytes.Buffer
-	body.Write(r.kind.listHead)
+	head, writeItem := r.kind.listHead, r.kind.writeItem
+	if r.MetadataOnly {
+		head, writeItem = []byte(metadataListHead), writeMetadata
+	}
+	body.Write(head)
 	body.WriteString(strconv.FormatInt(s.version, 10))
 	body.WriteString(`"},"items":[`)
 	first := true
@@ -74,10 +79,23 @@ func (s *Server) list(r *request) (apiResponse, error) {
 			body.WriteByte(',')
 		}
 		first = false
-		r.kind.writeItem(&body, o.encoded)
+		writeItem(&body, o.encoded)
 	}
 	body.WriteString("]}\n")
 	return apiResponse{code: http.StatusOK, contentType: jsonType, body: body.Bytes()}, nil
+}
+
+const metadataListHead = `{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/v1","metadata":{"resourceVersion":"`
+
+// writeMetadata writes an encoded object as an item of a PartialObjectMetadataList.
+func writeMetadata(body *bytes.Buffer, encoded []byte) {
+	var object struct {
+		Metadata json.RawMessage `json:"metadata"`
+	}
+	if err := json.Unmarshal(encoded, &object); err != nil {
+		panic(fmt.Sprintf("decoding a stored object: %v", err))
+	}
+	fmt.Fprintf(body, `{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/v1","metadata":%s}`, object.Metadata)
 }
 
 // checkListVersion rejects a resourceVersion that the current state does not satisfy. The server

@@ -74,6 +74,7 @@ func (s *Server) parseRequest(client string, req *http.Request) (*request, error
 		r.Object, r.tooLarge = body, len(body) > maxRequestBytes
 	}
 	s.route(r, req.Method, req.URL.Path)
+	r.MetadataOnly = r.Verb == "list" && strings.Contains(r.accept, jsonType+";as=PartialObjectMetadataList")
 	return r, nil
 }
 
@@ -217,6 +218,9 @@ func rejectUnsupported(r *request) error {
 		if value := r.query.Get(option); value != "" && !strings.Contains(allowed, value) {
 			return notImplemented(r, fmt.Sprintf("%s=%s is not supported", option, value))
 		}
+	}
+	if r.MetadataOnly {
+		return nil
 	}
 	for form := range strings.SplitSeq(r.accept, ",") {
 		if form == "" || strings.Contains(form, "*/*") || strings.Contains(form, jsonType) && !strings.Contains(form, "as=") {

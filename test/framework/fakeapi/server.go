@@ -39,6 +39,8 @@ type Call struct {
 	Namespace, Name              string
 	// Object is the request body. It must not be modified.
 	Object []byte
+	// MetadataOnly is true for a list that asks for a PartialObjectMetadataList.
+	MetadataOnly bool
 }
 
 // Writes reports whether the call can modify an object.

@@ -92,8 +92,8 @@ func (s *scenario) retain(output *checkpoint.Output) {
 		stop()
 		<-done
 	}()
-	publisher.EnqueueOutput(output, 1)
-	publisher.EnqueueReceipt(output, 1, checkpoint.PodEntry{
+	publisher.EnqueueOutput(output, output.ID(), 1)
+	publisher.EnqueueReceipt(output, output.ID(), 1, checkpoint.PodEntry{
 		PodName: "gone", PodUID: "gone", PodRuntimeID: "1-1", Mode: "reload",
 		Checksum: output.Checksum(), AppliedPlanID: output.Plan.ID, RunningPlanID: output.Plan.ID,
 	})

@@ -214,8 +214,8 @@ func retain(t *testing.T) *checkpoint.Output {
 		defer close(ended)
 		publisher.Run(ctx)
 	}()
-	publisher.EnqueueOutput(o, 1)
-	publisher.EnqueueReceipt(o, 1, checkpoint.PodEntry{
+	publisher.EnqueueOutput(o, o.ID(), 1)
+	publisher.EnqueueReceipt(o, o.ID(), 1, checkpoint.PodEntry{
 		PodName: "proxy-1", PodUID: "p1", PodRuntimeID: "r1", Checksum: o.Checksum(), AppliedPlanID: id, RunningPlanID: id, Mode: v1alpha1.ModeReload,
 	})
 	err = publisher.Flush(t.Context())

@@ -144,8 +144,8 @@ func publishOutput(t *testing.T, settings publish.Settings, clients publish.Clie
 	done := make(chan struct{})
 	go func() { defer close(done); p.Run(ctx) }()
 	t.Cleanup(func() { stop(); <-done })
-	p.EnqueueOutput(o, 1)
-	p.EnqueueReceipt(o, 1, checkpoint.PodEntry{
+	p.EnqueueOutput(o, o.ID(), 1)
+	p.EnqueueReceipt(o, o.ID(), 1, checkpoint.PodEntry{
 		PodName: "roundtrip-0", PodUID: "0f0e6c52-1111-4222-8333-444455556666", PodRuntimeID: "run-1", Checksum: o.Checksum(),
 		AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: stored.ModeReload,
 	})

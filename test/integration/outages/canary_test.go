@@ -207,10 +207,14 @@ func (c *cluster) checkStoredOutputsLack(ctx context.Context, text string) error
 		return err
 	}
 	for _, cfg := range list.Items {
-		switch content, _, _ := unstructured.NestedString(cfg.Object, "spec", "content"); {
-		case !strings.Contains(content, "frontend web"):
-			return fmt.Errorf("HAProxyCfg %s is not stored as plain text", cfg.GetName())
-		case strings.Contains(content, text):
+		stored, _, _ := unstructured.NestedString(cfg.Object, "spec", "content")
+		compressed, _, _ := unstructured.NestedBool(cfg.Object, "spec", "compressed")
+		switch content, err := checkpoint.DecodeContent(stored, compressed, nil); {
+		case err != nil:
+			return fmt.Errorf("decoding HAProxyCfg %s: %w", cfg.GetName(), err)
+		case !strings.Contains(string(content), "frontend web"):
+			return fmt.Errorf("HAProxyCfg %s does not contain the expected frontend", cfg.GetName())
+		case strings.Contains(string(content), text):
 			return fmt.Errorf("HAProxyCfg %s contains %q", cfg.GetName(), text)
 		}
 	}

@@ -341,7 +341,7 @@ type LeaderElectionSettings struct {
 // ConfigPublishingSettings configures how outputs are stored in the cluster.
 type ConfigPublishingSettings struct {
 	// compressionThreshold is the size in bytes above which content is stored compressed. 0
-	// disables compression. Defaults to 1048576 (1 MiB).
+	// disables compression. Defaults to 4096 (4 KiB).
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	CompressionThreshold *int64 `json:"compressionThreshold,omitempty"`

@@ -1,0 +1,84 @@
+package publish
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// secretRequests counts the requests for Secrets since the last call, by verb.
+func secretRequests(api *testServer) map[string]int {
+	counts := map[string]int{}
+	for _, r := range api.takeRequests() {
+		if r.MetadataOnly {
+			counts["list metadata"]++
+		} else if r.Kind == v1alpha1.KindSecret {
+			counts[r.Verb]++
+		}
+	}
+	return counts
+}
+
+// startWithVerifiedSecrets publishes output a and waits for its first periodic verification.
+func startWithVerifiedSecrets(t *testing.T) *runningPublisher {
+	r := startPublisher(t, newAPI(t), &fakeFence{})
+	r.deploy(sampleOutput(t, "a"), 1)
+	time.Sleep(verifyInterval + 15*time.Second)
+	r.api.takeRequests()
+	return r
+}
+
+func TestSecrets_OnlyPeriodicVerificationReadsUnchangedContent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startWithVerifiedSecrets(t)
+		defer r.stop()
+		r.deploy(sampleOutput(t, "b"), 2)
+		synctest.Wait()
+		wantPointers(t, r.api, "b", "a")
+		if diff := cmp.Diff(map[string]int{"list metadata": 3}, secretRequests(r.api)); diff != "" {
+			t.Errorf("requests for a change of a map (-want +got):\n%s", diff)
+		}
+		time.Sleep(verifyInterval + time.Second)
+		if diff := cmp.Diff(map[string]int{"list": 2}, secretRequests(r.api)); diff != "" {
+			t.Errorf("requests for the periodic verification (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestSecrets_PublicationRepairsSecretWithNewVersion(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startWithVerifiedSecrets(t)
+		defer r.stop()
+		for _, name := range r.api.names(v1alpha1.KindSecret) {
+			edit(r.api, objectKey{v1alpha1.KindSecret, name}, func(o *corev1.Secret) { o.Data[v1alpha1.SecretKeyCertificate] = []byte("forged") })
+		}
+		r.deploy(sampleOutput(t, "b"), 2)
+		synctest.Wait()
+		wantPointers(t, r.api, "b", "a")
+		if got := secretRequests(r.api)["update"]; got != 4 {
+			t.Errorf("%d Secrets were repaired, want 4", got)
+		}
+	})
+}
+
+func TestSecretVersions_RequireUIDAndResourceVersion(t *testing.T) {
+	t.Parallel()
+	v := secretVersions{verified: map[string]objectVersion{"s": {uid: "u", resourceVersion: "1"}}}
+	for _, tc := range []struct {
+		listed objectVersion
+		want   bool
+	}{{objectVersion{"u", "1"}, true}, {objectVersion{"u", "2"}, false}, {objectVersion{"other", "1"}, false}} {
+		items := []metav1.PartialObjectMetadata{{ObjectMeta: metav1.ObjectMeta{Name: "s", UID: tc.listed.uid, ResourceVersion: tc.listed.resourceVersion}}}
+		if _, unchanged := v.withContent(&kindClient{}, items, map[string]*encodedFile{"s": {}}); unchanged != tc.want {
+			t.Errorf("%+v: unchanged = %t, want %t", tc.listed, unchanged, tc.want)
+		}
+	}
+}
