@@ -2,6 +2,7 @@ package controller
 
 import (
 	"maps"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -102,10 +103,19 @@ func TestPacing_ServerChangesWriteOnlyLeases(t *testing.T) {
 
 func TestPacing_EndsWithOtherChanges(t *testing.T) {
 	runPacingScenario(t, false, 2, func(t *testing.T, s *churnScenario) {
+		before := s.ordinaryOutput().Spec.Checksum
 		s.churn(3)
 		s.setSite("shop/shop", "new")
-		pass(3 * time.Second)
-		s.expectShown("after a new route")
+		s.churn(6) // longer than the publish interval
+		ordinary := s.ordinaryOutput()
+		if !strings.Contains(ordinary.Spec.Content, "shop_shop") {
+			t.Errorf("the ordinary output lacks the new route:\n%s", ordinary.Spec.Content)
+		}
+		for _, entry := range ordinary.Status.DeployedToPods {
+			if entry.Checksum == before {
+				t.Errorf("the entry of %s still shows the output from before the new route", entry.PodName)
+			}
+		}
 	})
 }
 
@@ -126,7 +136,7 @@ func TestPacing_OutputIsVerifiedAndAtMostFiveMinutesOld(t *testing.T) {
 		if diff := cmp.Diff(published.Spec, s.ordinaryOutput().Spec); diff != "" {
 			t.Errorf("the repaired output (-want +got):\n%s", diff)
 		}
-		churnFor(2 * time.Minute)
+		churnFor(224 * time.Second)
 		if got := s.ordinaryOutput(); got.Spec.Checksum == published.Spec.Checksum || got.Status.DeployedToPods[0].Checksum == published.Spec.Checksum {
 			t.Errorf("after five minutes, the output is %s and its entries are %+v", got.Spec.Checksum, got.Status.DeployedToPods)
 		}

@@ -190,7 +190,8 @@ func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
 	if !hasKey(kube(t, "-n", web, "get", "secret", "web-tls", "-o", "jsonpath={.data}")) {
 		t.Fatal("the search does not find the key in a Secret")
 	}
-	// The plan is stored compressed, so the output of kubectl get would not reveal a key in it.
+	// The plan and the configuration are stored compressed, so the output of kubectl get would not
+	// reveal a key in them.
 	var cfgs stored.HAProxyCfgList
 	if err := json.Unmarshal([]byte(kube(t, "-n", fleet, "get", "hpcfg", "-l", stored.LabelRetainedFor, "-o", "json")), &cfgs); err != nil || len(cfgs.Items) == 0 {
 		t.Fatalf("found %d checkpoints: %v", len(cfgs.Items), err)
@@ -198,6 +199,9 @@ func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
 	for _, cfg := range cfgs.Items {
 		if plan, err := checkpoint.DecodePlan(cfg.Spec.RetainedPlan); err != nil || hasKey(fmt.Sprintf("%+v", plan)) {
 			t.Errorf("the plan of %s contains a private key or cannot be decoded: %v", cfg.Name, err)
+		}
+		if text, err := checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, nil); err != nil || hasKey(string(text)) {
+			t.Errorf("the configuration of %s contains a private key or cannot be decoded: %v", cfg.Name, err)
 		}
 	}
 
