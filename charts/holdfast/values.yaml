@@ -168,7 +168,7 @@ controller:
     pullPolicy: ""
   # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
   resources:
-    requests: {cpu: 100m, memory: 128Mi}
+    requests: {cpu: 100m, memory: 512Mi}
     limits: {memory: 1Gi}
   # The container's security context.
   containerSecurityContext:

@@ -54,11 +54,13 @@ spec:
         - name: HOLDFAST_TEMPLATE
           value: edge
         # With thousands of routes, the default GOGC spent a quarter of each render on garbage
-        # collection. GOMEMLIMIT keeps the larger heap below the memory limit.
+        # collection. GOMEMLIMIT bounds the larger heap. It does not cover haproxy -c and its
+        # files, which take about 150 MiB more with 3,000 certificates. The sum is within the memory
+        # request. For a larger installation, raise GOMEMLIMIT together with the resources.
         - name: GOGC
           value: "300"
         - name: GOMEMLIMIT
-          value: 850MiB
+          value: 320MiB
         - name: POD_NAME
           valueFrom:
             fieldRef:
@@ -89,7 +91,7 @@ spec:
         resources:
           requests:
             cpu: 100m
-            memory: 128Mi
+            memory: 512Mi
           limits:
             memory: 1Gi
         securityContext:

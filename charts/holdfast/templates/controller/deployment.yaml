@@ -3,7 +3,7 @@
 {{- $env := list
   (dict "name" "HOLDFAST_TEMPLATE" "value" "edge")
   (dict "name" "GOGC" "value" "300")
-  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 850))) }}
+  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 320))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
 {{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount) }}
