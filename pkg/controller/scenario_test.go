@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -109,6 +110,7 @@ func (s *scenario) launch() {
 func (s *scenario) restart(between ...func()) {
 	if s.leader != nil {
 		s.leader.end()
+		synctest.Wait() // A fake watch that has not stopped yet panics after 100 events.
 	}
 	for _, do := range between {
 		do()

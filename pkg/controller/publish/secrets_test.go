@@ -1,6 +1,9 @@
 package publish
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -67,6 +73,30 @@ func TestSecrets_PublicationRepairsSecretWithNewVersion(t *testing.T) {
 			t.Errorf("%d Secrets were repaired, want 4", got)
 		}
 	})
+}
+
+// kube-apiserver responds with protobuf, which the fake API server does not support.
+func TestListMetadata_DecodesProtobuf(t *testing.T) {
+	t.Parallel()
+	want := &metav1.PartialObjectMetadataList{
+		TypeMeta: metav1.TypeMeta{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList"},
+		Items:    []metav1.PartialObjectMetadata{{ObjectMeta: metav1.ObjectMeta{Name: "s", UID: "u", ResourceVersion: "1"}}},
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		preferred, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
+		w.Header().Set("Content-Type", preferred)
+		if err := protobuf.NewSerializer(nil, nil).Encode(want, w); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer server.Close()
+	core := kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
+	secrets := kindClient{resource: "secrets", namespace: namespace, client: core.CoreV1().RESTClient()}
+	got, err := secrets.listMetadata(t.Context(), v1alpha1.LabelType)
+	must(t, err)
+	if diff := cmp.Diff(want.Items, got); diff != "" {
+		t.Errorf("listMetadata() (-want +got):\n%s", diff)
+	}
 }
 
 func TestSecretVersions_RequireUIDAndResourceVersion(t *testing.T) {
