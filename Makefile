@@ -266,7 +266,7 @@ test-release: build helm ## Test the release images and compare the chart with t
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) ./...
 
 .PHONY: generate
-generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the chart's copied files and the references.
+generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the chart's copied files and docs/reference.
 	@hack/generate.sh
 
 .PHONY: verify

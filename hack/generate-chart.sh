@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Copies the files that the chart shares with the manifests, and regenerates the values reference
-# in the chart's README. The chart's templates are written by hand.
+# Copies the files that the chart shares with the manifests. The chart's templates are written
+# by hand.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -11,6 +11,3 @@ cp manifests/base/crd/*_*.yaml "$chart/files/crds/"
 cp manifests/examples/ingress.yaml manifests/components/monitoring/{dashboard.json,rules.yaml} "$chart/files/"
 cp manifests/components/audit-log/policy.yaml "$chart/files/audit-policy.yaml"
 echo 'This directory is copied from manifests/ by "make generate". Do not edit it.' >"$chart/files/README.md"
-
-cd hack/release
-go run ./valuesdoc "$chart/values.yaml" "$chart/README.md"

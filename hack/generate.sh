@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Regenerates generated/, the zz_generated files, the CRDs, parts of the chart and the API
-# reference. The generators are pinned in hack/tools.
+# Regenerates generated/, the zz_generated files, the CRDs, parts of the chart and
+# docs/reference. The generators are pinned in hack/tools.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -23,10 +23,6 @@ rm -rf manifests/base/crd/*_*.yaml
 
 echo "generate: Helm chart"
 hack/generate-chart.sh
-
-echo "generate: API reference"
-"$tools/crd-ref-docs" --log-level ERROR --config hack/apidocs/config.yaml --renderer markdown \
-	--templates-dir hack/apidocs --source-path ./pkg/apis/haptic --output-path docs/api.md
 
 echo "generate: OpenAPI"
 # Without --readonly-pkg, a run as root overwrites files in the Go module cache.
@@ -51,3 +47,6 @@ rm -rf generated/clientset generated/listers generated/informers
 	--listers-package "$module/generated/listers" \
 	--output-dir generated/informers --output-pkg "$module/generated/informers" "$stored" "$views"
 gofmt -l -w generated >/dev/null
+
+echo "generate: reference pages"
+hack/generate-reference.sh

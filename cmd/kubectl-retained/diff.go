@@ -33,7 +33,11 @@ const configHelp = `Verify a checkpoint and print its HAProxy configuration, or 
 with --path. Certificates, private keys and CA bundles are never printed.
 
 The command reads the stored objects. If you cannot read them, it uses the
-aggregated API instead, which requires the retained-config-reader role.`
+aggregated API instead, which requires the retained-config-reader role.
+
+Exit codes:
+  0  the file was printed
+  3  invalid usage, or the checkpoint or file cannot be read or verified`
 
 const configExamples = `  # Print the HAProxy configuration
   %[1]s config -n edge 4e61de13

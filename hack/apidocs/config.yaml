@@ -1,8 +1,8 @@
-# The reference covers the fields that users write. kubectl explain documents the kinds and fields
-# that the controller and the API server write.
+# The configuration of crd-ref-docs, which generates docs/reference/api.md from reference.tpl.
 processor:
   ignoreTypes:
-  - "(List|Status|References?)$"
-  - "HAProxy(Cfg|MapFile|GeneralFile|CRTListFile)"
+  - "List$"
+  ignoreFields:
+  - "TypeMeta$"
 render:
   kubernetesVersion: "1.34"

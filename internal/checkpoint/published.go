@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// Reasons of the Published condition of a DeploymentIntent. The condition also uses the reasons
-// for references and children of checkpoints.
+// Reasons of the Published condition of a DeploymentIntent. The condition also uses the
+// verification reasons that concern references and children.
 const (
-	// ReasonFormatDowngraded means that the committed set has an older format than a set that this
-	// reader has already accepted.
+	// ReasonFormatDowngraded means that the files of the ordinary HAProxyCfg are stored in an older
+	// format, with weaker checks, than files that were verified earlier.
 	ReasonFormatDowngraded Reason = "FormatDowngraded"
-	// ReasonChildSetMismatch means that a child of a set in an older format belongs to another set.
+	// ReasonChildSetMismatch means that a file that is stored in an older format belongs to another
+	// set of files than the one that references it.
 	ReasonChildSetMismatch Reason = "ChildSetMismatch"
 )
 

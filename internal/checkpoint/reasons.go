@@ -142,10 +142,10 @@ const (
 const (
 	// ReasonTooLarge means that one value, or all values together, exceed the size limit.
 	ReasonTooLarge Reason = "TooLarge"
-	// ReasonTooManyFiles means that there are more than MaxFiles artifacts, references or plan
-	// files.
+	// ReasonTooManyFiles means that the number of artifacts, references or plan files exceeds the
+	// limit.
 	ReasonTooManyFiles Reason = "TooManyFiles"
-	// ReasonTooManySections means that the plan has more than plan.MaxSections sections.
+	// ReasonTooManySections means that the number of sections in the plan exceeds the limit.
 	ReasonTooManySections Reason = "TooManySections"
 )
 

@@ -18,18 +18,20 @@ const (
 const (
 	// ReasonStoreUnreadable means that pointers, checkpoints or children could not be read.
 	ReasonStoreUnreadable Reason = "StoreUnreadable"
-	// ReasonNoCheckpoint means that there are no pointers.
+	// ReasonNoCheckpoint means that the template has no promoted checkpoint.
 	ReasonNoCheckpoint Reason = "NoCheckpoint"
 	// ReasonPointerUntrusted means that the HAProxyCfg that holds the pointers is being deleted or
 	// is not owned by the template.
 	ReasonPointerUntrusted Reason = "PointerUntrusted"
 	// ReasonSnapshotChanged means that the pointers changed while the checkpoints were being read.
 	ReasonSnapshotChanged Reason = "SnapshotChanged"
-	// ReasonCheckpointDamaged means that the verdict for the intended checkpoint is Damaged.
+	// ReasonCheckpointDamaged means that the stored data of the intended checkpoint was modified or
+	// is missing.
 	ReasonCheckpointDamaged Reason = "CheckpointDamaged"
-	// ReasonCheckpointUnknown means that the verdict for the intended checkpoint is Unknown.
+	// ReasonCheckpointUnknown means that the intended checkpoint could not be fully verified.
 	ReasonCheckpointUnknown Reason = "CheckpointUnknown"
-	// ReasonCheckpointUnacknowledged means that the intended checkpoint has no receipt.
+	// ReasonCheckpointUnacknowledged means that the intended checkpoint has no receipt, so no pod
+	// is known to have run it.
 	ReasonCheckpointUnacknowledged Reason = "CheckpointUnacknowledged"
 )
 
@@ -87,8 +89,8 @@ const (
 	ReasonPodFilesDiffer Reason = "PodFilesDiffer"
 )
 
-// Reasons for refusing a recovery that arise while validating the checkpoint with HAProxy or
-// applying it to bootstrap pods (pods that have no configuration yet).
+// Reasons for refusing a recovery that arise while the checkpoint is validated or applied. A
+// bootstrap pod is a proxy pod that has no configuration yet.
 const (
 	// ReasonGateRefused means that the controller's HAProxy binary rejects the checkpoint.
 	ReasonGateRefused Reason = "GateRefused"
@@ -97,18 +99,19 @@ const (
 	ReasonGateUnknown Reason = "GateUnknown"
 	// ReasonPodRejected means that HAProxy in a bootstrap pod rejected the checkpoint.
 	ReasonPodRejected Reason = "PodRejected"
-	// ReasonPodMoved means that a pod left the bootstrap phase just before the checkpoint was to
-	// be applied.
+	// ReasonPodMoved means that a new pod received a configuration just before the checkpoint was
+	// to be applied to it.
 	ReasonPodMoved Reason = "PodMoved"
 	// ReasonPodNotStarted means that applying the checkpoint failed for another reason, or that
 	// the result is unknown.
 	ReasonPodNotStarted Reason = "PodNotStarted"
-	// ReasonEpochOutranked means that a bootstrap pod has already seen a higher epoch.
+	// ReasonEpochOutranked means that a bootstrap pod has already been contacted by a leader with a
+	// higher epoch.
 	ReasonEpochOutranked Reason = "EpochOutranked"
 )
 
-// Reasons that only a rehearsal (a dry run of recovery) reports. An actual recovery only deals
-// with pods that already exist.
+// Reasons that only a rehearsal reports. A rehearsal is a dry run of recovery. Unlike an actual
+// recovery, it also checks whether Kubernetes could create another pod.
 const (
 	// ReasonRecoverable means that a replacement pod would start.
 	ReasonRecoverable Reason = "Recoverable"
@@ -123,13 +126,23 @@ const (
 
 // Reasons for RetainedCheckpoint and DeploymentIntent conditions that are True.
 const (
-	ReasonPromoted         Reason = "Promoted"
-	ReasonReceiptStored    Reason = "ReceiptStored"
-	ReasonIntended         Reason = "Intended"
-	ReasonIntentRead       Reason = "IntentRead"
-	ReasonLeaderRecorded   Reason = "LeaderRecorded"
+	// ReasonPromoted means that a pointer names the checkpoint, so its publication is complete.
+	ReasonPromoted Reason = "Promoted"
+	// ReasonReceiptStored means that the checkpoint has a receipt, which proves that an HAProxy
+	// worker ran it.
+	ReasonReceiptStored Reason = "ReceiptStored"
+	// ReasonIntended means that the checkpoint holds the intended output, or is the base of the
+	// intent's server delta.
+	ReasonIntended Reason = "Intended"
+	// ReasonIntentRead means that the intent record is valid and belongs to the template.
+	ReasonIntentRead Reason = "IntentRead"
+	// ReasonLeaderRecorded means that the current leader recorded the intent.
+	ReasonLeaderRecorded Reason = "LeaderRecorded"
+	// ReasonCheckpointStored means that a checkpoint holds the intended output, or is the base of
+	// the intent's server delta.
 	ReasonCheckpointStored Reason = "CheckpointStored"
-	ReasonRecovering       Reason = "Recovering"
+	// ReasonRecovering means that replacement pods are being started from the checkpoint.
+	ReasonRecovering Reason = "Recovering"
 	// ReasonStandalone means that leader election is disabled, so only the claim in the intent
 	// provides fencing.
 	ReasonStandalone Reason = "Standalone"
@@ -167,12 +180,18 @@ const (
 	// ReasonReleaseUnknown means that the running HAPTIC release cannot be determined because it
 	// has not written an output yet.
 	ReasonReleaseUnknown Reason = "ReleaseUnknown"
-	// Recoverable is False with one of these reasons if the corresponding condition is not True.
-	ReasonNotPromoted     Reason = "NotPromoted"
-	ReasonNotVerified     Reason = "NotVerified"
+	// ReasonNotPromoted means that Recoverable is not True because Promoted is not.
+	ReasonNotPromoted Reason = "NotPromoted"
+	// ReasonNotVerified means that Recoverable is not True because Verified is not.
+	ReasonNotVerified Reason = "NotVerified"
+	// ReasonNotAcknowledged means that Recoverable is not True because Acknowledged is not.
 	ReasonNotAcknowledged Reason = "NotAcknowledged"
-	ReasonNotIntended     Reason = "NotIntended"
-	ReasonNotLoadable     Reason = "NotLoadable"
+	// ReasonNotIntended means that Recoverable is not True because Intended is not.
+	ReasonNotIntended Reason = "NotIntended"
+	// ReasonNotLoadable means that Recoverable is not True because Loadable is not.
+	ReasonNotLoadable Reason = "NotLoadable"
+	// ReasonNotCheckpointed means that a DeploymentIntent is not Recoverable because Checkpointed
+	// is not True. This is normal for a few seconds after a change.
 	ReasonNotCheckpointed Reason = "NotCheckpointed"
 )
 
@@ -185,8 +204,8 @@ const (
 	ReasonOtherLeaseUnreadable Reason = "OtherLeaseUnreadable"
 	// ReasonNoLeader means that the leader-election Lease has no holder or has expired.
 	ReasonNoLeader Reason = "NoLeader"
-	// ReasonTermRefused means that controllers are running but report that they cannot start a
-	// term.
+	// ReasonTermRefused means that controllers are running, but report that they cannot become the
+	// leader.
 	ReasonTermRefused Reason = "TermRefused"
 	// ReasonOtherLeader means that the current leader did not write the intent.
 	ReasonOtherLeader Reason = "OtherLeader"

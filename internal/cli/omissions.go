@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// reasonNotServed marks a notice about namespaces that the aggregated API does not serve.
+// reasonNotServed means that the aggregated API does not serve a requested namespace.
 const reasonNotServed checkpoint.Reason = "NotServed"
 
 // omission says what the output lacks if the user cannot read one kind.

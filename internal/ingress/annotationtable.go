@@ -70,7 +70,7 @@ const (
 type annotationGroup struct {
 	support support
 	keys    []string
-	// description is Markdown for docs/annotations.md.
+	// description is Markdown for docs/reference/annotations.md.
 	description string
 	// parse stores the value of an implemented annotation. Its error must not quote the value.
 	parse func(s *settings, value string) error
@@ -90,7 +90,7 @@ func keys(prefix, names string) (out []string) {
 	return out
 }
 
-// annotationTable classifies the annotations of other ingress controllers. docs/annotations.md is
+// annotationTable classifies the annotations of other ingress controllers. docs/reference/annotations.md is
 // generated from it.
 var annotationTable = []annotationGroup{
 	{

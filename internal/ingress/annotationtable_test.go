@@ -1,16 +1,12 @@
 package ingress
 
 import (
-	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/holdfast-project/holdfast/test/framework/reference"
 )
-
-var update = flag.Bool("update", false, "rewrite the tables in docs/annotations.md")
 
 func TestAnnotationTable_ListsEachKeyOnce(t *testing.T) {
 	for i := range annotationTable {
@@ -26,24 +22,8 @@ func TestAnnotationTable_ListsEachKeyOnce(t *testing.T) {
 	}
 }
 
-func TestAnnotationTable_MatchesReferencePage(t *testing.T) {
-	const (
-		page   = "../../docs/annotations.md"
-		marker = "<!-- The rest of this page is generated: go test ./internal/ingress -run ReferencePage -update -->\n"
-	)
-	raw, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	introduction, _, _ := strings.Cut(string(raw), marker)
-	want := introduction + marker + referenceTables()
-	if *update {
-		if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	} else if diff := cmp.Diff(want, string(raw)); diff != "" {
-		t.Errorf("%s is out of date; run this test with -update (-want +got):\n%s", page, diff)
-	}
+func TestReference_Annotations(t *testing.T) {
+	reference.Check(t, "../../docs/reference/annotations.md", "annotations", referenceTables())
 }
 
 func referenceTables() string {

@@ -6,7 +6,7 @@
 // Result regardless of their order. The current time affects only the reported problems.
 //
 // Routes fail closed: an annotation that annotationTable does not implement or allow to be ignored
-// makes them respond with 403. See docs/annotations.md.
+// makes them respond with 403. See docs/reference/annotations.md.
 //
 // Limitations: only Service backends are supported, and regular expression paths are not. A
 // certificate that this package accepts can still be rejected by HAProxy.

@@ -13,14 +13,16 @@ import (
 type Reason string
 
 const (
-	// ReasonTemplateInvalid means that a template or a setting is malformed.
+	// ReasonTemplateInvalid means that Validated is False, because a template or a setting is
+	// malformed.
 	ReasonTemplateInvalid Reason = "TemplateInvalid"
-	// ReasonRenderFailed means that a template failed on its input data.
+	// ReasonRenderFailed means that Validated is False, because a template failed on its input
+	// data.
 	ReasonRenderFailed Reason = "RenderFailed"
-	// ReasonInputUnavailable means that a watched resource is not installed, forbidden or not
-	// synced, or that a critical document was never fetched.
+	// ReasonInputUnavailable means that Validated is False, because a watched resource is not
+	// installed, forbidden or not synced, or because a critical HTTP resource was never fetched.
 	ReasonInputUnavailable Reason = "InputUnavailable"
-	// ReasonTooLarge means that an output exceeds a size limit.
+	// ReasonTooLarge means that Validated is False, because the output exceeds a size limit.
 	ReasonTooLarge Reason = "TooLarge"
 )
 

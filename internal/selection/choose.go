@@ -213,7 +213,10 @@ const RemedyFixRendering = "Fix rendering; see the render error for the cause"
 
 // Reasons of the events that report a recovery. ADR-0033 fixes their values.
 const (
-	EventActive      = "RetainedConfigActive"
+	// EventActive means that rendering fails, and new proxy pods are started from a checkpoint.
+	EventActive = "RetainedConfigActive"
+	// EventUnavailable means that rendering fails, and recovery from a checkpoint was refused. The
+	// message has the reason.
 	EventUnavailable = "RetainedConfigUnavailable"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
-// reasonTermRefused is the reason of the event and the condition that explain why no
-// controller can become the leader.
+// reasonTermRefused means that LeaderElected is False: a controller is running but cannot
+// become the leader, for example because it cannot write a Lease.
 const reasonTermRefused = string(checkpoint.ReasonTermRefused)
 
 // candidate takes part in leader election for as long as the template's UID and settings

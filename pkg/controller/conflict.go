@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	// reasonHAPTICInstalled is the reason of the event and the condition that report a conflict.
+	// reasonHAPTICInstalled means that ConflictFree is False, because HAPTIC's CRDs or a HAPTIC
+	// controller were found.
 	reasonHAPTICInstalled = "HAPTICInstalled"
 	// conflictInterval is how often the leader looks for a conflict. Each check reads the OpenAPI
 	// index, which is small. The controller has no permission to watch CRDs.

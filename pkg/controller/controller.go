@@ -59,15 +59,15 @@ type Options struct {
 // provide defaults. The default ports match the shipped manifests.
 func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
-	flags.StringVar(&o.Namespace, "namespace", env("POD_NAMESPACE"), "namespace of the template and of the objects stored for it ($POD_NAMESPACE)")
-	flags.StringVar(&o.Template, "template", "", "name of the HAProxyTemplateConfig to reconcile")
-	flags.StringVar(&o.Identity, "identity", env("POD_NAME"), "leader election identity, to which a unique suffix is added ($POD_NAME, otherwise the host name)")
+	flags.StringVar(&o.Namespace, "namespace", env("POD_NAMESPACE"), "namespace of the template and of the objects stored for it (defaults to $POD_NAMESPACE)")
+	flags.StringVar(&o.Template, "template", "", "name of the HAProxyTemplateConfig to reconcile (required)")
+	flags.StringVar(&o.Identity, "identity", env("POD_NAME"), "leader election identity, to which a unique suffix is added (defaults to $POD_NAME, or else the host name)")
 	flags.IntVar(&o.AgentPort, "agent-port", 9444, "port that the agents listen on")
 	flags.StringVar(&o.AgentCertDir, "agent-cert-dir", "/etc/holdfast/tls", "directory with the controller's tls.crt, tls.key and ca.crt; changes are reloaded")
 	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that validates outputs; use the version that the proxies run")
 	flags.StringVar(&o.GateDir, "gate-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
 	flags.BoolVar(&o.AllowUnsafe, haproxycheck.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
-	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics ($POD_IP)")
+	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
 }
 
 // Validate returns an error that lists all invalid flags.

@@ -41,15 +41,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		return in.NewGaugeVec(prometheus.GaugeOpts(named(name, help)), []string{label})
 	}
 	return &Metrics{
-		Renders:     counter("renders_total", "Renders by the leader, by outcome: accepted or failed."),
-		Events:      counter("events_total", "Attempts to create an event, by outcome: stored, failed (will be retried), refused (permanent error) or dropped (queue full)."),
-		Deployments: counter("deployments_total", "Attempts to apply an output to a pod, by outcome: served, noop, scheduled, rejected or failed."),
+		Renders:     counter("renders_total", "Number of renders by the leader, by outcome: accepted or failed."),
+		Events:      counter("events_total", "Number of attempts to create an event, by outcome: stored, failed (will be retried), refused (permanent error) or dropped (queue full)."),
+		Deployments: counter("deployments_total", "Number of attempts to apply an output to a pod, by outcome: served, noop (the pod already ran it), scheduled (the reload was deferred), rejected or failed."),
 		RenderSeconds: in.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "controller", Name: "render_duration_seconds",
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:           counter("canaries_total", "Canaries of new template revisions, by outcome: passed, rejected, not_started (will be retried) or skipped (the agent is too old)."),
+		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, not_started (will be retried) or skipped (the agent is too old)."),
 		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
 		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
 		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),

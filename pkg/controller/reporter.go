@@ -30,38 +30,77 @@ const (
 	messageCanaryWaiting = "The newest revision is valid, and waits for a proxy pod whose agent responds. To deploy it without a canary: "
 )
 
-// Reasons of events.
+// Reasons of events. Their comments appear in docs/reference/conditions.md, like those of all reasons.
 const (
+	// eventDocuments means that an HTTP resource cannot be fetched, or that its response was
+	// rejected. The last accepted content stays in use.
 	eventDocuments = "HTTPResourcesNotCurrent"
-	eventWatches   = "WatchesNotCurrent"
-	eventDamaged   = "CheckpointDamaged"
-	eventRepaired  = "CheckpointRepaired"
+	// eventWatches means that a watched resource cannot be listed or watched, so it is rendered
+	// from cached objects.
+	eventWatches = "WatchesNotCurrent"
+	// eventDamaged means that the leader found a checkpoint modified or deleted. It is also emitted
+	// on the RetainedCheckpoint.
+	eventDamaged = "CheckpointDamaged"
+	// eventRepaired means that the leader has published a damaged checkpoint again. It is also
+	// emitted on the RetainedCheckpoint.
+	eventRepaired = "CheckpointRepaired"
+	// eventPodFailed means that a proxy pod rejected an output, or that three attempts in a row to
+	// apply one failed.
 	eventPodFailed = "DeploymentFailed"
 
-	eventCanaryPassed  = "CanaryPassed"
+	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
+	eventCanaryPassed = "CanaryPassed"
+	// eventCanarySkipped means that a new template revision is deployed without a canary, because
+	// the pod's agent is too old to run one.
 	eventCanarySkipped = "CanarySkipped"
-	// eventRejected is emitted on the quarantined object.
+	// eventRejected means that the newest revision of an input is invalid and has been quarantined.
+	// It is emitted on that object or, for an HTTP resource, on the template.
 	eventRejected = "InputRejected"
 )
 
 // Reasons of conditions. Those of failures are also the reasons of their events.
 const (
-	reasonCurrent     = "Current"
-	reasonNotCurrent  = "NotCurrent"
-	reasonHeldBack    = "HeldBack"
-	reasonRetained    = "CheckpointStored"
+	// reasonCurrent means that the newest data is in use. WatchesCurrent and HTTPResourcesCurrent
+	// are True with this reason, and UsingLastKnownGood is False.
+	reasonCurrent = "Current"
+	// reasonNotCurrent means that WatchesCurrent or HTTPResourcesCurrent is False, because an input
+	// cannot be read and cached data is used.
+	reasonNotCurrent = "NotCurrent"
+	// reasonHeldBack means that InputsAccepted is False, because the inputs in the message are
+	// quarantined.
+	reasonHeldBack = "HeldBack"
+	// reasonRetained means that Retained is True: the last acknowledged output is stored and
+	// verified.
+	reasonRetained = "CheckpointStored"
+	// reasonNotRetained means that Retained is False, because the checkpoint could not be stored.
+	// The message has the cause.
 	reasonNotRetained = "CheckpointNotStored"
 
+	// reasonUsingLastKnownGood means that UsingLastKnownGood is True, and routes and endpoints are
+	// still updated.
 	reasonUsingLastKnownGood = "UsingLastKnownGood"
-	// reasonRenderingBlocked: the output that used last known good inputs is no longer updated.
-	reasonRenderingBlocked  = "RenderingBlocked"
-	reasonInputsStored      = "LastKnownGoodStored"
-	reasonInputsNotStored   = "LastKnownGoodNotStored"
+	// reasonRenderingBlocked means that UsingLastKnownGood is True, but even the last known good
+	// inputs can no longer be rendered, so the output is not updated.
+	reasonRenderingBlocked = "RenderingBlocked"
+	// reasonInputsStored means that LastKnownGoodStored is True: a new leader can restore the last
+	// known good inputs.
+	reasonInputsStored = "LastKnownGoodStored"
+	// reasonInputsNotStored means that LastKnownGoodStored is False, because a Secret with last
+	// known good inputs cannot be written.
+	reasonInputsNotStored = "LastKnownGoodNotStored"
+	// reasonInputsNotRestored means that LastKnownGoodStored is False, because a new leader found a
+	// Secret with last known good inputs missing or damaged.
 	reasonInputsNotRestored = "LastKnownGoodNotRestored"
 
+	// reasonCanaryWaiting means that CanaryPassed is Unknown, because no proxy pod is available for
+	// the canary.
 	reasonCanaryWaiting = "Waiting"
+	// reasonCanaryRunning means that CanaryPassed is Unknown, because one pod is testing the newest
+	// template revision.
 	reasonCanaryRunning = "Running"
-	reasonCanaryFailed  = "CanaryFailed"
+	// reasonCanaryFailed means that CanaryPassed and Validated are False, because the newest
+	// template revision failed on the canary pod.
+	reasonCanaryFailed = "CanaryFailed"
 )
 
 const (

@@ -19,13 +19,17 @@ import (
 
 // Reasons of the Validated condition, in addition to those of package render.
 const (
+	// reasonAccepted means that Validated or InputsAccepted is True. The message of Validated
+	// includes HAProxy's warnings.
 	reasonAccepted = "Accepted"
-	// reasonCheckFailed: `haproxy -c` rejected the output.
+	// reasonCheckFailed means that Validated is False, because `haproxy -c` rejected the output or
+	// the output has an unsafe directive.
 	reasonCheckFailed = "GateRefused"
-	// reasonCheckUnknown: `haproxy -c` could not be run or timed out.
+	// reasonCheckUnknown means that Validated is False, because `haproxy -c` could not be run or
+	// timed out.
 	reasonCheckUnknown = "GateUnknown"
-	// reasonWouldRemoveRoutes: the last known good inputs are unknown, and leaving out the
-	// invalid objects would remove routes that are being served.
+	// reasonWouldRemoveRoutes means that Validated is False, because the last known good inputs are
+	// unknown, and leaving out the invalid objects would remove routes that are being served.
 	reasonWouldRemoveRoutes = "WouldRemoveRoutes"
 )
 

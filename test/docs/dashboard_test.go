@@ -10,16 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/httpsource"
-	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/views/viewfeed"
-	"github.com/holdfast-project/holdfast/pkg/controller"
-	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -29,65 +21,18 @@ const monitoring = "../../manifests/components/monitoring/"
 // namespace.
 const kubeletMetric = "container_memory_working_set_bytes"
 
-// nameRecorder is a prometheus.Registerer that records the full names of registered metrics. A
-// real registry would omit vectors that have no samples yet.
-type nameRecorder struct {
-	names map[string]bool
-}
-
-var (
-	fullName  = regexp.MustCompile(`fqName: "([^"]+)"`)
-	histogram = []string{"_bucket", "_sum", "_count"}
-)
-
-func (d *nameRecorder) Register(c prometheus.Collector) error {
-	described := make(chan *prometheus.Desc, 16)
-	go func() { defer close(described); c.Describe(described) }()
-	_, isHistogram := c.(prometheus.Histogram)
-	for desc := range described {
-		name := fullName.FindStringSubmatch(desc.String())[1]
-		d.names[name] = !isHistogram
-		for _, suffix := range histogram {
-			d.names[name+suffix] = isHistogram
-		}
-	}
-	return nil
-}
-
-func (d *nameRecorder) MustRegister(all ...prometheus.Collector) {
-	for _, c := range all {
-		if err := d.Register(c); err != nil {
-			panic(err)
-		}
-	}
-}
-
-func (d *nameRecorder) Unregister(prometheus.Collector) bool { return false }
-
-// registeredMetrics returns the metric names of all binaries, as Prometheus scrapes them.
-func registeredMetrics(t *testing.T) map[string]bool {
+// seriesNames returns the names under which Prometheus stores the metrics of all binaries.
+func seriesNames(t *testing.T) map[string]bool {
 	t.Helper()
-	d := &nameRecorder{names: map[string]bool{}}
-	controller.NewMetrics(d)
-	election.NewMetrics(d)
-	httpsource.NewMetrics(d)
-	publish.NewMetrics(d)
-	d.MustRegister(render.NewInputs(t.Context(), render.InputsConfig{}))
-	fleet.NewMetrics(d)
-	viewfeed.NewMetrics(d)
-	// The agent's metrics constructor is not exported, so read the names from its source.
-	raw, err := os.ReadFile("../../internal/agent/server/metrics.go")
-	if err != nil {
-		t.Fatal(err)
+	names := map[string]bool{}
+	for name, m := range declaredMetrics(t) {
+		if m.kind == "histogram" {
+			names[name+"_bucket"], names[name+"_sum"], names[name+"_count"] = true, true, true
+		} else {
+			names[name] = true
+		}
 	}
-	agents := regexp.MustCompile(`(?:counter|gauge)\("([a-z_]+)"`).FindAllStringSubmatch(string(raw), -1)
-	if len(agents) < 8 || !strings.Contains(string(raw), `Namespace: "holdfast", Subsystem: "agent"`) {
-		t.Fatalf("the agent's metrics.go no longer matches the pattern that this test expects; found %v", agents)
-	}
-	for _, match := range agents {
-		d.names["holdfast_agent_"+match[1]] = true
-	}
-	return d.names
+	return names
 }
 
 // panel holds the fields of a Grafana panel that the tests inspect.
@@ -116,10 +61,10 @@ func panels(t *testing.T) []panel {
 	return dashboard.Panels
 }
 
-// TestDashboard_UsesRegisteredMetrics checks that some binary registers every metric that the
+// TestDashboard_UsesDeclaredMetrics checks that some binary declares every metric that the
 // dashboard queries. The tests in internal/render check HAProxy's own metrics.
-func TestDashboard_UsesRegisteredMetrics(t *testing.T) {
-	exists, ids := registeredMetrics(t), map[int]bool{}
+func TestDashboard_UsesDeclaredMetrics(t *testing.T) {
+	exists, ids := seriesNames(t), map[int]bool{}
 	name := regexp.MustCompile(`\b(?:holdfast|haptic|haproxy|container)_[a-z_]+`)
 	queries := 0
 	for _, p := range panels(t) {
@@ -138,7 +83,7 @@ func TestDashboard_UsesRegisteredMetrics(t *testing.T) {
 			}
 			for _, metric := range found {
 				if !exists[metric] && !strings.HasPrefix(metric, "haproxy_") && metric != kubeletMetric {
-					t.Errorf("panel %q queries %s, which no binary registers", p.Title, metric)
+					t.Errorf("panel %q queries %s, which no binary declares", p.Title, metric)
 				}
 			}
 		}

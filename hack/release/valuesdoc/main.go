@@ -1,5 +1,5 @@
-// Command valuesdoc regenerates the values reference at the end of a chart's README from the
-// comments in its values.yaml. A key with a comment becomes a row. A key without one must be a
+// Command valuesdoc regenerates the values reference at the end of a Markdown page from the
+// comments in values.yaml. A key with a comment becomes a row. A key without one must be a
 // group of such keys, so no value can be left undocumented.
 package main
 
@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// marker separates the handwritten part of the README from the reference.
+	// marker separates the handwritten part of the page from the reference.
 	marker = "<!-- The rest is generated from values.yaml by make generate. -->\n"
 	// maxDefaultLength keeps the table readable. Longer defaults refer to values.yaml.
 	maxDefaultLength = 80
@@ -22,31 +22,49 @@ const (
 
 func main() {
 	if len(os.Args) != 3 {
-		log.Fatal("usage: valuesdoc VALUES README")
+		log.Fatal("usage: valuesdoc VALUES PAGE")
 	}
 	if err := generate(os.Args[1], os.Args[2]); err != nil {
 		log.Fatal("valuesdoc: ", err)
 	}
 }
 
-func generate(valuesFile, readmeFile string) error {
+func generate(valuesFile, pageFile string) error {
 	values, err := yaml.ReadFile(valuesFile)
 	if err != nil {
 		return fmt.Errorf("reading the values: %w", err)
 	}
-	table, err := rows("", values.YNode())
+	text, err := sections(values.YNode())
 	if err != nil {
 		return err
 	}
-	readme, err := os.ReadFile(readmeFile)
+	page, err := os.ReadFile(pageFile)
 	if err != nil {
-		return fmt.Errorf("reading the README: %w", err)
+		return fmt.Errorf("reading the page: %w", err)
 	}
-	head, _, found := strings.Cut(string(readme), marker)
+	head, _, found := strings.Cut(string(page), marker)
 	if !found {
-		return fmt.Errorf("%s lacks the line %q", readmeFile, marker)
+		return fmt.Errorf("%s lacks the line %q", pageFile, marker)
 	}
-	return os.WriteFile(readmeFile, []byte(head+marker+"\n| Value | Default | Description |\n|---|---|---|\n"+table), 0o644)
+	return os.WriteFile(pageFile, []byte(head+marker+text), 0o644)
+}
+
+// sections returns a table for each top-level group, after one for the other top-level values.
+func sections(values *yaml.Node) (string, error) {
+	const header = "\n\n| Value | Default | Description |\n|---|---|---|\n"
+	general, groups := "\n## General"+header, ""
+	for i := 0; i < len(values.Content); i += 2 {
+		table, err := rows("", &yaml.Node{Content: values.Content[i : i+2]})
+		if err != nil {
+			return "", err
+		}
+		if key := values.Content[i]; key.HeadComment != "" {
+			general += table
+		} else {
+			groups += "\n## " + key.Value + header + table
+		}
+	}
+	return general + groups, nil
 }
 
 // rows returns the table rows for the keys of a mapping.

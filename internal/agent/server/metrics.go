@@ -30,15 +30,15 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	in := promauto.With(reg)
 	m := &metrics{
 		applies: in.NewCounterVec(counter("apply_total",
-			"Number of applies processed, by result: reload, scheduled, runtime, file_only, noop or rejected."), []string{"mode"}),
+			"Number of requests to apply an output, by how the output was applied: reload, scheduled, runtime, file_only, noop or rejected."), []string{"mode"}),
 		rejections: in.NewCounterVec(counter("apply_rejected_total",
 			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."), []string{"stage"}),
 		violations: in.NewCounterVec(counter("invariant_violations_total",
-			"Number of detected invariant violations, by invariant name."), []string{"name"}),
+			"Number of failed consistency checks of HAProxy's worker and files and of the agent's own state, by the name of the check."), []string{"name"}),
 		reloads: in.NewCounterVec(counter("reloads_total",
 			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
 		rollbacks: in.NewCounter(counter("rollbacks_total",
-			"Number of rollbacks to the previous file set.")),
+			"Number of times that the agent restored the previous configuration and files.")),
 		generation: in.NewGauge(gauge("generation", "Number of successful applies to this pod. Persists across agent restarts.")),
 		masterRestarts: in.NewCounter(counter("master_restarts_total",
 			"Number of HAProxy master restarts detected.")),

@@ -10,7 +10,7 @@ import (
 )
 
 var recoverableSeconds = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "intent_recoverable_seconds_total"),
-	"Time for which the Recoverable condition of a DeploymentIntent has had each status.",
+	"Total seconds for which the Recoverable condition of a DeploymentIntent has had each status.",
 	[]string{"template_namespace", "template", "status"}, nil)
 
 // recoverableTime is a prometheus.Collector for the time that each template spends in each status

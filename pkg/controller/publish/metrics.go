@@ -29,10 +29,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			"Number of objects that were deleted because nothing references them, by kind.")), []string{"kind"}),
 		LargestObject:   gauge("largest_object_bytes", "Stored size in bytes of the largest object of the most recently measured output."),
 		ObjectLimit:     gauge("object_limit_bytes", "Maximum stored size in bytes of an object. An output with a larger object is rejected before it is deployed."),
-		Pointers:        gauge("checkpoint_pointers", "Number of checkpoint pointers in status.retainedConfigs of the ordinary output."),
+		Pointers:        gauge("checkpoint_pointers", "Number of checkpoints that are listed in status.retainedConfigs of the template's ordinary HAProxyCfg."),
 		HiddenPods:      gauge("pods_without_entry", "Number of pods that are omitted from status.deployedToPods because of the object size limit."),
 		DroppedPointers: counter("checkpoint_pointers_dropped_total", "Number of checkpoints that were dropped from the full pointer list although a pod still reported them."),
-		DroppedReceipts: counter("receipts_dropped_total", "Number of receipts for superseded outputs that were dropped from the full queue before their checkpoint was stored."),
+		DroppedReceipts: counter("receipts_dropped_total", "Number of acknowledged but superseded outputs for which no checkpoint was stored, because the publication queue was full."),
 		Damaged:         counter("checkpoints_damaged_total", "Number of times that the leader found a promoted checkpoint modified or deleted by another client."),
 		Repaired:        counter("checkpoints_repaired_total", "Number of damaged checkpoints that the leader repaired by publishing them again."),
 	}

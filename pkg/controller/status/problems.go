@@ -22,8 +22,8 @@ const (
 	problemRepeatInterval = 50 * time.Minute
 	// problemEventInterval is the minimum time between two events. Thousands can be due at once.
 	problemEventInterval = 100 * time.Millisecond
-	// eventHostServed reports that a HostTaken problem has ended although the Ingress did not
-	// change.
+	// eventHostServed means that another namespace has released a host, so this Ingress now serves
+	// it. It ends a HostTaken problem.
 	eventHostServed = "HostServed"
 )
 

@@ -5,26 +5,26 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// ConditionValidated indicates whether the last render succeeded and passed HAProxy's
-// configuration check.
+// ConditionValidated is True if the newest template renders and passes HAProxy's configuration
+// check. It is False otherwise, even while the last known good template is used instead.
 const ConditionValidated = "Validated"
 
-// ConditionHTTPResources indicates whether the latest content of all httpResources has been
-// fetched and is in use. It is set only on templates that have httpResources.
+// ConditionHTTPResources is True if the latest content of all httpResources has been fetched
+// and is in use. It is set only on templates that have httpResources.
 const ConditionHTTPResources = "HTTPResourcesCurrent"
 
-// ConditionInputsAccepted indicates whether the latest revision of every watched object and
-// document is in use. Its message lists the inputs that are held back because rendering or HAProxy
-// rejected them.
+// ConditionInputsAccepted is True if the latest revision of every watched object and HTTP
+// resource is in use. Otherwise, its message lists the inputs that are quarantined because
+// rendering or HAProxy rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
-// ConditionWatchesCurrent indicates whether all watched resources can be listed and watched. A
+// ConditionWatchesCurrent is True if all watched resources can be listed and watched. A
 // resource that cannot is rendered from its cached objects.
 const ConditionWatchesCurrent = "WatchesCurrent"
 
-// ConditionRetained indicates whether the output that the pods last acknowledged is stored as a
-// checkpoint, from which new pods can be started. While the leader publishes nothing, it describes
-// the output that the intent names.
+// ConditionRetained is True if the output that the pods last acknowledged is stored as a
+// checkpoint, from which new pods can be started. While the leader publishes nothing, it
+// describes the output that the intent names.
 const ConditionRetained = "Retained"
 
 // ConditionLeaderElected is False while no controller can become the template's leader. Otherwise

@@ -41,12 +41,13 @@ const (
 	// template, of an HTTP resource or of an object. It is absent if the controller does not record
 	// its inputs, as with HAPTIC.
 	ConditionUsingLastKnownGood = "UsingLastKnownGood"
-	// ConditionCanaryPassed is Unknown while a new template revision is tested on one pod, and False
-	// while that revision is rejected. Otherwise it is absent. It does not affect
-	// ConditionRecoverable.
+	// ConditionCanaryPassed is Unknown while a new template revision is tested on one pod, and
+	// False while that revision is rejected. Otherwise it is absent. It does not affect the
+	// Recoverable condition.
 	ConditionCanaryPassed = "CanaryPassed"
-	// ConditionPublished is True if all files that the template's ordinary HAProxyCfg references
-	// exist and pass the checks of ADR-0031. It does not affect ConditionRecoverable.
+	// ConditionPublished is True if all files that the template's ordinary (non-checkpoint)
+	// HAProxyCfg references exist and pass verification (ADR-0031). It does not affect the
+	// Recoverable condition.
 	ConditionPublished = "Published"
 )
 

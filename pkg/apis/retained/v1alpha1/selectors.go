@@ -48,6 +48,11 @@ var selectableFields = map[string]fieldValidators{
 	},
 }
 
+// SelectableFields returns the sorted fields that field selectors support for a kind.
+func SelectableFields(kind string) []string {
+	return slices.Sorted(maps.Keys(selectableFields[kind]))
+}
+
 // validate is a runtime.FieldLabelConversionFunc. The server turns its errors into 400 Bad Request,
 // because an empty list would wrongly suggest that, for example, nothing is damaged.
 func (v fieldValidators) validate(field, value string) (string, string, error) {
