@@ -68,7 +68,7 @@ func newRegisterCommand() *cobra.Command {
 	}
 	cluster.AddFlags(command.Flags(), os.Getenv)
 	command.Flags().StringVar(&bundle, "bundle", "/etc/holdfast/serving/ca.crt", "path to the CA bundle that the aggregator uses to verify the API server")
-	command.Flags().StringVar(&injectFrom, "inject-ca-from", "", "cert-manager Certificate to inject the caBundle from, as NAMESPACE/NAME")
+	command.Flags().StringVar(&injectFrom, "inject-ca-from", "", "name of the cert-manager Certificate to inject the caBundle from, as NAMESPACE/NAME")
 	return command
 }
 

@@ -134,26 +134,34 @@ type Reason string
 const (
 	// ReasonHostInvalid means that a host is not a valid DNS name.
 	ReasonHostInvalid Reason = "HostInvalid"
-	// ReasonHostTaken means that a host belongs to another namespace.
+	// ReasonHostTaken means that a host belongs to another namespace. On a shared host, only the
+	// owner can set the certificate and ACME challenge paths.
 	ReasonHostTaken Reason = "HostTaken"
 	// ReasonHostMissing means that a rule has no host and the namespace is not in
 	// hostlessNamespaces, or that a TLS entry matches no rule's host.
 	ReasonHostMissing Reason = "HostMissing"
-	// ReasonPathTaken means that an older Ingress has the same host and path.
+	// ReasonPathTaken means that an older Ingress has the same host and path, or that the path is
+	// closed because another Ingress protects it. It also reports a defaultBackend that is ignored
+	// because the host already has one or belongs to another namespace.
 	ReasonPathTaken Reason = "PathTaken"
-	// ReasonPathUnsupported means that a path is a regular expression or is invalid.
+	// ReasonPathUnsupported means that a path is a regular expression or is invalid, or that a rule
+	// has no paths and the Ingress has no defaultBackend.
 	ReasonPathUnsupported Reason = "PathUnsupported"
 	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
 	// an ExternalName Service.
 	ReasonBackendUnsupported Reason = "BackendUnsupported"
-	// ReasonServiceNotFound means that a Service or its port does not exist.
+	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
+	// or has no such TCP port.
 	ReasonServiceNotFound Reason = "ServiceNotFound"
-	// ReasonSecretNotFound means that a TLS Secret does not exist.
+	// ReasonSecretNotFound means that a TLS Secret does not exist, is omitted because it is
+	// invalid, or has another type. It also reports an empty secretName if there is no usable
+	// default certificate.
 	ReasonSecretNotFound Reason = "SecretNotFound"
 	// ReasonCertificateInvalid means that a Secret has no valid key pair, or that its certificate
 	// does not match the host or is outside its validity period.
 	ReasonCertificateInvalid Reason = "CertificateInvalid"
-	// ReasonAnnotationIgnored means that annotations are safe to ignore or were waived.
+	// ReasonAnnotationIgnored means that the annotations in the message have no effect, because
+	// they are safe to ignore or were waived.
 	ReasonAnnotationIgnored Reason = "AnnotationIgnored"
 	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
 	// has an unsupported annotation.

@@ -74,7 +74,9 @@ func (p conditionPart) format(t *testing.T, members []conditionConstant) string 
 		if rows[group] == nil {
 			groups = append(groups, group)
 		}
-		rows[group] = append(rows[group], []string{reference.Code(c.value), reference.Sentence(strings.TrimPrefix(c.comment, lead))})
+		// "X means that A, or that B" becomes "A, or B".
+		meaning := strings.ReplaceAll(strings.TrimPrefix(c.comment, lead), ", or that ", ", or ")
+		rows[group] = append(rows[group], []string{reference.Code(c.value), reference.Sentence(meaning)})
 	}
 	var text string
 	slices.SortStableFunc(groups, func(a, b string) int { return min(len(a), 1) - min(len(b), 1) }) // no heading comes first

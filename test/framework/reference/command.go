@@ -101,7 +101,7 @@ func codeBlock(language, text string) string {
 var (
 	// literal matches inline code, and the words that should be: flags, environment variables,
 	// absolute paths, field paths and lowerCamelCase names.
-	literal = regexp.MustCompile("`[^`]*`" + `|\B--?[a-zA-Z][\w=-]*\b|\$\w+|\B/[a-z][\w/]*|\b[a-z]+(?:[A-Z]\w+|\.[a-z]\w+)+\b`)
+	literal = regexp.MustCompile("`[^`]*`" + `|haproxy -c|\B--?[a-zA-Z][\w=-]*\b|\$\w+|\B/[a-z][\w/]*|\b[a-z]+(?:[A-Z]\w+|\.[a-z]\w+)+\b`)
 	// plainWord matches a first word that can be capitalized, unlike the name of a field.
 	plainWord = regexp.MustCompile(`^[a-z][a-z-]*[ ,:;]`)
 )
