@@ -21,6 +21,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 //go:embed apiservice.yaml
@@ -70,8 +72,9 @@ type registrar struct {
 	// withdrawn explains the last withdrawal. It is nil once the APIService is confirmed.
 	withdrawn error
 	// retryAt is when to recreate a withdrawn APIService, or zero if no attempt is planned.
-	retryAt    time.Time
-	retryDelay time.Duration
+	retryAt time.Time
+	// withdrawals counts the withdrawals since the APIService was last confirmed.
+	withdrawals int
 }
 
 // isNamespaceTerminating reports whether the issuer's namespace is being deleted. The namespace
@@ -125,7 +128,7 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	r.retryAt = time.Time{}
 	switch {
 	case !unconfirmed:
-		r.withdrawn, r.retryDelay = nil, 0
+		r.withdrawn, r.withdrawals = nil, 0
 	case existing.GetUID() != r.unconfirmedUID:
 		r.unconfirmedUID, r.unconfirmedSince = existing.GetUID(), time.Now()
 	case time.Since(r.unconfirmedSince) >= confirmTimeout:
@@ -161,11 +164,12 @@ func availability(service *unstructured.Unstructured) (available bool, cause str
 // withdraw deletes an APIService that never became Available, and plans the next attempt.
 func (r *registrar) withdraw(ctx context.Context, service *unstructured.Unstructured, cause string) error {
 	// Record the withdrawal first, because a request that fails may still have taken effect.
-	r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), maxRetryDelay)
-	r.retryAt = time.Now().Add(r.retryDelay)
+	r.withdrawals++
+	delay := backoff.Exponential{Initial: minRetryDelay, Max: maxRetryDelay}.Delay(r.withdrawals)
+	r.retryAt = time.Now().Add(delay)
 	r.withdrawn = fmt.Errorf("withdrew APIService %s, which would block namespace deletion, because it did not become Available within %s (%s); "+
 		"check that the control plane can reach the API server's port; registration is retried %s after the withdrawal",
-		apiServiceName, confirmTimeout, cause, r.retryDelay)
+		apiServiceName, confirmTimeout, cause, delay)
 	// There is no resourceVersion precondition, because every failed check may change the status.
 	if err := r.apiServices.Delete(ctx, apiServiceName, *metav1.NewPreconditionDeleteOptions(string(service.GetUID()))); err != nil {
 		return fmt.Errorf("withdrawing the APIService: %w", err)
