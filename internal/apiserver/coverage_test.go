@@ -109,3 +109,20 @@ func TestConfigSubresource_ExplainsThatItIsNotAnObject(t *testing.T) {
 		}
 	}
 }
+
+// Namespace deletion stalls in the whole cluster until the only replica is ready.
+func TestAPI_ServesWithWarningDuringInitialVerification(t *testing.T) {
+	s := startServer(t, "127.0.0.1:0")
+	for _, verifying := range []bool{true, false} {
+		s.feed.verifying.Store(verifying)
+		s.eventually("the server is ready", func() bool {
+			code, _, _ := s.get("", "/readyz", "")
+			return code == http.StatusOK
+		})
+		result := s.client.RetainedV1alpha1().RESTClient().Get().AbsPath(checkpointsPath).Do(t.Context())
+		warned := len(result.Warnings()) == 1 && strings.HasPrefix(result.Warnings()[0].Text, "holdfast-apiserver is still verifying checkpoints")
+		if result.Error() != nil || warned != verifying {
+			t.Errorf("verifying: %t, error %v, warnings %v", verifying, result.Error(), result.Warnings())
+		}
+	}
+}

@@ -6,8 +6,9 @@
 // authorized again.
 //
 // Discovery is served immediately after startup, because many clients fail if discovery fails for
-// any group. Requests for views and the readiness check wait for the initial verification of all
-// checkpoints.
+// any group. Requests for views wait until the watches have synced. Checkpoints that have no
+// verdict yet are then shown as Unknown with the reason Verifying. A standby replica is not ready
+// before it has all verdicts.
 //
 // The server has no storage. It writes only the Lease and the EndpointSlice that select the active
 // replica; see package active.

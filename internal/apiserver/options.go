@@ -32,8 +32,8 @@ const (
 	// maxStreams is the limit of HTTP/2 streams per connection. It is high because the aggregator
 	// multiplexes the requests of all users.
 	maxStreams = 1000
-	// clientQPS and clientBurst limit requests to kube-apiserver. They matter mostly during the
-	// initial verification.
+	// clientQPS and clientBurst limit requests to kube-apiserver. They matter mostly when many
+	// files must be fetched one by one.
 	clientQPS, clientBurst = 200, 400
 )
 

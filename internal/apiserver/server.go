@@ -34,8 +34,11 @@ import (
 type feed interface {
 	// Run blocks until ctx is done and all its goroutines have exited.
 	Run(ctx context.Context)
-	// Ready returns an error until the initial verification has finished.
+	// Ready returns an error until the watches have synced.
 	Ready() error
+	// CheckVerified returns an error until the initial verification of a namespace has finished. An
+	// empty namespace means all namespaces.
+	CheckVerified(namespace string) error
 	// CheckFresh returns an error if the views of a namespace are not ready or may be stale. An
 	// empty namespace means all namespaces.
 	CheckFresh(namespace string) error
@@ -61,13 +64,13 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	}
 	restrictAnonymous(s.config)
 	s.config.AddReadyzChecks(
-		healthz.NamedCheck("views", func(*http.Request) error { return s.feed.Ready() }),
+		healthz.NamedCheck("views", func(*http.Request) error { return s.ready() }),
 		healthz.NamedCheck("serving-certificate", certificateOf(s.config).ready))
 	generic, err := s.config.Complete(nil).New("holdfast-apiserver", genericapiserver.NewEmptyDelegate())
 	if err != nil {
 		return nil, fmt.Errorf("creating the API server: %w", err)
 	}
-	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh}
+	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh, CheckVerified: s.feed.CheckVerified}
 	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
 	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
 	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer
@@ -82,6 +85,15 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 		return nil, fmt.Errorf("installing group %s: %w", views.GroupName, err)
 	}
 	return generic, nil
+}
+
+// ready is the readiness check. A single replica is ready as soon as it has views, because nothing
+// else can serve.
+func (s *server) ready() error {
+	if s.replica != nil {
+		return s.replica.CheckReady()
+	}
+	return s.feed.Ready()
 }
 
 // run serves until ctx is done and then shuts down gracefully. The feed keeps running until the
@@ -191,6 +203,7 @@ func (o *Options) newReplica(cluster *restclient.Config, views *viewfeed.Views, 
 		Endpoints: client.CoreV1().Endpoints(o.Active.Namespace),
 		Views:     views,
 		Ready:     feed.Ready,
+		Verified:  func() error { return feed.CheckVerified("") },
 		Lag:       o.ShutdownDelay,
 		Metrics:   reg,
 	})

@@ -32,9 +32,10 @@ import (
 
 // testFeed is a fake feed. Tests write to the view caches directly.
 type testFeed struct {
-	ready atomic.Bool
-	stale atomic.Bool
-	texts map[string]string
+	ready     atomic.Bool
+	stale     atomic.Bool
+	verifying atomic.Bool
+	texts     map[string]string
 	// contentErrors holds the errors that Content returns, by kind and name.
 	contentErrors map[string]error
 }
@@ -45,7 +46,14 @@ func (f *testFeed) Ready() error {
 	if f.ready.Load() {
 		return nil
 	}
-	return errors.New("verifying")
+	return errors.New("waiting for the initial list")
+}
+
+func (f *testFeed) CheckVerified(string) error {
+	if f.verifying.Load() {
+		return errors.New("verifying")
+	}
+	return f.Ready()
 }
 
 func (f *testFeed) CheckFresh(string) error {

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding"
 	"encoding/hex"
 	"fmt"
 	"hash"
@@ -20,14 +21,17 @@ func ContentChecksum(configuration []byte, artifacts []Artifact) string {
 
 // StreamContentChecksum computes the content checksum of a summarized checkpoint while holding one
 // artifact in memory at a time. It calls read for each unsealed artifact in checksum order. If
-// read fails, it stops and returns the wrapped error.
-func StreamContentChecksum(summary *CheckpointSummary, configuration []byte, read func(d Descriptor) ([]byte, error)) (string, error) {
+// read fails, it stops and returns the wrapped error. The configuration is not needed again, but
+// it must have been readable.
+func StreamContentChecksum(summary *CheckpointSummary, read func(d Descriptor) ([]byte, error)) (string, error) {
 	order := slices.SortedStableFunc(slices.Values(summary.Descriptors), compareChecksumOrder)
-	hasher := newContentHasher(configuration)
+	hasher, err := resumeContentHasher(summary.hashState)
+	if err != nil {
+		return "", err
+	}
 	for _, d := range order {
 		var content []byte
 		if !d.Family.IsSealed() {
-			var err error
 			if content, err = read(d); err != nil {
 				return "", fmt.Errorf("reading %s file %s: %w", d.Family, d.Path, err)
 			}
@@ -47,6 +51,20 @@ func newContentHasher(configuration []byte) contentHasher {
 	// Writes to a hash never fail.
 	_, _ = s.hash.Write(configuration)
 	return s
+}
+
+// state returns the internal state of the hash, about 100 bytes, for resumeContentHasher.
+func (s contentHasher) state() []byte {
+	state, _ := s.hash.(encoding.BinaryMarshaler).MarshalBinary() // SHA-256 returns no error
+	return state
+}
+
+func resumeContentHasher(state []byte) (contentHasher, error) {
+	s := contentHasher{hash: sha256.New()}
+	if err := s.hash.(encoding.BinaryUnmarshaler).UnmarshalBinary(state); err != nil {
+		return s, fmt.Errorf("resuming the hash of the configuration: %w", err)
+	}
+	return s, nil
 }
 
 // digest returns the SHA-256 of everything written so far. Before the first artifact is added,

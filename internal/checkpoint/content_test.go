@@ -64,13 +64,13 @@ func TestContentChecksum_OrdersByGroupAndIdentity(t *testing.T) {
 		t.Errorf("ContentChecksum (-want +got):\n%s", diff)
 	}
 
-	summary := &CheckpointSummary{}
+	summary := SummarizeCheckpoint(&StoredCheckpoint{Content: "config"})
 	contents := map[Descriptor][]byte{}
 	for _, a := range artifacts {
 		summary.Descriptors = append(summary.Descriptors, a.Descriptor)
 		contents[a.Descriptor] = a.Content
 	}
-	got, err := StreamContentChecksum(summary, []byte("config"), func(d Descriptor) ([]byte, error) { return contents[d], nil })
+	got, err := StreamContentChecksum(summary, func(d Descriptor) ([]byte, error) { return contents[d], nil })
 	if err != nil {
 		t.Fatalf("StreamContentChecksum: %v", err)
 	}
@@ -79,7 +79,7 @@ func TestContentChecksum_OrdersByGroupAndIdentity(t *testing.T) {
 	}
 
 	gone := errors.New("gone")
-	if _, err := StreamContentChecksum(summary, nil, func(Descriptor) ([]byte, error) { return nil, gone }); !errors.Is(err, gone) {
+	if _, err := StreamContentChecksum(summary, func(Descriptor) ([]byte, error) { return nil, gone }); !errors.Is(err, gone) {
 		t.Errorf("StreamContentChecksum error: %v", err)
 	}
 }

@@ -28,6 +28,9 @@ type CheckpointSummary struct {
 	// StoredEvidence is the evidence field of the payload, or empty if there is none.
 	StoredEvidence string
 
+	// hashState is the state of the content checksum after the configuration, which is its first
+	// input. It is set if Configuration is.
+	hashState []byte
 	// nameDigest is the digest that the object's name must end with. It is empty if there is no
 	// payload.
 	nameDigest string

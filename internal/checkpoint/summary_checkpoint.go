@@ -56,7 +56,7 @@ func (c *CheckpointSummary) readConfiguration(s *StoredCheckpoint, budget *Budge
 	}
 	hasher = newContentHasher(configuration)
 	c.Configuration = &Sum{Size: int64(len(configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(configuration)}
-	c.blobs = findBlobs(configuration)
+	c.hashState, c.blobs = hasher.state(), findBlobs(configuration)
 	return configuration, hasher
 }
 

@@ -58,11 +58,14 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 			"ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME")
 	}
 	if reachable && permitted {
+		c.verifying.Store(false)
 		switch err := c.ProbeAggregatedAPI(ctx); {
 		case errors.Is(err, ErrNotServed):
 			add("served", err.Error(), "ask an administrator to add it to --namespaces of holdfast-apiserver (the chart value namespaces)")
 		case err != nil:
 			add("current", err.Error(), "kubectl -n holdfast-system logs deployment/holdfast-apiserver")
+		case c.verifying.Load():
+			add("current", "the API server has just started, and some verdicts are still unknown", "wait, for example with --wait")
 		}
 	}
 	return problems, nil

@@ -19,6 +19,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		kinds, list     int // HTTP status codes for discovery and for the list request
 		readsAPIService bool
 		forbidden       bool
+		warning         string
 		want            []string
 	}{
 		{name: "healthy", kinds: 200, list: 200},
@@ -27,6 +28,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		{name: "API server is down and the APIService is forbidden", kinds: 503, list: 503, want: []string{"not reachable: injected error; fix: "}},
 		{name: "user has no list permission", kinds: 200, list: 403, forbidden: true, want: []string{"not permitted: you cannot list retainedcheckpoints in namespace edge; fix: "}},
 		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: ", "not permitted: "}},
+		{name: "API server is still verifying", kinds: 200, list: 200, warning: verifyingWarning, want: []string{"not current: the API server has just started"}},
 		{name: "API server has stale data", kinds: 200, list: 503, want: []string{"not current: injected error; fix: "}},
 	}
 	for _, tc := range tests {
@@ -42,6 +44,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 					code = tc.kinds
 				case strings.HasSuffix(r.URL.Path, checkpointViews):
 					code = tc.list
+					w.Header().Set("Warning", fmt.Sprintf("299 - %q", tc.warning))
 				}
 				if code >= http.StatusBadRequest {
 					body = fmt.Sprintf(`{"kind":"Status","apiVersion":"v1","status":"Failure","message":"injected error","code":%d,"reason":%q}`,

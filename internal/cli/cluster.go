@@ -61,6 +61,8 @@ type Cluster struct {
 	// coverage is the aggregated API's warning that a list omits the namespaces it does not serve.
 	// It is nil if there was no such warning.
 	coverage atomic.Pointer[string]
+	// verifying is set when the aggregated API warns that its initial verification is unfinished.
+	verifying atomic.Bool
 }
 
 // dateRecorder is an http.RoundTripper that tracks the API server's clock.
@@ -225,6 +227,8 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.namespace)
 		case strings.HasPrefix(warning.Text, coverageWarning):
 			c.coverage.Store(&warning.Text)
+		case strings.HasPrefix(warning.Text, verifyingWarning):
+			c.verifying.Store(true)
 		}
 	}
 	return bodyOf(result)

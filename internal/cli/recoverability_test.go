@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/convert"
@@ -68,6 +69,19 @@ func TestStatus_PartialPermissionsFallBackToViews(t *testing.T) {
 		if got := NewStatus(report); got.Overall() != RecoverabilityYes {
 			t.Errorf("without %s: %s %s: %s", forbidden, got.Overall(), got.Templates[0].Reason, got.Templates[0].Message)
 		}
+	}
+}
+
+func TestStatus_UnknownWhileTheAPIServerIsVerifying(t *testing.T) {
+	s := newFixture(t).withAPI(t)
+	s.failures = map[string]int{"list secrets": http.StatusForbidden, "get secrets": http.StatusForbidden}
+	meta.SetStatusCondition(&s.intents[0].Status.Conditions, metav1.Condition{Type: "Recoverable", Status: metav1.ConditionUnknown, Reason: "Verifying"})
+	report, err := clusterOf(t, s, namespace).Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := NewStatus(report); got.Overall() != RecoverabilityUnknown || got.Templates[0].Reason != "Verifying" {
+		t.Errorf("got %s (%s), want Unknown (Verifying)", got.Overall(), got.Templates[0].Reason)
 	}
 }
 

@@ -181,7 +181,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 		if result.PendingChecksum == nil {
 			continue
 		}
-		checksum, err := r.input.contentChecksum(namespace, name, result.PendingChecksum)
+		checksum, err := r.input.contentChecksum(namespace, result.PendingChecksum)
 		if err != nil {
 			return fmt.Errorf("checkpoint %s/%s: %w", namespace, name, err)
 		}
@@ -226,14 +226,9 @@ func (r *Report) checkMissingObjects(namespace string) {
 }
 
 // contentChecksum computes the content checksum that is needed to complete a checkpoint's verdict.
-func (in *Input) contentChecksum(namespace, name string, reading *inventory.ChecksumRequest) (string, error) {
+func (in *Input) contentChecksum(namespace string, request *inventory.ChecksumRequest) (string, error) {
 	budget := checkpoint.NewBudget()
-	cfg := in.checkpointIn(namespace, name)
-	configuration, err := checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, budget)
-	if err != nil {
-		return "", err
-	}
-	return reading.Compute(configuration, func(file inventory.File) ([]byte, error) {
+	return request.Compute(func(file inventory.File) ([]byte, error) {
 		_, stored := inventory.Child(in.objects[objectKey{file.Kind, namespace, file.Name}].object)
 		return checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
 	})

@@ -34,6 +34,7 @@ const (
 const (
 	notServedWarning = "is not served by holdfast-apiserver"
 	coverageWarning  = "holdfast-apiserver serves only these namespaces"
+	verifyingWarning = "holdfast-apiserver is still verifying checkpoints"
 )
 
 // ErrNotServed means that the aggregated API works, but does not serve the selected namespace.

@@ -46,7 +46,15 @@ type Coverage struct {
 	// stale; an empty namespace means all of them. Requests then fail with 503 and open watches
 	// end, because clients would trust an incomplete or outdated response.
 	CheckFresh func(namespace string) error
+	// CheckVerified must return an error until the initial verification of a namespace has finished.
+	// Responses then carry a warning, because a field selector such as status.state=Damaged omits
+	// the checkpoints that have no verdict yet.
+	CheckVerified func(namespace string) error
 }
+
+// verifyingWarning is the Warning header during the initial verification. The kubectl plugin
+// recognizes it by its beginning.
+const verifyingWarning = "holdfast-apiserver is still verifying checkpoints after its start; those with the reason Verifying have no verdict yet"
 
 // warning returns the Warning header for a request that includes namespaces that are not served,
 // or "". The kubectl plugin recognizes both texts by their beginning.
@@ -169,14 +177,20 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 	return table, nil
 }
 
-// checkAvailable adds a warning if the request includes namespaces that are not served, and then
-// calls checkFresh.
+// checkAvailable calls checkFresh. It adds a warning if the request includes namespaces that are
+// not served or not verified yet.
 func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	namespace := genericapirequest.NamespaceValue(ctx)
 	if text := s.coverage.warning(namespace); text != "" {
 		warning.AddWarning(ctx, "", text)
 	}
-	return s.checkFresh(namespace)
+	if err := s.checkFresh(namespace); err != nil {
+		return err
+	}
+	if s.coverage.CheckVerified(namespace) != nil {
+		warning.AddWarning(ctx, "", verifyingWarning)
+	}
+	return nil
 }
 
 // checkFresh returns a retryable 503 error if the views of a namespace are not ready or may be

@@ -35,7 +35,9 @@
 // # Shutdown and deleted objects
 //
 // On a graceful shutdown, the replica releases the Lease immediately and keeps serving until the
-// EndpointSlice points elsewhere.
+// EndpointSlice points elsewhere. A standby that is still verifying checkpoints postpones such a
+// takeover for up to seven seconds. If no replica serves, it takes over without waiting for its
+// verdicts.
 //
 // A deleted Lease or EndpointSlice is recreated within seconds. This does not need the create
 // permission, which RBAC cannot restrict to a name: updating a missing Lease creates it, and so

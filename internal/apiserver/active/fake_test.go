@@ -286,7 +286,7 @@ func configFor(cluster *fakeCluster, address string, views Views) (Config, *link
 	return Config{
 		Settings: settings, HostName: fmt.Sprintf("pod-%s", address),
 		Leases: leaseLink{to}, Slices: sliceLink{to}, Endpoints: endpointsLink{to}, Views: views,
-		Ready: func() error { return nil }, Lag: lag, Metrics: prometheus.NewRegistry(),
+		Ready: func() error { return nil }, Verified: func() error { return nil }, Lag: lag, Metrics: prometheus.NewRegistry(),
 	}, to
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/utils/ptr"
@@ -56,6 +57,10 @@ type lock struct {
 	// last stored for it.
 	versions *viewcache.Versions
 	recorded int64
+	// releasedVersion is the resource version of a released Lease that this replica has not taken
+	// because it lacks verdicts. releasedAt is when it first saw that version.
+	releasedVersion string
+	releasedAt      time.Time
 }
 
 // Get implements resourcelock.Interface.
@@ -93,7 +98,34 @@ func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecor
 
 // Update stores the election record together with the version timestamp.
 func (l *lock) Update(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
+	if err := l.checkHandOver(ctx); err != nil {
+		return err
+	}
 	return l.write(ctx, l.lease.DeepCopy(), next)
+}
+
+// checkHandOver returns an error if this replica should leave a released Lease alone, because it
+// lacks verdicts and the previous holder still serves. That replica gives up after HandOverLimit,
+// so the wait ends early enough to take over before.
+func (l *lock) checkHandOver(ctx context.Context) error {
+	if l.leading || holder(l.lease) != "" {
+		return nil // a renewal, or the holder has failed
+	}
+	unverified := l.Verified()
+	if unverified == nil {
+		return nil
+	}
+	if l.releasedVersion != l.lease.ResourceVersion {
+		l.releasedVersion, l.releasedAt = l.lease.ResourceVersion, time.Now()
+	}
+	if time.Since(l.releasedAt) >= l.HandOverLimit-leaseDuration {
+		return nil
+	}
+	slice, err := l.Slices.Get(ctx, l.sliceName(), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) || err == nil && (len(slice.Endpoints) == 0 || hasAddress(slice, l.Address)) {
+		return nil
+	}
+	return fmt.Errorf("postponing the takeover while another replica serves: %w", unverified)
 }
 
 // write updates the Lease, or creates it if it has no resource version. It uses an update request

@@ -40,6 +40,9 @@ type Config struct {
 	// Ready returns nil once this replica can serve views. The replica does not join the election
 	// before that.
 	Ready func() error
+	// Verified returns nil once the views also have their verdicts. Before that, the replica takes
+	// over only if no other replica serves.
+	Verified func() error
 	// Lag is how long requests may still arrive after the EndpointSlice points to another replica.
 	Lag     time.Duration
 	Metrics prometheus.Registerer
@@ -127,6 +130,18 @@ func (r *Replica) Run(ctx context.Context) {
 	running.Go(func() { r.campaign(ctx) })
 	running.Go(func() { r.runSliceSync(ctx) })
 	running.Wait()
+}
+
+// CheckReady is the readiness check of the replica's pod. A standby is ready only once it has all
+// verdicts, so a rolling update keeps the old replicas until then.
+func (r *Replica) CheckReady() error {
+	r.mu.Lock()
+	standby := r.role == roleStandby
+	r.mu.Unlock()
+	if standby {
+		return r.Verified()
+	}
+	return nil
 }
 
 // campaign waits until the replica is ready and then runs the election in a loop.

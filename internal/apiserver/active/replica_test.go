@@ -330,3 +330,77 @@ func TestReplica_RestoredLeaseDoesNotReuseVersions(t *testing.T) {
 		}
 	})
 }
+
+// startUnverified starts a replica that has views but no verdicts until finish is called.
+func startUnverified(t *testing.T, c *fakeCluster, address string) (r *Replica, finish func()) {
+	t.Helper()
+	var verified atomic.Bool
+	config, _ := configFor(c, address, &fakeViews{})
+	config.Verified = func() error {
+		if verified.Load() {
+			return nil
+		}
+		return errors.New("verifying")
+	}
+	r, err := New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go r.Run(t.Context())
+	return r, func() { verified.Store(true) }
+}
+
+func TestReplica_WithoutVerdicts(t *testing.T) {
+	runWithCluster("it serves at once if no other replica does", t, func(t *testing.T, c *fakeCluster) {
+		r, _ := startUnverified(t, c, first)
+		if took := waitUntil(t, "it is active", isActive(c, first)); took > time.Second || r.CheckReady() != nil {
+			t.Errorf("active after %s, CheckReady = %v", took, r.CheckReady())
+		}
+	})
+
+	// withStandby runs a test with an active replica and an unverified standby.
+	withStandby := func(name string, run func(t *testing.T, c *fakeCluster, active *process, standby *Replica, finish func())) {
+		runWithCluster(name, t, func(t *testing.T, c *fakeCluster) {
+			active := start(t, c, first)
+			waitUntil(t, "the first replica is active", isActive(c, first))
+			standby, finish := startUnverified(t, c, second)
+			time.Sleep(waitTimeout)
+			run(t, c, active, standby, finish)
+		})
+	}
+	handOver := func(p *process) (wait func()) {
+		done := make(chan struct{})
+		go func() { p.HandOver(context.Background()); close(done) }()
+		return func() { <-done }
+	}
+	withStandby("a standby is not ready", func(t *testing.T, _ *fakeCluster, _ *process, standby *Replica, finish func()) {
+		before := standby.CheckReady()
+		finish()
+		if after := standby.CheckReady(); before == nil || after != nil {
+			t.Errorf("CheckReady = %v without verdicts and %v with them", before, after)
+		}
+	})
+	withStandby("it takes over after a crash", func(t *testing.T, c *fakeCluster, active *process, _ *Replica, _ func()) {
+		active.kill()
+		if took := waitUntil(t, "the standby is active", isActive(c, second)); took > 6*time.Second {
+			t.Errorf("the takeover took %s, want at most 6 s", took)
+		}
+	})
+	withStandby("a handover waits for the verdicts", func(t *testing.T, c *fakeCluster, active *process, _ *Replica, finish func()) {
+		defer handOver(active)()
+		time.Sleep(4 * time.Second)
+		if got := c.activeAddress(); got != first {
+			t.Errorf("the active address is %q before the verdicts are known", got)
+		}
+		finish()
+		if took := waitUntil(t, "the standby is active", isActive(c, second)); took > time.Second {
+			t.Errorf("the takeover took %s after the verdicts were known", took)
+		}
+	})
+	withStandby("a handover leaves no gap if the verdicts are late", func(t *testing.T, c *fakeCluster, active *process, _ *Replica, _ func()) {
+		handOver(active)()
+		if diff := cmp.Diff([]string{first, second}, c.state().addresses); diff != "" {
+			t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+		}
+	})
+}

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 
@@ -244,8 +245,28 @@ func (w listWatch) List(opts metav1.ListOptions) (runtime.Object, error) {
 	return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}, nil
 }
 
+// Watch unwraps shared objects, as encoding and decoding them would.
 func (w listWatch) Watch(opts metav1.ListOptions) (watch.Interface, error) {
-	return w.sim.route().Watch(context.Background(), "", internal(opts), nil)
+	events := make(chan watch.Event)
+	decoded := watch.NewProxyWatcher(events)
+	served, err := w.sim.route().Watch(wait.ContextForChannel(decoded.StopChan()), "", internal(opts), nil)
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		defer close(events)
+		for e := range served.ResultChan() {
+			if shared, ok := e.Object.(runtime.CacheableObject); ok {
+				e.Object = shared.GetObject()
+			}
+			select {
+			case events <- e:
+			case <-decoded.StopChan():
+				return
+			}
+		}
+	}()
+	return decoded, nil
 }
 
 func internal(opts metav1.ListOptions) *metainternalversion.ListOptions {

@@ -229,18 +229,26 @@ type ChecksumRequest struct {
 // ChecksumRequest.
 var ErrChanged = errors.New("the stored content changed while it was read")
 
+// Files returns the objects whose content Compute loads.
+func (r *ChecksumRequest) Files() []File {
+	files := make([]File, 0, len(r.artifacts))
+	for i := range r.artifacts {
+		if a := &r.artifacts[i]; a.Object != "" && !a.Family.IsSealed() {
+			files = append(files, File{a.Kind, a.Object})
+		}
+	}
+	return files
+}
+
 // Compute returns the content checksum of the configuration and the files. It calls load for one
 // file at a time. The error wraps ErrChanged if any content differs from the content that was
 // evaluated.
-func (r *ChecksumRequest) Compute(configuration []byte, load func(File) ([]byte, error)) (string, error) {
-	if checkpoint.FileChecksum(configuration) != r.facts.Configuration.FileChecksum() {
-		return "", fmt.Errorf("configuration: %w", ErrChanged)
-	}
+func (r *ChecksumRequest) Compute(load func(File) ([]byte, error)) (string, error) {
 	stored := make(map[checkpoint.Descriptor]*checkpoint.ArtifactVerdict, len(r.artifacts))
 	for i := range r.artifacts {
 		stored[r.artifacts[i].Descriptor] = &r.artifacts[i]
 	}
-	return checkpoint.StreamContentChecksum(r.facts, configuration, func(d checkpoint.Descriptor) ([]byte, error) {
+	return checkpoint.StreamContentChecksum(r.facts, func(d checkpoint.Descriptor) ([]byte, error) {
 		artifact := stored[d]
 		content, err := load(File{artifact.Kind, artifact.Object})
 		if err == nil && checkpoint.FileChecksum(content) != artifact.Checksum {

@@ -74,6 +74,17 @@ func (n *Namespace) IsListed(key File) bool { return n.files[key].listed() }
 // IsKnown reports whether a file was added with Put or PutFetched.
 func (n *Namespace) IsKnown(key File) bool { return n.files[key] != nil && n.files[key].child != nil }
 
+// StoredSize returns the approximate size of a file's object in bytes, or 0 if it is not known.
+func (n *Namespace) StoredSize(key File) int {
+	if !n.IsKnown(key) {
+		return 0
+	}
+	return n.files[key].child.size
+}
+
+// IsRetained reports whether a file is known and has the label v1alpha1.LabelRetainedFor.
+func (n *Namespace) IsRetained(key File) bool { return n.IsKnown(key) && n.files[key].child.retained }
+
 // PutFetched adds a referenced file that the caller fetched with a GET request. It does nothing if
 // the file is no longer referenced, or if it has since been added with Put, which takes
 // precedence.

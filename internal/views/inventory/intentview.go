@@ -146,9 +146,14 @@ func (in *intentInput) bestCheckpoint(matches func(planID, checksum string) bool
 	return best
 }
 
+// recoveryRank orders checkpoints by how likely recovery is to use them. A checkpoint that is still
+// being verified ranks above a damaged one, so that the intent is not reported as unrecoverable
+// before its verdict is known.
 func recoveryRank(v *views.RetainedCheckpoint) int {
-	switch {
-	case meta.IsStatusConditionTrue(v.Status.Conditions, views.ConditionRecoverable):
+	switch recoverable := FindCondition(v.Status.Conditions, views.ConditionRecoverable); {
+	case recoverable.Status == metav1.ConditionTrue:
+		return 3
+	case recoverable.Reason == string(checkpoint.ReasonVerifying):
 		return 2
 	case v.Status.Position != views.PositionUnpromoted:
 		return 1

@@ -110,6 +110,10 @@ type storedFile struct {
 	modified time.Time
 	// published is nil unless the object is labeled as the child of a single HAProxyCfg.
 	published *checkpoint.PublishedChild
+	// size is the approximate size of the whole object as it is stored, in bytes.
+	size int
+	// retained is true if the object has the label of files that checkpoints share.
+	retained bool
 }
 
 // Read runs the checks that need only this object, and returns its metadata and digests. Templates
@@ -135,8 +139,19 @@ func Read(obj any) (*Object, error) {
 	summary := checkpoint.SummarizeChild(stored)
 	return &Object{
 		Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name,
-		fact: &storedFile{*summary, convert.ModifiedAt(meta, false), checkpoint.SummarizePublishedChild(stored, summary)},
+		fact: &storedFile{
+			ChildSummary: *summary, modified: convert.ModifiedAt(meta, false), published: checkpoint.SummarizePublishedChild(stored, summary),
+			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "",
+		},
 	}, nil
+}
+
+// storedSize estimates the size of an object that stores a file, in bytes.
+func storedSize(obj any, meta *metav1.ObjectMeta, stored *checkpoint.StoredChild) int {
+	if secret, ok := obj.(*corev1.Secret); ok {
+		return secret.Size() // it may have other keys than the file
+	}
+	return meta.Size() + len(stored.Text)
 }
 
 // Child converts an object that stores an auxiliary file. Both results are nil for any other

@@ -326,6 +326,16 @@ func TestIntentView_PrefersRecoverableCheckpoint(t *testing.T) {
 	}
 }
 
+func TestIntentView_IsUnknownWhileAnAlternativeToADamagedCheckpointIsVerifying(t *testing.T) {
+	in, damaged, unfinished := validIntentInput(), validInput(), validInput()
+	damaged.Meta.Name, damaged.Verdict.State = "c0", checkpoint.Damaged
+	unfinished.Verdict.State, unfinished.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
+	in.Checkpoints = []*views.RetainedCheckpoint{damaged.view(), unfinished.view()}
+	if got := conditionsOf(in.view().Status.Conditions)["Recoverable"]; got != "Unknown Verifying" {
+		t.Errorf("Recoverable = %s, want Unknown Verifying", got)
+	}
+}
+
 func TestIntentView_ShowsSourceAndHidesClaim(t *testing.T) {
 	v := validIntentInput().view()
 	if got := v.Status.Intent.ClaimFingerprint; len(got) != 12 || strings.Contains(fmt.Sprintf("%+v", v), "CLAIM") {

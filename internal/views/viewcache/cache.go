@@ -78,6 +78,8 @@ type key struct{ namespace, name string }
 type change[V any, P View[V]] struct {
 	version       uint64
 	before, after P
+	// shared holds the objects of the change's watch events.
+	shared *sharedSlots
 }
 
 // New returns an empty cache.
@@ -161,6 +163,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 }
 
 func (c *Cache[V, P]) append(step change[V, P]) {
+	step.shared = new(sharedSlots)
 	c.history = append(c.history, step)
 	c.current = step.version
 	// Let the history grow to twice the limit and then copy the newer half. This takes amortized

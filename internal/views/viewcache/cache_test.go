@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -50,8 +51,16 @@ type event struct {
 	Code             int32
 }
 
+// objectOf returns the object that a client would decode from an event.
+func objectOf(e watch.Event) runtime.Object {
+	if shared, ok := e.Object.(runtime.CacheableObject); ok {
+		return shared.GetObject()
+	}
+	return e.Object
+}
+
 func eventOf(e watch.Event) event {
-	switch obj := e.Object.(type) {
+	switch obj := objectOf(e).(type) {
 	case *metav1.Status:
 		return event{Type: e.Type, Code: obj.Code}
 	case *testView:

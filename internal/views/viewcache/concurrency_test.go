@@ -74,7 +74,7 @@ func listAndWatch(t *testing.T, c *testCache, rounds int, followed *atomic.Int64
 			if e.Type == watch.Error {
 				break
 			}
-			obj := e.Object.(*testView)
+			obj := objectOf(e).(*testView)
 			if last++; obj.ResourceVersion != formatVersion(last) {
 				t.Errorf("%s event for %s has version %s, want %d", e.Type, obj.Name, obj.ResourceVersion, last)
 				return

@@ -11,7 +11,8 @@
 //     interruption.
 //   - A slow watcher does not delay other watchers and is closed after a timeout.
 //
-// Returned objects are shallow copies. Callers may modify top-level fields only.
+// Returned objects are shallow copies. Callers may modify top-level fields only. The object of a
+// watch event may instead be a runtime.CacheableObject, which is encoded once for all watchers.
 //
 // The cache expects one writer at a time and persists nothing. It does not deal with HTTP,
 // authorization or the computation of views.

@@ -215,7 +215,7 @@ func (c *client) handleEvent(e watch.Event) {
 		c.version = ""
 		return
 	}
-	obj := e.Object.(*testView)
+	obj := objectOf(e).(*testView)
 	if c.state != nil {
 		c.handleInitialEvent(e, obj)
 		return

@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -35,6 +36,8 @@ type watcher[V any, P View[V]] struct {
 	// cache's generation at the start of the watch.
 	cursor     uint64
 	generation int
+	// startedAt is the cache's version at the start of the watch.
+	startedAt uint64
 	// bookmarks is true if the client accepts periodic bookmarks.
 	bookmarks bool
 }
@@ -61,7 +64,7 @@ func (c *Cache[V, P]) Watch(ctx context.Context, namespace string, opts *metaint
 		return nil, apierrors.NewServiceUnavailable("the server is shutting down")
 	}
 	w := &watcher[V, P]{
-		cache: c, selected: selected, cursor: c.current, generation: c.generation, bookmarks: opts.AllowWatchBookmarks,
+		cache: c, selected: selected, cursor: c.current, startedAt: c.current, generation: c.generation, bookmarks: opts.AllowWatchBookmarks,
 		result: make(chan watch.Event, resultBuffer), check: check,
 	}
 	err = w.setStart(opts)
@@ -184,16 +187,25 @@ func (w *watcher[V, P]) event(step change[V, P]) (watch.Event, bool) {
 	has := step.after != nil && w.cache.matches(w.selected, step.after)
 	switch {
 	case has && had:
-		return watch.Event{Type: watch.Modified, Object: shallowCopy[V, P](step.after)}, true
+		return watch.Event{Type: watch.Modified, Object: w.share(step.version, &step.shared.after, step.after)}, true
 	case has:
-		return watch.Event{Type: watch.Added, Object: shallowCopy[V, P](step.after)}, true
+		return watch.Event{Type: watch.Added, Object: w.share(step.version, &step.shared.after, step.after)}, true
 	case had:
 		// A DELETED event carries the last matching state with the version of this change.
 		last := shallowCopy[V, P](step.before)
 		last.SetResourceVersion(formatVersion(step.version))
-		return watch.Event{Type: watch.Deleted, Object: last}, true
+		return watch.Event{Type: watch.Deleted, Object: w.share(step.version, &step.shared.before, last)}, true
 	}
 	return watch.Event{}, false
+}
+
+// share returns the object for the event of a change. Changes from before the start of the watch
+// are not shared, because an earlier encoding as a table would show an outdated age.
+func (w *watcher[V, P]) share(version uint64, slot *sharedSlot, view P) runtime.Object {
+	if version <= w.startedAt {
+		return shallowCopy[V, P](view)
+	}
+	return slot.get(view)
 }
 
 // send delivers an event and waits up to sendTimeout for the client. It returns false if the watch

@@ -136,7 +136,7 @@ func TestWatch_SelectorTransitionsBecomeAddedAndDeleted(t *testing.T) {
 			t.Errorf("an object that stopped matching (-want +got):\n%s", diff)
 		}
 		now := c.Get("a", "x")
-		if got := gone.Object.(*testView).ResourceVersion; got != now.ResourceVersion {
+		if got := objectOf(gone).(*testView).ResourceVersion; got != now.ResourceVersion {
 			t.Errorf("DELETED event has version %q, want %q", got, now.ResourceVersion)
 		}
 		c.Delete("a", "x")

@@ -9,6 +9,7 @@ import (
 	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -121,6 +122,9 @@ func (c *client) handleEvent(e watch.Event) {
 	if e.Type == watch.Error {
 		c.handleError(apierrors.FromObject(e.Object))
 		return
+	}
+	if shared, ok := e.Object.(runtime.CacheableObject); ok {
+		e.Object = shared.GetObject()
 	}
 	obj := e.Object.(object)
 	switch {

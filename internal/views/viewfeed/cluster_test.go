@@ -43,9 +43,14 @@ type fakeCluster struct {
 	namespaceErrors map[string]error
 	// streamError, if set, is the only event of every new watch.
 	streamError *metav1.Status
-	// hold blocks Get until it is closed.
-	hold chan struct{}
-	gets int
+	// hold blocks Get until it is closed. If holdIn is set, it does so only in that namespace.
+	hold   chan struct{}
+	holdIn string
+	// beforePage is called without the lock before each list that reads file content. An error
+	// fails the request. pages counts those lists, and items the objects in them.
+	beforePage   func() error
+	pages, items int
+	gets         int
 	// lists counts requests by kind.
 	lists map[string]int
 }
@@ -167,8 +172,17 @@ func (c *fakeCluster) selected(kind, namespace string, opts metav1.ListOptions) 
 	return found, selector, nil
 }
 
-// List returns all matching objects and ignores the limit.
+// List returns a page of the matching objects. The continue token is the key of the last object.
 func (c *fakeCluster) List(_ context.Context, kind, namespace string, opts metav1.ListOptions) (runtime.Object, error) {
+	readsContent := opts.Limit > 1 && opts.ResourceVersion == ""
+	c.mu.Lock()
+	before := c.beforePage
+	c.mu.Unlock()
+	if readsContent && before != nil {
+		if err := before(); err != nil {
+			return nil, err
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lists[kind]++
@@ -176,7 +190,17 @@ func (c *fakeCluster) List(_ context.Context, kind, namespace string, opts metav
 	if err != nil {
 		return nil, err
 	}
+	key := func(obj runtime.Object) string { return keyOf(obj.(object)).String() }
+	found = slices.DeleteFunc(found, func(obj runtime.Object) bool { return key(obj) <= opts.Continue })
+	slices.SortFunc(found, func(a, b runtime.Object) int { return cmp.Compare(key(a), key(b)) })
 	list := &metav1.List{ListMeta: metav1.ListMeta{ResourceVersion: strconv.FormatInt(c.version, 10)}}
+	if opts.Limit > 0 && int64(len(found)) > opts.Limit {
+		found = found[:opts.Limit]
+		list.Continue = key(found[len(found)-1])
+	}
+	if readsContent {
+		c.pages, c.items = c.pages+1, c.items+len(found)
+	}
 	return list, meta.SetList(list, found)
 }
 
@@ -223,7 +247,7 @@ func (c *fakeCluster) Get(ctx context.Context, kind, namespace, name string) (ru
 	c.mu.Lock()
 	hold := c.hold
 	c.mu.Unlock()
-	if hold != nil {
+	if hold != nil && (c.holdIn == "" || c.holdIn == namespace) {
 		select {
 		case <-hold:
 		case <-ctx.Done():

@@ -2,13 +2,16 @@
 // them to package inventory for verification, and writes the resulting views to the caches that
 // serve API requests.
 //
-// A stream is a reflector for one kind, in one namespace or in all. A live read is a GET request
-// for data that no stream provides, such as the content needed to compute a checksum.
+// A stream is a reflector for one kind, in one namespace or in all. A live read is a request for
+// data that no stream provides, such as the content needed to compute a checksum. Many files are
+// read with paged lists, and few with GET requests.
 //
-// File content and private keys are discarded as soon as they are hashed, so memory use does not
-// depend on the size of a checkpoint. Changes are applied one at a time, and each one updates only
-// the views that depend on it. An object that is forbidden or has not been read yet leads to the
-// status Unknown, not to a damaged checkpoint.
+// File content and private keys from a stream are discarded as soon as they are hashed. Those from
+// a live read are held only while a batch of checksums is computed, up to maxBatchBytes.
+//
+// Changes are applied one at a time, and each one updates only the views that depend on it. An
+// object that is forbidden or has not been read yet leads to the status Unknown, not to a damaged
+// checkpoint.
 //
 // Streams of different kinds are not ordered relative to each other, so a view can lag by the
 // delay between them. Secrets are watched with a label selector. A referenced Secret without that

@@ -45,16 +45,20 @@ type Feed struct {
 	// started is set once all sources have synced. No views are computed before that, because
 	// objects would wrongly appear to be missing.
 	started bool
-	// initialReads are the live reads that must be attempted before the feed is ready.
-	initialReads sets.Set[task]
-	ready        bool
+	// dueChecksums holds, by namespace, the checkpoints that wait for a batch of checksums.
+	dueChecksums map[string]sets.Set[string]
+	// initialReads holds, by namespace, the live reads that must be attempted before the initial
+	// verification is finished. A namespace is removed once it has none.
+	initialReads map[string]sets.Set[task]
+	created      time.Time
 }
 
 // New returns a Feed. Call Run to start it.
 func New(config Config) *Feed {
 	f := &Feed{
 		config: config, inventories: map[string]*inventory.Namespace{}, renewals: map[task]*renewal{},
-		awaited: map[task]awaitedFile{}, initialReads: sets.Set[task]{},
+		awaited: map[task]awaitedFile{}, dueChecksums: map[string]sets.Set[string]{}, initialReads: map[string]sets.Set[task]{},
+		created: time.Now(),
 	}
 	namespaces := config.Namespaces
 	if len(namespaces) == 0 {
@@ -78,10 +82,7 @@ func New(config Config) *Feed {
 // It must be called only once.
 func (f *Feed) Run(ctx context.Context) {
 	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName("viewfeed"))
-	f.tasks = workqueue.NewTypedRateLimitingQueueWithConfig(
-		workqueue.NewTypedItemExponentialFailureRateLimiter[task](retryMin, retryMax),
-		workqueue.TypedRateLimitingQueueConfig[task]{Name: "liveReads"},
-	)
+	f.tasks = newTaskQueue()
 	var running sync.WaitGroup
 	for _, src := range f.sources {
 		running.Go(func() { src.run(ctx) })

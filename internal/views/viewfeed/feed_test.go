@@ -138,13 +138,11 @@ func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
 	})
 }
 
-// The content checksum cannot be derived from per-file digests, so a new checkpoint and each of
-// its files are fetched once.
+// The content checksum cannot be derived from per-file digests, so each file of a new checkpoint is
+// fetched once.
 func TestFeed_ReadsNewCheckpointOnce(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
-		if want := 1 + len(p.checkpoint().Status.StoredFiles); p.cluster.gets != want {
-			t.Errorf("got %d live reads, want %d (the checkpoint and each file)", p.cluster.gets, want)
-		}
+		p.expectReads(reads{Gets: len(p.checkpoint().Status.StoredFiles)})
 	})
 }
 
@@ -321,22 +319,34 @@ func TestFeed_LateFileIsNotReportedAsDamage(t *testing.T) {
 	})
 }
 
-func TestReady_WaitsForInitialVerification(t *testing.T) {
-	hold := make(chan struct{})
+func TestFeed_ServesUnfinishedCheckpointsAsVerifying(t *testing.T) {
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
 		for _, obj := range f.all() {
 			c.put(obj)
 		}
 		c.hold = make(chan struct{})
-		hold = c.hold
 	}, func(p *pipeline) {
-		if err := p.feed.Ready(); err == nil || !strings.Contains(err.Error(), "verifying") {
-			t.Errorf("Ready = %v, want an error about pending verification", err)
+		metrics := p.feed.config.Metrics
+		if fresh, verified := p.feed.CheckFresh(""), p.feed.CheckVerified(""); fresh != nil || verified == nil {
+			t.Errorf("CheckFresh = %v and CheckVerified = %v, want an error only from the latter", fresh, verified)
 		}
-		close(hold)
+		p.expect(viewStatus{"Unknown", "Verifying", "Unknown", "Verifying"})
+		if v, i := p.checkpoint().Status, p.intent().Status; v.State != views.CheckpointUnknown || v.Reason != "Verifying" || i.State != views.IntentUnknown || i.Reason != "Verifying" {
+			t.Errorf("the checkpoint is %s (%s) and the intent %s (%s)", v.State, v.Reason, i.State, i.Reason)
+		}
+		got := []float64{
+			testutil.ToFloat64(metrics.Ready), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Damaged")), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Unknown")),
+			testutil.ToFloat64(metrics.Intents.WithLabelValues(namespace, templateName, views.ConditionRecoverable, "Unknown")),
+		}
+		if diff := cmp.Diff([]float64{0, 0, 1, 1}, got); diff != "" {
+			t.Errorf("ready, damaged and unknown checkpoints, unknown intents (-want +got):\n%s", diff)
+		}
+
+		time.Sleep(time.Second)
+		close(p.cluster.hold)
 		synctest.Wait()
-		if err := p.feed.Ready(); err != nil {
-			t.Errorf("Ready = %v after the initial verification", err)
+		if err, took := p.feed.CheckVerified(""), testutil.ToFloat64(metrics.InitialVerification); err != nil || took != 1 || testutil.ToFloat64(metrics.Ready) != 1 {
+			t.Errorf("CheckVerified = %v after the initial verification, which took %v s", err, took)
 		}
 		p.expect(recoverableStatus)
 	})

@@ -40,8 +40,13 @@ type fixture struct {
 
 func newFixture(t *testing.T, marker string) *fixture {
 	t.Helper()
+	return fixtureWith(t, marker, fixtureArtifacts())
+}
+
+// fixtureWith returns a fixture whose first three artifacts have the kinds of fixtureArtifacts.
+func fixtureWith(t *testing.T, marker string, artifacts []checkpoint.Artifact) *fixture {
+	t.Helper()
 	configuration := []byte("global\n  maxconn 100\n# " + marker + "\n")
-	artifacts := fixtureArtifacts()
 	output := &checkpoint.Output{ConfigurationPath: "haproxy.cfg", Configuration: configuration, Artifacts: artifacts, Plan: planOf(t, configuration, artifacts)}
 	payload, err := checkpoint.EncodePayload(output)
 	if err != nil {

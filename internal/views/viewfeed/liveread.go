@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// liveReadWorkers is the number of concurrent live reads. Each holds one file in memory at a
-	// time, and only one of them decodes at a time.
+	// liveReadWorkers is the number of concurrent live reads. Each holds at most maxBatchBytes and
+	// one list page in memory, and only one of them decodes at a time.
 	liveReadWorkers = 4
 	// readTimeout limits one task, including all files that it reads.
 	readTimeout = 2 * time.Minute
@@ -28,8 +28,9 @@ const (
 )
 
 // task is a live read. Its kind determines the work: for a HAProxyCfg, compute the content
-// checksum; for a Lease, check whether it has expired; for a template, end the wait for a file of
-// its ordinary output; otherwise, fetch one file object.
+// checksum, or without a name the next batch of the namespace's checksums; for a Lease, check
+// whether it has expired; for a template, end the wait for a file of its ordinary output;
+// otherwise, fetch one file object.
 type task struct {
 	namespace string
 	inventory.File
@@ -42,12 +43,7 @@ func (f *Feed) processTask(ctx context.Context, t task) {
 	defer cancel()
 	err := f.runTask(ctx, t)
 	if err != nil {
-		logger := klog.FromContext(ctx)
-		if !apierrors.IsForbidden(err) {
-			logger = logger.V(2)
-		}
-		logger.Info("Live read failed, will retry", "kind", t.Kind, "object", klog.KRef(t.namespace, t.Name), "err", err)
-		f.tasks.AddRateLimited(t)
+		f.retry(ctx, t, err)
 	} else {
 		f.tasks.Forget(t)
 		if _, again := f.needsRead(t); again {
@@ -57,20 +53,37 @@ func (f *Feed) processTask(ctx context.Context, t task) {
 	f.markAttempted(t)
 }
 
-// runTask performs a live read and records its result in the metrics.
-func (f *Feed) runTask(ctx context.Context, t task) (err error) {
-	label, outcome := "child", "ok"
+// retry logs a failed task and requeues it with a backoff.
+func (f *Feed) retry(ctx context.Context, t task, err error) {
+	logger := klog.FromContext(ctx)
+	if !apierrors.IsForbidden(err) {
+		logger = logger.V(2)
+	}
+	logger.Info("Live read failed, will retry", "kind", t.Kind, "object", klog.KRef(t.namespace, t.Name), "err", err)
+	f.tasks.AddRateLimited(t)
+}
+
+// runTask performs a live read.
+func (f *Feed) runTask(ctx context.Context, t task) error {
 	switch t.Kind {
 	case v1alpha1.KindCfg:
-		label, err = "checkpoint", f.computeChecksum(ctx, t)
+		if t.Name != "" {
+			return f.computeChecksums(ctx, t.namespace, []string{t.Name})[t.Name]
+		}
+		f.computeNextBatch(ctx, t.namespace)
+		return nil // each checkpoint that failed is retried as a task of its own
 	case v1alpha1.KindTemplateConfig:
 		f.checkAwaitedFile(t)
 		return nil // nothing was read
 	case inventory.KindLease:
-		label, err = "lease", f.checkLeaseExpiry(ctx, t)
-	default:
-		err = f.readChild(ctx, t)
+		return f.recordOutcome("lease", f.checkLeaseExpiry(ctx, t))
 	}
+	return f.recordOutcome("child", f.readChild(ctx, t))
+}
+
+// recordOutcome counts a live read in the metrics. It returns err if the read must be retried.
+func (f *Feed) recordOutcome(label string, err error) error {
+	outcome := "ok"
 	switch {
 	case err == nil:
 	case apierrors.IsNotFound(err):
@@ -85,56 +98,25 @@ func (f *Feed) runTask(ctx context.Context, t task) (err error) {
 	return err
 }
 
-// computeChecksum computes the content checksum of a checkpoint, if the inventory still needs it.
-func (f *Feed) computeChecksum(ctx context.Context, t task) error {
-	var request *inventory.ChecksumRequest
-	f.withInventory(t.namespace, func(stored *inventory.Namespace) { request = stored.PendingChecksum(t.Name) })
-	if request == nil {
-		return nil
-	}
-	checksum, err := f.contentChecksum(ctx, t, request)
-	if err == nil {
-		f.withInventory(t.namespace, func(stored *inventory.Namespace) { stored.SetContentChecksum(t.Name, request, checksum) })
-	}
-	return err
-}
-
-// contentChecksum fetches and hashes the configuration and the files, one at a time.
-func (f *Feed) contentChecksum(ctx context.Context, t task, request *inventory.ChecksumRequest) (string, error) {
-	text, compressed, err := f.fetchStoredText(ctx, t)
-	if err != nil {
-		return "", err
-	}
-	decodeMu.Lock()
-	defer decodeMu.Unlock()
-	configuration, err := checkpoint.DecodeContent(text, compressed, nil)
-	if err != nil {
-		return "", fmt.Errorf("decoding the configuration of %s: %w", t.Name, err)
-	}
-	return request.Compute(configuration, func(file inventory.File) ([]byte, error) {
-		decodeMu.Unlock() // the previous file is hashed; do not hold the lock during the request
-		text, compressed, err := f.fetchStoredText(ctx, task{t.namespace, file})
-		decodeMu.Lock()
-		if err != nil {
-			return nil, err
-		}
-		return checkpoint.DecodeContent(text, compressed, nil)
-	})
+// storedText is a configuration or file that has not been decoded.
+type storedText struct {
+	text       string
+	compressed bool
 }
 
 // fetchStoredText fetches a configuration or file without decoding it.
-func (f *Feed) fetchStoredText(ctx context.Context, t task) (text string, compressed bool, err error) {
+func (f *Feed) fetchStoredText(ctx context.Context, t task) (storedText, error) {
 	obj, err := f.config.Client.Get(ctx, t.Kind, t.namespace, t.Name)
 	if err != nil {
-		return "", false, err
+		return storedText{}, err
 	}
 	if cfg, ok := obj.(*v1alpha1.HAProxyCfg); ok {
-		return cfg.Spec.Content, cfg.Spec.Compressed, nil
+		return storedText{cfg.Spec.Content, cfg.Spec.Compressed}, nil
 	}
 	if _, child := inventory.Child(obj); child != nil {
-		return child.Text, child.Compressed, nil
+		return storedText{child.Text, child.Compressed}, nil
 	}
-	return "", false, fmt.Errorf("%s %s has unexpected type %T", t.Kind, t.Name, obj)
+	return storedText{}, fmt.Errorf("%s %s has unexpected type %T", t.Kind, t.Name, obj)
 }
 
 // Content fetches and decodes the configuration or file that an object stores. size limits the
@@ -143,11 +125,11 @@ func (f *Feed) Content(ctx context.Context, namespace, kind, object string, size
 	if kind == v1alpha1.KindSecret {
 		return nil, apierrors.NewForbidden(corev1.Resource("secrets"), object, errors.New("content of Secrets is never served"))
 	}
-	text, compressed, err := f.fetchStoredText(ctx, task{namespace, inventory.File{Kind: kind, Name: object}})
+	stored, err := f.fetchStoredText(ctx, task{namespace, inventory.File{Kind: kind, Name: object}})
 	if err != nil {
 		return nil, err
 	}
-	content, err := checkpoint.DecodeContent(text, compressed, checkpoint.NewBudgetWithLimit(size))
+	content, err := checkpoint.DecodeContent(stored.text, stored.compressed, checkpoint.NewBudgetWithLimit(size))
 	if err != nil {
 		return nil, fmt.Errorf("decoding %s %s: %w", kind, object, err)
 	}

@@ -1,9 +1,13 @@
 package viewfeed
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // staleAfter is how long a stream may fail before the server stops serving views. It is long
@@ -60,16 +64,13 @@ func (f *Feed) CheckFresh(namespace string) error {
 	return nil
 }
 
-// Ready returns nil once the initial verification has finished. Until then, the error describes
-// what is pending.
+// Ready returns nil once the watches have synced, so that there is a view of every stored object.
+// Checkpoints may still have the reason Verifying. Until then, the error describes what is pending.
 func (f *Feed) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ready {
-		return nil
-	}
 	if f.started {
-		return fmt.Errorf("verifying checkpoints, %d reads remaining", len(f.initialReads))
+		return nil
 	}
 	var pending []string
 	for _, src := range f.sources {
@@ -80,22 +81,44 @@ func (f *Feed) Ready() error {
 	return fmt.Errorf("waiting for the initial list of %s", strings.Join(pending, ", "))
 }
 
-// markAttempted records that a live read was attempted, so that it no longer blocks readiness. A
-// failed read is retried, and its checkpoint is Unknown until it succeeds.
+// CheckVerified returns nil once the initial verification of a namespace has finished. An empty
+// namespace means all namespaces. It never fails again after that.
+func (f *Feed) CheckVerified(namespace string) error {
+	if err := f.Ready(); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.initialReads[namespace] != nil || namespace == "" && len(f.initialReads) > 0 {
+		return errors.New("the initial verification of checkpoints has not finished")
+	}
+	return nil
+}
+
+// addInitialRead makes the initial verification of the task's namespace wait for the task, unless
+// it has finished. The caller must hold f.mu.
+func (f *Feed) addInitialRead(t task) {
+	if reads := f.initialReads[t.namespace]; reads != nil {
+		reads.Insert(t)
+	}
+}
+
+// markAttempted records that a live read was attempted, so that the initial verification no longer
+// waits for it. A failed read is retried, and its checkpoint is Unknown until it succeeds.
 func (f *Feed) markAttempted(t task) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.initialReads.Delete(t)
-	f.checkReady()
+	if reads := f.initialReads[t.namespace]; reads != nil && reads.Delete(t).Len() == 0 {
+		f.updateInitialVerification()
+	}
 }
 
-func (f *Feed) checkReady() {
-	if f.ready || !f.started || len(f.initialReads) > 0 {
-		return
+// updateInitialVerification finishes the initial verification of the namespaces that have no reads
+// left. The caller must hold f.mu.
+func (f *Feed) updateInitialVerification() {
+	maps.DeleteFunc(f.initialReads, func(_ string, reads sets.Set[task]) bool { return reads.Len() == 0 })
+	if len(f.initialReads) == 0 {
+		f.config.Metrics.InitialVerification.Set(time.Since(f.created).Seconds())
+		f.config.Metrics.Ready.Set(1)
 	}
-	f.ready = true
-	// No client has seen the changes made during the initial verification.
-	f.config.Views.Checkpoints.DropHistory()
-	f.config.Views.Intents.DropHistory()
-	f.config.Metrics.Ready.Set(1)
 }

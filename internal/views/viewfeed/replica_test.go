@@ -91,6 +91,7 @@ type manualQueue struct {
 }
 
 func (q manualQueue) Add(t task)                   { q.enqueue(t) }
+func (q manualQueue) AddRateLimited(t task)        { q.enqueue(t) }
 func (q manualQueue) AddAfter(task, time.Duration) {}
 
 func (r *replica) ready() bool { return r.feed.Ready() == nil }
@@ -249,11 +250,11 @@ func (r *replica) converge() {
 		for range len(r.tasks) {
 			r.read(0)
 		}
-		if !busy && before == r.version && r.ready() {
+		if !busy && before == r.version && r.feed.CheckVerified("") == nil {
 			return
 		}
 	}
-	r.sim.violation("the feed did not converge: Ready = %v, %d reads pending", r.feed.Ready(), len(r.tasks))
+	r.sim.violation("the feed did not converge: CheckVerified = %v, %d reads pending", r.feed.CheckVerified(""), len(r.tasks))
 }
 
 func (r *replica) close() { r.views.Close() }

@@ -122,10 +122,14 @@ func (f *Feed) setState(src *source, to streamState) bool {
 	if !f.started && !slices.ContainsFunc(f.sources, f.blocksStartup) {
 		f.started = true
 		for namespace, stored := range f.inventories {
+			f.initialReads[namespace] = sets.Set[task]{}
 			stored.MarkAll()
 			f.flush(namespace)
 		}
-		f.checkReady()
+		// No client has seen the changes made so far.
+		f.config.Views.Checkpoints.DropHistory()
+		f.config.Views.Intents.DropHistory()
+		f.updateInitialVerification()
 	}
 	return before != to
 }
@@ -182,7 +186,7 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 		f.enqueue(task{namespace, file})
 	}
 	if result.PendingChecksum != nil {
-		f.enqueue(task{namespace, inventory.File{Kind: v1alpha1.KindCfg, Name: result.Name}})
+		f.enqueueChecksum(namespace, result.Name)
 	}
 	served.Set(result.View)
 	// Return the cached view, so that the inventory does not keep a second copy.
@@ -201,9 +205,8 @@ func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) 
 	f.config.Views.Intents.Set(v)
 }
 
+// enqueue schedules a live read. The caller must hold f.mu.
 func (f *Feed) enqueue(t task) {
-	if !f.ready {
-		f.initialReads.Insert(t)
-	}
+	f.addInitialRead(t)
 	f.tasks.Add(t)
 }

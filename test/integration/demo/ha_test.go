@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -82,6 +83,9 @@ func restoreSingleReplica(t *testing.T, demo string) {
 		if out, err := tryKube(ctx, args...); err != nil {
 			t.Errorf("restoring a single replica: %v: %s", err, out)
 		}
+	}
+	if err := owncluster.Poll(ctx, "the verdicts of the single replica", settleTimeout, verdictsKnown); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -87,10 +87,23 @@ func noServerDelta(ctx context.Context) error {
 	return err
 }
 
+// verdictsKnown returns an error while the API server is still verifying a checkpoint. After a
+// restart, it serves before it has all verdicts.
+func verdictsKnown(ctx context.Context) error {
+	items, err := checkpoints(ctx)
+	for i := range items {
+		if condition(items[i].Status.Conditions, views.ConditionVerified).Reason == "Verifying" {
+			return fmt.Errorf("checkpoint %s is still being verified", items[i].Name)
+		}
+	}
+	return err
+}
+
 // mustNewest returns the newest checkpoint, after earlier endpoint changes have been stored in it.
 func mustNewest(t *testing.T) *views.RetainedCheckpoint {
 	t.Helper()
 	eventually(t, "the intent has no server delta", noServerDelta)
+	eventually(t, "all verdicts are known", verdictsKnown)
 	found, err := newest(t.Context())
 	if err != nil {
 		t.Fatal(err)
