@@ -22,6 +22,7 @@ const (
 	idleNamespace   = "bench-idle"
 	largeNamespace  = "bench-large"
 	smallNamespace  = "bench-small"
+	fleetNamespace  = "bench-fleet"
 	termNamespace   = "bench-term"
 )
 
@@ -65,14 +66,21 @@ func connect(ctx context.Context, s settings, demo bool) (*cluster, error) {
 	return c, c.installServingCert(ctx)
 }
 
-// verifyTimeout limits the initial verification of all checkpoints. The API server reads every
-// file of every checkpoint once, with rate limiting.
+// verifyTimeout limits the initial verification of all checkpoints.
 const verifyTimeout = 10 * time.Minute
+
+// checkpointsIn returns the number of checkpoints that fill stores in a namespace.
+func (c *cluster) checkpointsIn(namespace string) int {
+	if namespace == fleetNamespace {
+		return 1
+	}
+	return c.checkpoints
+}
 
 // waitVerified waits until every checkpoint in the namespace is verified. Measuring earlier would
 // be misleading, because incomplete responses can be faster.
 func (c *cluster) waitVerified(ctx context.Context, namespace string) error {
-	p := progress{what: "verified checkpoints", total: c.checkpoints}
+	p := progress{what: "verified checkpoints", total: c.checkpointsIn(namespace)}
 	return owncluster.Poll(ctx, "verification in "+namespace, verifyTimeout, func(ctx context.Context) error {
 		opts := metav1.ListOptions{FieldSelector: "status.verified=True"}
 		list, err := c.stored.RetainedV1alpha1().RetainedCheckpoints(namespace).List(ctx, opts)
@@ -80,8 +88,8 @@ func (c *cluster) waitVerified(ctx context.Context, namespace string) error {
 			return fmt.Errorf("listing verified checkpoints: %w", err)
 		}
 		p.update(len(list.Items))
-		if found := len(list.Items); found != c.checkpoints {
-			return fmt.Errorf("%d of %d checkpoints are verified", found, c.checkpoints)
+		if found := len(list.Items); found != p.total {
+			return fmt.Errorf("%d of %d checkpoints are verified", found, p.total)
 		}
 		return nil
 	})

@@ -34,12 +34,13 @@ func (c *cluster) fill(ctx context.Context, namespace string, s shape) error {
 	if err != nil {
 		return err
 	}
-	logf("  storing %d checkpoints in %s: %d bytes of configuration, %d files", c.checkpoints, namespace, len(sample.Configuration), len(sample.Artifacts))
+	count := c.checkpointsIn(namespace)
+	logf("  storing %d checkpoints in %s: %d bytes of configuration, %d files", count, namespace, len(sample.Configuration), len(sample.Artifacts))
 	writers, ctx := errgroup.WithContext(ctx)
 	writers.SetLimit(fillWorkers)
 	var done atomic.Int64
-	p := progress{what: "checkpoints stored", total: c.checkpoints}
-	for generation := range c.checkpoints {
+	p := progress{what: "checkpoints stored", total: count}
+	for generation := range count {
 		// Report progress from this loop only, because progress is not safe for concurrent use.
 		p.update(int(done.Load()))
 		writers.Go(func() error {

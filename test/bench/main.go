@@ -15,17 +15,19 @@ import (
 
 // settings holds the command-line flags. The targets assume the default values.
 type settings struct {
-	only        string
-	checkpoints int
-	rounds      int
-	profiles    string
-	soak        time.Duration
+	only         string
+	checkpoints  int
+	certificates int
+	rounds       int
+	profiles     string
+	soak         time.Duration
 }
 
 func main() {
 	var s settings
 	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes and apps)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
+	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
@@ -60,6 +62,7 @@ func benchmarks() []benchmark {
 		{name: "deploy", measure: measureDeploy, local: true},
 		{name: "memory", measure: measureMemory},
 		{name: "lists", measure: measureLists},
+		{name: "restart", measure: measureRestart},
 		{name: "tamper", measure: measureTamper},
 		{name: "watchers", measure: measureWatchers},
 		{name: "soak", measure: measureSoak},

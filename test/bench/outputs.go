@@ -24,6 +24,8 @@ type shape struct {
 	// blocklistLines is the number of lines, about 64 bytes each, in the blocklist file.
 	// extraFiles is the number of additional copies of that file.
 	blocklistLines, extraFiles int
+	// extraCertificates is the number of additional copies of the certificate.
+	extraCertificates int
 }
 
 // Shapes of the stored checkpoints. The backend counts give a plan size that is typical for the
@@ -71,6 +73,9 @@ func (o *outputs) render(ctx context.Context, generation int) (*checkpoint.Outpu
 	template := o.template.DeepCopy()
 	for i := range o.extraFiles {
 		template.Spec.Files[fmt.Sprintf("blocklist-%03d.acl", i)] = template.Spec.Files["blocklist.acl"]
+	}
+	for i := range o.extraCertificates {
+		template.Spec.SSLCertificates[fmt.Sprintf("site-%04d.pem", i)] = template.Spec.SSLCertificates["site.pem"]
 	}
 	template.Spec.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: values}
 	renderer, err := render.Compile(template)

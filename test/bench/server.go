@@ -27,9 +27,8 @@ const (
 	deployment     = "holdfast-apiserver"
 	podSelector    = "app.kubernetes.io/name=holdfast-apiserver"
 	namespacesFlag = "--namespaces="
-	serverPort     = 6443
-	// startTimeout limits the startup of the API server, which becomes Ready only after it has
-	// verified all checkpoints.
+	serverPort     = 10250
+	// startTimeout limits the startup of the API server.
 	startTimeout = verifyTimeout
 )
 
@@ -159,29 +158,35 @@ type usage struct {
 }
 
 func (s *server) usage(ctx context.Context) (usage, error) {
-	body, err := s.get(ctx, "/metrics")
+	values, err := s.metrics(ctx, "process_resident_memory_bytes", "go_gc_heap_live_bytes")
 	if err != nil {
 		return usage{}, err
 	}
+	return usage{resident: values[0], heap: values[1]}, nil
+}
+
+// metrics returns the values of metrics that have no labels. It returns an error if one of them is
+// absent or zero.
+func (s *server) metrics(ctx context.Context, names ...string) ([]float64, error) {
+	body, err := s.get(ctx, "/metrics")
+	if err != nil {
+		return nil, err
+	}
 	defer body.Close()
-	var u usage
+	values := make([]float64, len(names))
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
-		switch name {
-		case "process_resident_memory_bytes":
-			u.resident, err = strconv.ParseFloat(value, 64)
-		case "go_gc_heap_live_bytes":
-			u.heap, err = strconv.ParseFloat(value, 64)
-		}
-		if err != nil {
-			return usage{}, fmt.Errorf("reading metric %s: %w", name, err)
+		if i := slices.Index(names, name); i >= 0 {
+			if values[i], err = strconv.ParseFloat(value, 64); err != nil {
+				return nil, fmt.Errorf("reading metric %s: %w", name, err)
+			}
 		}
 	}
-	if u.resident == 0 || u.heap == 0 {
-		return usage{}, errors.New("the API server's metrics do not include memory usage")
+	if i := slices.Index(values, 0); i >= 0 {
+		return nil, errors.Join(fmt.Errorf("the API server's metric %s has no value", names[i]), lines.Err())
 	}
-	return u, lines.Err()
+	return values, lines.Err()
 }
 
 // profile fetches a pprof profile, and saves it if -profiles is set. Fetching the heap profile

@@ -14,17 +14,20 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
-	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const (
 	watcherCount     = 200
 	changesPerSecond = 50
 	// changesFloor is the fraction of changesPerSecond that must be achieved.
-	changesFloor    = 0.95
-	watchersChanges = 20 * changesPerSecond
+	changesFloor = 0.95
+	// changesPerVictim is even, so that all files are intact in the end.
+	changesPerVictim = 4
+	// watchersBound is the maximum p99 delay of the views' events, as a multiple of the stored kind's.
+	watchersBound = 1
 	// watchersVictims is the number of checkpoints that are changed round-robin. It is large
 	// enough for every watcher to see a change before the same object changes again.
 	watchersVictims = 250
@@ -38,56 +41,95 @@ const (
 type victim struct {
 	checkpoint, object, entries string
 	tampered                    bool
+	// writing keeps two changes of the file from overlapping.
+	writing sync.Mutex
 }
 
-// measureWatchers opens many watches on the views while files are continuously corrupted and
-// repaired. Each file change updates one view, so every watcher must receive exactly one event for
-// it.
+// measureWatchers opens many watches while files are continuously corrupted and repaired: first on
+// the stored files, and then on the views. Each file change updates one view, so every watcher
+// must receive exactly one event for it.
 func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) error {
 	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	setup, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t, err := c.newTampering(ctx)
+	t, err := c.newTampering(setup)
 	if err != nil {
 		return err
 	}
-	victims, err := t.victims(ctx, min(watchersVictims, len(t.checkpoints)))
+	victims, err := t.victims(setup, min(watchersVictims, len(t.checkpoints)))
 	if err != nil {
 		return err
 	}
-	times := &eventTimes{want: watchersChanges * watcherCount, allReceived: make(chan struct{})}
+	cancel() // its watches are not needed
+	files, err := c.watchChanges(ctx, c.stored.HapticV1alpha1().RESTClient(), "haproxymapfiles", victims, func(v *victim) string { return v.object })
+	if err != nil {
+		return err
+	}
+	if err := c.waitVerified(ctx, largeNamespace); err != nil {
+		return err
+	}
+	views, err := c.watchChanges(ctx, c.stored.RetainedV1alpha1().RESTClient(), "retainedcheckpoints", victims, func(v *victim) string { return v.checkpoint })
+	if err != nil {
+		return err
+	}
+	r.add(target{name: "watchers-200-changes", value: views.perSecond, bound: changesFloor * changesPerSecond, unit: "/s", relation: floor})
+	r.add(target{name: "watchers-200-events-lost", value: float64(views.faults), bound: 0, unit: "", relation: equal})
+	r.add(target{name: "watchers-200-p99", value: views.p99.Seconds() / files.p99.Seconds(), bound: watchersBound, unit: "x", relation: ceiling})
+	return nil
+}
+
+// delivery is the result of watching one resource.
+type delivery struct {
+	// perSecond is the achieved rate of changes.
+	perSecond float64
+	// p99 is measured from the start of a write to the arrival of its event.
+	p99 time.Duration
+	// faults counts lost and duplicated events, and errors.
+	faults int
+}
+
+// watchChanges changes the victims while watcherCount clients watch a resource. nameOf returns the
+// name of a victim's object in that resource.
+func (c *cluster) watchChanges(ctx context.Context, client rest.Interface, resource string, victims []*victim, nameOf func(*victim) string) (delivery, error) {
+	request := func(options *metav1.ListOptions) *rest.Request {
+		return client.Get().Namespace(largeNamespace).Resource(resource).VersionedParams(options, scheme.ParameterCodec).SetHeader("Accept", runtime.ContentTypeJSON)
+	}
+	var list metav1.List
+	raw, err := request(&metav1.ListOptions{Limit: 1}).DoRaw(ctx)
+	if err == nil {
+		err = json.Unmarshal(raw, &list)
+	}
+	if err != nil {
+		return delivery{}, fmt.Errorf("listing %s: %w", resource, err)
+	}
+	times := &eventTimes{want: changesPerVictim * len(victims) * watcherCount, allReceived: make(chan struct{})}
 	var listeners sync.WaitGroup
 	defer listeners.Wait()
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for i := range watcherCount {
-		events, err := c.stored.RetainedV1alpha1().RESTClient().Get().Namespace(largeNamespace).Resource("retainedcheckpoints").
-			VersionedParams(&metav1.ListOptions{Watch: true, ResourceVersion: t.version}, scheme.ParameterCodec).
-			SetHeader("Accept", runtime.ContentTypeJSON).Stream(ctx)
+		events, err := request(&metav1.ListOptions{Watch: true, ResourceVersion: list.ResourceVersion}).Stream(ctx)
 		if err != nil {
-			return fmt.Errorf("opening watch %d: %w", i, err)
+			return delivery{}, fmt.Errorf("opening watch %d: %w", i, err)
 		}
 		listeners.Go(func() { times.listen(ctx, i, events) })
 	}
-	listeners.Go(func() { times.listenRaw(t.maps) })
-	listeners.Go(func() {
-		for range t.views { // drain the unused watch
-		}
-	})
-	logf("  %d watchers, %d changes a second", watcherCount, changesPerSecond)
-	rate, err := c.changeAll(ctx, victims, watchersChanges)
+	written, perSecond, err := c.changeAll(ctx, victims, nameOf)
 	if err != nil {
-		return err
+		return delivery{}, err
 	}
-	r.add(target{name: "watchers-200-changes", value: rate, bound: changesFloor * changesPerSecond, unit: "/s", relation: floor})
+	logf("  %d watchers of %s, %.1f changes a second", watcherCount, resource, perSecond)
 	select {
 	case <-times.allReceived:
 	case <-time.After(deliveryTimeout):
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return delivery{}, context.Cause(ctx)
 	}
-	return times.report(victims, r)
+	result, err := times.summarize(written)
+	result.perSecond = perSecond
+	return result, err
 }
 
 // victims returns the first count checkpoints, each with its first map.
@@ -121,33 +163,41 @@ func (c *cluster) flip(ctx context.Context, v *victim) error {
 	return nil
 }
 
-// changeAll flips the victims round-robin at changesPerSecond, and returns the achieved rate.
-func (c *cluster) changeAll(ctx context.Context, victims []*victim, changes int) (perSecond float64, err error) {
+// changeAll flips the victims round-robin at changesPerSecond. It returns when each write started,
+// keyed by nameOf, and the achieved rate.
+func (c *cluster) changeAll(ctx context.Context, victims []*victim, nameOf func(*victim) string) (written map[string][]time.Time, perSecond float64, err error) {
 	ticker := time.NewTicker(time.Second / changesPerSecond)
 	defer ticker.Stop()
-	started := time.Now()
+	started, changes := time.Now(), changesPerVictim*len(victims)
+	written = map[string][]time.Time{}
+	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(writers)
 	for i := range changes {
 		select {
 		case <-ctx.Done():
-			return 0, errors.Join(context.Cause(ctx), group.Wait())
+			return nil, 0, errors.Join(context.Cause(ctx), group.Wait())
 		case <-ticker.C:
 		}
 		v := victims[i%len(victims)]
-		group.Go(func() error { return c.flip(ctx, v) })
+		group.Go(func() error {
+			v.writing.Lock()
+			defer v.writing.Unlock()
+			mu.Lock()
+			written[nameOf(v)] = append(written[nameOf(v)], time.Now())
+			mu.Unlock()
+			return c.flip(ctx, v)
+		})
 	}
 	if err := group.Wait(); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
-	return float64(changes) / time.Since(started).Seconds(), nil
+	return written, float64(changes) / time.Since(started).Seconds(), nil
 }
 
-// eventTimes records when the events for each object arrived, both for the map files and for the
-// views at every watcher.
+// eventTimes records when the events for each object arrived at every watcher.
 type eventTimes struct {
 	mu          sync.Mutex
-	raw         map[string][]time.Time
 	seen        [watcherCount]map[string][]time.Time
 	versions    [watcherCount]map[string]bool
 	duplicates  int
@@ -155,19 +205,6 @@ type eventTimes struct {
 	count       int
 	want        int
 	allReceived chan struct{}
-}
-
-func (w *eventTimes) listenRaw(events <-chan arrival) {
-	for e := range events {
-		if o, ok := e.Object.(*stored.HAProxyMapFile); ok && e.Type == watch.Modified {
-			w.mu.Lock()
-			if w.raw == nil {
-				w.raw = map[string][]time.Time{}
-			}
-			w.raw[o.Name] = append(w.raw[o.Name], e.at)
-			w.mu.Unlock()
-		}
-	}
 }
 
 // partialEvent decodes only the event fields that are counted. Decoding whole views in 200 clients
@@ -217,28 +254,26 @@ func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 	}
 }
 
-func (w *eventTimes) report(victims []*victim, r *report) error {
+// summarize compares the arrival of the events with the start of the writes.
+func (w *eventTimes) summarize(written map[string][]time.Time) (delivery, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var delays []time.Duration
-	lost, changes := 0, 0
-	for _, v := range victims {
-		raw := w.raw[v.object]
-		changes += len(raw)
+	lost := 0
+	for name, writes := range written {
 		for i := range w.seen {
-			seen := w.seen[i][v.checkpoint]
-			lost += max(0, len(raw)-len(seen))
-			for n := range min(len(raw), len(seen)) {
-				delays = append(delays, seen[n].Sub(raw[n]))
+			seen := w.seen[i][name]
+			lost += max(0, len(writes)-len(seen))
+			for n := range min(len(writes), len(seen)) {
+				delays = append(delays, seen[n].Sub(writes[n]))
 			}
 		}
 	}
 	if len(delays) == 0 {
-		return errors.New("no event reached any watcher")
+		return delivery{}, errors.New("no event reached any watcher")
 	}
-	logf("  %d changes at %d watchers: %d events, %d lost, %d duplicated, %d errors; delay after the map event: median %s, p99 %s, maximum %s",
-		changes, watcherCount, w.count, lost, w.duplicates, w.failures,
-		percentile(delays, 0.5).Round(time.Microsecond), percentile(delays, 0.99).Round(time.Microsecond), percentile(delays, 1).Round(time.Microsecond))
-	r.add(target{name: "watchers-200-events-lost", value: float64(lost + w.duplicates + w.failures), bound: 0, unit: "", relation: equal})
-	return nil
+	p99 := percentile(delays, 0.99)
+	logf("  %d events, %d lost, %d duplicated, %d errors; delay after the start of the write: median %s, p99 %s, maximum %s",
+		w.count, lost, w.duplicates, w.failures, median(delays).Round(time.Microsecond), p99.Round(time.Microsecond), percentile(delays, 1).Round(time.Microsecond))
+	return delivery{p99: p99, faults: lost + w.duplicates + w.failures}, nil
 }

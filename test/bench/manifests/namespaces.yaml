@@ -21,3 +21,9 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: bench-term
+---
+# Holds one checkpoint with many certificates.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: bench-fleet
