@@ -294,6 +294,13 @@ bench: build ## Run the benchmarks and print one line per performance target.
 	@hack/bench.sh
 	@hack/bench.sh demo
 
+APPLICATIONS ?= 300,3000
+WINDOW ?= 1m
+
+.PHONY: bench-peers
+bench-peers: build ## Compare Holdfast with a minimal HAProxy and the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.4].
+	@HAPROXY=$(HAPROXY) hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
+
 .PHONY: conformance
 conformance: build helm definitions ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v ./test/integration/conformance ./test/integration/aggregation

@@ -3,6 +3,7 @@
 #
 #	hack/bench.sh -only lists,memory   # arguments go to test/bench
 #	hack/bench.sh demo                 # measures how quickly the demo serves new routes
+#	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik and a minimal HAProxy
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,6 +18,11 @@ for b in devcluster holdfast-apiserver; do
 		exit 1
 	}
 done
+
+if [[ ${1:-} == peers ]] && ! command -v traefik >/dev/null; then
+	say "traefik is not on PATH; install it, for example from conda-forge" >&2
+	exit 1
+fi
 
 # Keep the path short: the cluster creates Unix sockets below it.
 work=$(mktemp -d /tmp/hfbench.XXXXXX)
@@ -34,6 +40,22 @@ trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
+# quietly runs a command and prints its output only if it fails.
+quietly() {
+	"$@" >"$work/up.log" || {
+		cat "$work/up.log" >&2
+		exit 1
+	}
+}
+
+# start BIN-DIRECTORY MANIFESTS starts a cluster, and applies the CRDs and the manifests.
+start() {
+	quietly "$cluster" up --bin "$1"
+	quietly "$cluster" kubectl apply --server-side -k manifests/base/crd
+	quietly "$cluster" kubectl wait --for=condition=Established --timeout=60s crd --all
+	quietly "$cluster" kubectl apply --server-side -k "$2"
+}
+
 say "building the benchmarks"
 go build -o "$work/bench" ./test/bench
 say "starting a cluster"
@@ -42,18 +64,18 @@ if [[ ${1:-} == demo ]]; then
 	# Only HAProxy 3.4 adds backends at run time. Install it with: hack/haproxy.sh experimental
 	# bin/haproxy
 	[[ ! -x $bin/haproxy || $("$bin/haproxy" -v) != *" 3.4"* ]] || set -- -only routes,apps
-	hack/demo.sh up >"$work/up.log" || {
-		cat "$work/up.log" >&2
-		exit 1
-	}
+	quietly hack/demo.sh up
+elif [[ ${1:-} == peers ]]; then
+	set -- -only peers "${@:2}"
+	# The pods and the minimal HAProxy use the version that the images contain. Pods cannot see /tmp.
+	programs=$PWD/_output/bench-peers/${HAPROXY:-3.2}
+	hack/haproxy.sh "${HAPROXY:-3.2}" "$programs/haproxy"
+	cp "$bin"/holdfast-* "$programs"
+	PATH=$programs:$PATH
+	say "$(haproxy -v | sed -n '1s/ - .*//p'), Traefik $(traefik version | sed -n 's/^Version: *//p'), $(nproc) cores"
+	start "$programs" test/bench/peers-manifests
 else
-	"$cluster" up --bin "$bin" >"$work/up.log" || {
-		cat "$work/up.log" >&2
-		exit 1
-	}
-	"$cluster" kubectl apply --server-side -k manifests/base/crd >/dev/null
-	"$cluster" kubectl wait --for=condition=Established --timeout=60s crd --all >/dev/null
-	"$cluster" kubectl apply --server-side -k test/bench/manifests >/dev/null
+	start "$bin" test/bench/manifests
 	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null
 fi
 # Run inside the cluster's network namespace, so that no port forwarding distorts the results. Run

@@ -30,7 +30,7 @@ const (
 // installServingCert creates a self-signed serving certificate and sets it as the APIService's
 // caBundle. The benchmarks need no separate CA.
 func (c *cluster) installServingCert(ctx context.Context) error {
-	certificate, key, err := selfSigned()
+	certificate, key, err := selfSigned(serverName)
 	if err != nil {
 		return fmt.Errorf("issuing the serving certificate: %w", err)
 	}
@@ -54,15 +54,16 @@ func (c *cluster) installServingCert(ctx context.Context) error {
 	return nil
 }
 
-func selfSigned() (certificate, key []byte, err error) {
+// selfSigned returns a PEM certificate for the DNS name, and its key.
+func selfSigned(name string) (certificate, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, fmt.Errorf("generating a private key: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber:          big.NewInt(1),
-		Subject:               pkix.Name{CommonName: serverName},
-		DNSNames:              []string{serverName},
+		Subject:               pkix.Name{CommonName: name},
+		DNSNames:              []string{name},
 		NotBefore:             time.Now().Add(-time.Minute),
 		NotAfter:              time.Now().Add(certificateLifetime),
 		KeyUsage:              x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,

@@ -9,6 +9,9 @@
 // renderer and checkpoint code, and write them as the publisher would, for a template that has no
 // controller.
 //
+// The peers benchmark is different. It compares a full installation with Traefik and with a minimal
+// HAProxy, and prints tables.
+//
 // All results come from one run on one machine, and compared operations run alternately under the
 // same conditions. Measurement starts only after all checkpoints are verified. A missed target
 // does not affect the exit code, which is non-zero only if a benchmark could not run.

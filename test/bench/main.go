@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -20,15 +21,32 @@ type settings struct {
 	rounds      int
 	profiles    string
 	soak        time.Duration
+	// applications has the sizes of the peers benchmark, in ascending order.
+	applications []int
+	window       time.Duration
 }
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes and apps)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps and peers)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
+	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes in the peers benchmark")
+	s.applications = []int{300, 3000}
+	flag.Func("applications", "comma-separated numbers of applications in the peers benchmark (default 300,3000)", func(list string) error {
+		s.applications = nil
+		for item := range strings.SplitSeq(list, ",") {
+			size, err := strconv.Atoi(item)
+			if err != nil || size < minApplications {
+				return fmt.Errorf("%q is not a number of at least %d", item, minApplications)
+			}
+			s.applications = append(s.applications, size)
+		}
+		slices.Sort(s.applications)
+		return nil
+	})
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -48,7 +66,8 @@ type benchmark struct {
 	// measure runs the benchmark. If local is true, it needs no cluster and c can be nil.
 	measure func(ctx context.Context, c *cluster, s settings, r *report) error
 	local   bool
-	// demo is true if the benchmark runs against the demo installation.
+	// demo is true if the benchmark needs a full installation, such as the demo. It then runs only
+	// if it is selected by name.
 	demo bool
 }
 
@@ -67,6 +86,7 @@ func benchmarks() []benchmark {
 		{name: "publication", measure: measurePublication},
 		{name: "routes", measure: measureRoutes, demo: true},
 		{name: "apps", measure: measureApps, demo: true},
+		{name: "peers", measure: measurePeers, demo: true},
 	}
 }
 
@@ -80,7 +100,7 @@ func names() []string {
 
 // run executes the selected benchmarks. It continues after a failure and returns all errors.
 func run(ctx context.Context, s settings, r *report) error {
-	wanted := slices.DeleteFunc(names(), func(name string) bool { return name == "routes" || name == "apps" })
+	var wanted []string
 	if s.only != "" {
 		wanted = strings.Split(s.only, ",")
 	}
@@ -92,7 +112,7 @@ func run(ctx context.Context, s settings, r *report) error {
 	var c *cluster
 	var errs []error
 	for _, b := range benchmarks() {
-		if !slices.Contains(wanted, b.name) {
+		if byDefault := wanted == nil && !b.demo; !byDefault && !slices.Contains(wanted, b.name) {
 			continue
 		}
 		if !b.local && c == nil {

@@ -12,7 +12,8 @@ import (
 
 // report collects the results so that they can be printed together at the end.
 type report struct {
-	targets []target
+	targets     []target
+	comparisons []*comparison
 }
 
 // target is a measured value and the bound that it must meet.
@@ -34,6 +35,8 @@ const (
 )
 
 func (r *report) add(t target) { r.targets = append(r.targets, t) }
+
+func (r *report) addComparison(c *comparison) { r.comparisons = append(r.comparisons, c) }
 
 // met reports whether the value satisfies the bound. It is false for NaN.
 func (t target) met() bool {
@@ -63,6 +66,9 @@ func formatValue(v float64) string {
 func (r *report) print(w io.Writer) {
 	for _, t := range r.targets {
 		fmt.Fprintln(w, t)
+	}
+	for _, c := range r.comparisons {
+		c.print(w)
 	}
 }
 

@@ -1,0 +1,224 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/ptr"
+)
+
+const (
+	applicationNamespace = "bench-apps"
+	// backendPort is the port of every endpoint. One server answers on all addresses.
+	backendPort = 9000
+)
+
+// applications creates and changes the objects of numbered applications. Each has an Ingress, a
+// Service, an EndpointSlice with two endpoints and, if it uses TLS, its own certificate.
+type applications struct {
+	core kubernetes.Interface
+	// next is the number of the next new application or host.
+	next int
+	// moves counts the endpoint changes, so that each one uses a new address.
+	moves int
+}
+
+func applicationName(n int) string { return "app-" + strconv.Itoa(n) }
+func applicationHost(n int) string { return applicationName(n) + ".example" }
+
+// podAddress returns the nth address of the upper half of the pod network, which no pod uses.
+func podAddress(n int) string { return fmt.Sprintf("10.244.%d.%d", 128+n/250%120, 1+n%250) }
+
+// serveBackend responds to every request with the address at which it arrived.
+func serveBackend() (io.Closer, error) {
+	listener, err := net.Listen("tcp4", ":"+strconv.Itoa(backendPort))
+	if err != nil {
+		return nil, fmt.Errorf("starting the backend: %w", err)
+	}
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr).IP.String())
+	})}
+	go func() { _ = server.Serve(listener) }() // returns when the server is closed
+	return server, nil
+}
+
+// reserve returns the number for a new application or host.
+func (a *applications) reserve() int {
+	a.next++
+	return a.next - 1
+}
+
+// grow creates count applications.
+func (a *applications) grow(ctx context.Context, count int, withTLS bool) error {
+	writers, ctx := errgroup.WithContext(ctx)
+	writers.SetLimit(fillWorkers)
+	p := progress{what: "applications created", total: count}
+	for i := range count {
+		n := a.reserve()
+		writers.Go(func() error {
+			if err := a.createBackend(ctx, n); err != nil {
+				return err
+			}
+			return a.createHost(ctx, n, n, withTLS)
+		})
+		if count > 1 {
+			p.update(i + 1)
+		}
+	}
+	return writers.Wait()
+}
+
+// createBackend creates the Service and the EndpointSlice of application n.
+func (a *applications) createBackend(ctx context.Context, n int) error {
+	service := &corev1.Service{
+		ObjectMeta: metav1.ObjectMeta{Name: applicationName(n)},
+		Spec:       corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone, Ports: []corev1.ServicePort{{Name: "http", Port: backendPort}}},
+	}
+	if _, err := a.core.CoreV1().Services(applicationNamespace).Create(ctx, service, metav1.CreateOptions{}); err != nil {
+		return fmt.Errorf("creating a Service: %w", err)
+	}
+	if _, err := a.core.DiscoveryV1().EndpointSlices(applicationNamespace).Create(ctx, newSlice(n, podAddress(2*n+1)), metav1.CreateOptions{}); err != nil {
+		return fmt.Errorf("creating an EndpointSlice: %w", err)
+	}
+	return nil
+}
+
+// newSlice returns the EndpointSlice of application n. Its first endpoint never changes.
+func newSlice(n int, second string) *discoveryv1.EndpointSlice {
+	ready := discoveryv1.EndpointConditions{Ready: ptr.To(true), Serving: ptr.To(true)}
+	return &discoveryv1.EndpointSlice{
+		ObjectMeta:  metav1.ObjectMeta{Name: applicationName(n), Labels: map[string]string{discoveryv1.LabelServiceName: applicationName(n)}},
+		AddressType: discoveryv1.AddressTypeIPv4,
+		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{podAddress(2 * n)}, Conditions: ready}, {Addresses: []string{second}, Conditions: ready}},
+		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("http"), Port: ptr.To[int32](backendPort)}},
+	}
+}
+
+// createHost creates the Ingress of host n, which routes to the Service of another or the same
+// application.
+func (a *applications) createHost(ctx context.Context, n, backend int, withTLS bool) error {
+	ingress := newRoute(applicationHost(n), applicationName(backend))
+	// Traefik serves an IngressClass only if that names Traefik's controller, but it accepts any
+	// value of the annotation.
+	ingress.Annotations = map[string]string{"kubernetes.io/ingress.class": *ingress.Spec.IngressClassName}
+	ingress.Spec.IngressClassName = nil
+	if withTLS {
+		secret, err := newTLSSecret(n)
+		if err != nil {
+			return err
+		}
+		if _, err := a.core.CoreV1().Secrets(applicationNamespace).Create(ctx, secret, metav1.CreateOptions{}); err != nil {
+			return fmt.Errorf("creating a TLS Secret: %w", err)
+		}
+		ingress.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{applicationHost(n)}, SecretName: secret.Name}}
+	}
+	if _, err := a.core.NetworkingV1().Ingresses(applicationNamespace).Create(ctx, ingress, metav1.CreateOptions{}); err != nil {
+		return fmt.Errorf("creating an Ingress: %w", err)
+	}
+	return nil
+}
+
+func newTLSSecret(n int) (*corev1.Secret, error) {
+	certificate, key, err := selfSigned(applicationHost(n))
+	if err != nil {
+		return nil, err
+	}
+	return &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Name: applicationName(n)},
+		Type:       corev1.SecretTypeTLS,
+		Data:       map[string][]byte{corev1.TLSCertKey: certificate, corev1.TLSPrivateKeyKey: key},
+	}, nil
+}
+
+// renew replaces the certificate of application n. It returns a pool with only the new one.
+func (a *applications) renew(ctx context.Context, n int) (*x509.CertPool, error) {
+	secret, err := newTLSSecret(n)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := a.core.CoreV1().Secrets(applicationNamespace).Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
+		return nil, fmt.Errorf("renewing a certificate: %w", err)
+	}
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(secret.Data[corev1.TLSCertKey])
+	return pool, nil
+}
+
+// moveEndpoint replaces the second endpoint of application n, and returns its new address.
+func (a *applications) moveEndpoint(ctx context.Context, n int) (string, error) {
+	a.moves++
+	// Count down from the end of the range, away from the addresses of new applications.
+	address := podAddress(250*120 - a.moves)
+	if _, err := a.core.DiscoveryV1().EndpointSlices(applicationNamespace).Update(ctx, newSlice(n, address), metav1.UpdateOptions{}); err != nil {
+		return "", fmt.Errorf("changing an endpoint: %w", err)
+	}
+	return address, nil
+}
+
+// expectation describes the response that shows that a change is served.
+type expectation struct {
+	// application selects the host.
+	application int
+	// endpoint is the address that must respond. If it is empty, any endpoint may.
+	endpoint string
+	// roots must verify the certificate. If it is nil, the certificate only has to name the host.
+	roots *x509.CertPool
+}
+
+// await sends HTTPS requests to the address until one meets the expectation.
+func (e expectation) await(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	host := applicationHost(e.application)
+	transport := &http.Transport{TLSClientConfig: &tls.Config{
+		ServerName: host, RootCAs: e.roots, InsecureSkipVerify: e.roots == nil,
+		VerifyConnection: func(state tls.ConnectionState) error { return state.PeerCertificates[0].VerifyHostname(host) },
+	}}
+	defer transport.CloseIdleConnections()
+	for began := time.Now(); ; {
+		body, err := get(ctx, transport, "https://"+address, host)
+		if err == nil && e.endpoint != "" && body != e.endpoint {
+			err = fmt.Errorf("endpoint %s responded, want %s", body, e.endpoint)
+		}
+		if err == nil {
+			return nil
+		}
+		// Poll less often as time passes. This adds at most 5% to the result, and leaves the CPU to
+		// the proxy.
+		if wait(ctx, max(2*time.Millisecond, time.Since(began)/20)) != nil {
+			return fmt.Errorf("waiting for %s at %s: %w", host, address, err)
+		}
+	}
+}
+
+// get sends one request and returns the body. Any status other than 200 is an error.
+func get(ctx context.Context, transport http.RoundTripper, url, host string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return "", err
+	}
+	request.Host = host
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("the response is %s", response.Status)
+	}
+	return string(body), err
+}

@@ -1,0 +1,28 @@
+# The installation that make bench-peers measures: full mode with the Ingress library.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+- ../../../manifests/overlays/full
+- ../../../manifests/examples
+# Traefik also runs as one process.
+replicas:
+- {name: holdfast-apiserver, count: 1}
+- {name: holdfast-controller, count: 0}
+- {name: proxy, count: 0}
+patches:
+- patch: |-
+    apiVersion: haproxy-haptic.org/v1alpha1
+    kind: HAProxyTemplateConfig
+    metadata: {name: edge, namespace: edge}
+    spec:
+      templatingSettings:
+        extraContext:
+          # All pods of the development cluster share one network namespace.
+          listenAddresses: ["${POD_IP}"]
+          # Traefik has no access log by default.
+          accessLog: false
+- target: {kind: Deployment, name: proxy}
+  patch: |-
+    - op: replace
+      path: /spec/template/spec/containers/0/lifecycle/preStop/sleep/seconds
+      value: 1

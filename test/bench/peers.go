@@ -1,0 +1,332 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+const (
+	// peerTimeout limits the wait for a product to start or to serve a change.
+	peerTimeout = 5 * time.Minute
+	// peerRounds is the number of changes of each kind. The median is reported.
+	peerRounds = 3
+	// churnInterval is the time between two endpoint changes under churn.
+	churnInterval = 500 * time.Millisecond
+	// churnApplications is the number of applications whose endpoints change under churn.
+	churnApplications = 100
+	minApplications   = plainRoutes + churnApplications
+	// largeFleet is the number of proxies for the second measurement of etcd writes.
+	largeFleet = 10
+
+	// The CPU time per request is measured with plainRoutes applications that have no TLS.
+	plainRoutes        = 10
+	requestConnections = 8
+	requestsPerClient  = 6000
+
+	// A product has settled once it uses less than quietPercent of a core during quietPeriod. The
+	// period exceeds the two seconds for which Traefik holds back a change after the previous one.
+	quietPercent = 15
+	quietPeriod  = 2500 * time.Millisecond
+)
+
+// measurePeers runs Holdfast, Traefik and a minimal HAProxy one after the other against the same
+// objects, so that they never compete for the CPU.
+func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error {
+	if _, err := exec.LookPath("traefik"); err != nil {
+		return errors.New("traefik is not on PATH; install it, for example from conda-forge")
+	}
+	backend, err := serveBackend()
+	if err != nil {
+		return err
+	}
+	defer backend.Close()
+	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: applicationNamespace}}
+	if _, err := c.core.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil {
+		return fmt.Errorf("creating namespace %s: %w", namespace.Name, err)
+	}
+	dir, err := os.MkdirTemp("", "bench-peers")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	minimal, err := newMinimalHAProxy(dir, plainRoutes)
+	if err != nil {
+		return err
+	}
+
+	apps := &applications{core: c.core}
+	compare := func(size int, measure func(*trial, context.Context) error, products ...product) error {
+		results := newComparison(size)
+		defer r.addComparison(results)
+		for _, p := range products {
+			logf("  %s with %d applications", p.name, size)
+			t := &trial{product: p, cluster: c, apps: apps, results: results}
+			if err := t.run(ctx, measure); err != nil {
+				return fmt.Errorf("%s with %d applications: %w", p.name, size, err)
+			}
+		}
+		return nil
+	}
+	if err := apps.grow(ctx, plainRoutes, false); err != nil {
+		return err
+	}
+	if err := compare(plainRoutes, (*trial).measureRequests, c.holdfast(), newTraefik(), minimal); err != nil {
+		return err
+	}
+	for _, size := range s.applications {
+		if err := apps.grow(ctx, size-apps.next, true); err != nil {
+			return err
+		}
+		if err := compare(size, (*trial).measureChanges, c.holdfast(), newTraefik()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trial measures one product at one size.
+type trial struct {
+	product
+	cluster *cluster
+	apps    *applications
+	results *comparison
+	// ip is the address of the product's proxy.
+	ip string
+}
+
+// run starts the product, calls measure and stops the product. It also records the peak memory,
+// including that of the start.
+func (t *trial) run(ctx context.Context, measure func(*trial, context.Context) error) (err error) {
+	sampling, stopSampling := context.WithCancel(ctx)
+	peak := make(chan float64)
+	go func() { peak <- peakResidentMiB(sampling, t.controller) }()
+	defer func() {
+		stopSampling()
+		if mib := <-peak; t.results.size > plainRoutes {
+			t.record(peakMemory, mib)
+		}
+	}()
+	var stop func() error
+	if t.ip, stop, err = t.start(ctx); err != nil {
+		return err
+	}
+	return errors.Join(measure(t, ctx), stop())
+}
+
+func (t *trial) record(q quantity, value float64) {
+	logf("    %s: %s", q.title, formatValue(value))
+	t.results.set(q, t.name, value)
+}
+
+// cpuDuring returns the CPU time that the product uses while work runs, and how long that takes.
+func (t *trial) cpuDuring(work func() error) (used, elapsed time.Duration, err error) {
+	before, err := findProcesses(t.processes...)
+	if err != nil {
+		return 0, 0, err
+	}
+	began := time.Now()
+	if err := work(); err != nil {
+		return 0, 0, err
+	}
+	after, err := findProcesses(t.processes...)
+	return after.cpu() - before.cpu(), time.Since(began), err
+}
+
+// cpuPercent returns the percentage of one core that the product uses while work runs.
+func (t *trial) cpuPercent(work func() error) (float64, error) {
+	used, elapsed, err := t.cpuDuring(work)
+	return 100 * used.Seconds() / elapsed.Seconds(), err
+}
+
+// settle waits until the product has finished the work for earlier changes.
+func (t *trial) settle(ctx context.Context) error {
+	return owncluster.Poll(ctx, t.name+" to settle", peerTimeout, func(ctx context.Context) error {
+		percent, err := t.cpuPercent(func() error { return wait(ctx, quietPeriod) })
+		if err == nil && percent >= quietPercent {
+			err = fmt.Errorf("it uses %.0f%% of a core", percent)
+		}
+		return err
+	})
+}
+
+// measureRequests measures the CPU time per plain HTTP request on keep-alive connections.
+func (t *trial) measureRequests(ctx context.Context) error {
+	url := "http://" + net.JoinHostPort(t.ip, "8080")
+	transport := &http.Transport{MaxIdleConnsPerHost: requestConnections}
+	defer transport.CloseIdleConnections()
+	send := func(ctx context.Context, count int) error {
+		for n := range count {
+			if _, err := get(ctx, transport, url, applicationHost(n%plainRoutes)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := owncluster.Poll(ctx, "all routes", peerTimeout, func(ctx context.Context) error { return send(ctx, plainRoutes) }); err != nil {
+		return err
+	}
+	if err := t.settle(ctx); err != nil {
+		return err
+	}
+	used, _, err := t.cpuDuring(func() error {
+		var clients errgroup.Group
+		for range requestConnections {
+			clients.Go(func() error { return send(ctx, requestsPerClient) })
+		}
+		return clients.Wait()
+	})
+	if err == nil {
+		t.record(requestCPU, float64(used.Microseconds())/(requestConnections*requestsPerClient))
+	}
+	return err
+}
+
+// measureChanges measures the latency of each kind of change, and the cost of idling and of churn.
+func (t *trial) measureChanges(ctx context.Context) error {
+	if err := (expectation{application: t.apps.next - 1}).await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
+		return err
+	}
+	if err := t.measureLatencies(ctx); err != nil {
+		return err
+	}
+	if err := t.settle(ctx); err != nil {
+		return err
+	}
+	idle, err := t.cpuPercent(func() error { return wait(ctx, t.cluster.window) })
+	if err != nil {
+		return err
+	}
+	t.record(idleCPU, idle)
+	percent, megabytes, err := t.churn(ctx)
+	if err != nil {
+		return err
+	}
+	t.record(churnCPU, percent)
+	t.record(etcdWrites, megabytes)
+	if t.name != holdfast {
+		return nil
+	}
+	if _, err := t.cluster.scaleProxies(ctx, largeFleet); err != nil {
+		return err
+	}
+	// Settling is not awaited here, because ten proxies may never be that quiet.
+	if _, megabytes, err = t.churn(ctx); err == nil {
+		t.record(etcdWritesLargeFleet, megabytes)
+	}
+	return err
+}
+
+// measureLatencies measures the time from the last write of a change until a request shows it.
+func (t *trial) measureLatencies(ctx context.Context) error {
+	// Any two applications with TLS.
+	const changed, other = plainRoutes, plainRoutes + 1
+	moveEndpoint := func() (expectation, error) {
+		endpoint, err := t.apps.moveEndpoint(ctx, changed)
+		return expectation{application: changed, endpoint: endpoint}, err
+	}
+	for _, kind := range []struct {
+		quantity quantity
+		change   func() (expectation, error)
+	}{
+		{endpointLatency, moveEndpoint},
+		{endpointLatencyDuringRenewal, func() (expectation, error) {
+			if _, err := t.apps.renew(ctx, other); err != nil {
+				return expectation{}, err
+			}
+			// Give the product time to start on the renewal.
+			if err := wait(ctx, 50*time.Millisecond); err != nil {
+				return expectation{}, err
+			}
+			return moveEndpoint()
+		}},
+		{hostLatency, func() (expectation, error) {
+			n := t.apps.reserve()
+			return expectation{application: n}, t.apps.createHost(ctx, n, changed, true)
+		}},
+		{renewalLatency, func() (expectation, error) {
+			roots, err := t.apps.renew(ctx, changed)
+			return expectation{application: changed, roots: roots}, err
+		}},
+		{applicationLatency, func() (expectation, error) {
+			err := t.apps.grow(ctx, 1, true)
+			return expectation{application: t.apps.next - 1}, err
+		}},
+	} {
+		var took []float64
+		workers := map[int]bool{}
+		for range peerRounds {
+			if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
+				return err
+			}
+			want, err := kind.change()
+			if err != nil {
+				return err
+			}
+			began := time.Now()
+			if err := want.await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
+				return fmt.Errorf("%s: %w", kind.quantity.title, err)
+			}
+			took = append(took, float64(time.Since(began).Milliseconds()))
+		}
+		t.record(kind.quantity, median(took))
+		if kind.quantity == hostLatency && t.name == holdfast {
+			if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
+				return err
+			}
+			t.record(hostReloads, float64(len(workers)-1))
+		}
+	}
+	return nil
+}
+
+// noteWorker adds the PID of the current HAProxy worker to the set. Each reload starts a new worker.
+func (t *trial) noteWorker(workers map[int]bool) error {
+	found, err := findProcesses(t.processes...)
+	workers[found.newestWorker()] = true
+	return err
+}
+
+// churn changes an endpoint of a different application at every churnInterval. It returns the
+// product's percentage of one core, and the megabytes a minute that the whole cluster writes to etcd.
+func (t *trial) churn(ctx context.Context) (percent, megabytes float64, err error) {
+	before, err := etcdBytesWritten(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	began := time.Now()
+	var last expectation
+	percent, err = t.cpuPercent(func() (err error) {
+		for i := range int(t.cluster.window / churnInterval) {
+			last.application = plainRoutes + i%churnApplications
+			if last.endpoint, err = t.apps.moveEndpoint(ctx, last.application); err != nil {
+				return err
+			}
+			if err := wait(ctx, time.Until(began.Add(time.Duration(i+1)*churnInterval))); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	after, err := etcdBytesWritten(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	megabytes = (after - before) / 1e6 / time.Since(began).Minutes()
+	// A product that has stopped applying changes would look cheap.
+	return percent, megabytes, last.await(ctx, net.JoinHostPort(t.ip, "8443"))
+}

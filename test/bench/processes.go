@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// clockTick is the unit of the CPU times in /proc.
+const clockTick = 10 * time.Millisecond
+
+// processes is a snapshot of processes in the cluster's PID namespace.
+type processes []procfs.ProcStat
+
+// findProcesses returns the processes whose name starts with one of the prefixes, and their
+// children.
+func findProcesses(prefixes ...string) (processes, error) {
+	all, err := procfs.AllProcs()
+	if err != nil {
+		return nil, fmt.Errorf("listing processes: %w", err)
+	}
+	var stats processes
+	named := map[int]bool{}
+	for _, p := range all {
+		stat, err := p.Stat()
+		if err != nil {
+			continue // the process has exited
+		}
+		stats = append(stats, stat)
+		named[stat.PID] = slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(stat.Comm, prefix) })
+	}
+	return slices.DeleteFunc(stats, func(s procfs.ProcStat) bool { return !named[s.PID] && !named[s.PPID] }), nil
+}
+
+// cpu returns the CPU time of the processes, including that of their children that have exited.
+func (ps processes) cpu() (total time.Duration) {
+	for _, p := range ps {
+		total += time.Duration(int(p.UTime+p.STime)+p.CUTime+p.CSTime) * clockTick
+	}
+	return total
+}
+
+// residentMiB returns the sum of the processes' resident memory.
+func (ps processes) residentMiB() (total float64) {
+	for _, p := range ps {
+		total += float64(p.ResidentMemory()) / (1 << 20)
+	}
+	return total
+}
+
+// newestWorker returns the PID of the most recently started HAProxy worker, or 0 if there is none.
+// A worker is an HAProxy process whose parent is one, too.
+func (ps processes) newestWorker() (pid int) {
+	var started uint64
+	for _, p := range ps {
+		isParent := func(other procfs.ProcStat) bool { return other.PID == p.PPID && other.Comm == "haproxy" }
+		if p.Comm == "haproxy" && p.Starttime >= started && slices.ContainsFunc(ps, isParent) {
+			pid, started = p.PID, p.Starttime
+		}
+	}
+	return pid
+}
+
+// peakResidentMiB samples the memory of the named process and its children until ctx is done.
+func peakResidentMiB(ctx context.Context, name string) (peak float64) {
+	for wait(ctx, 200*time.Millisecond) == nil {
+		if found, err := findProcesses(name); err == nil {
+			peak = max(peak, found.residentMiB())
+		}
+	}
+	return peak
+}
+
+// etcdBytesWritten returns the total size of the keys and values that were put into the
+// development cluster's etcd.
+func etcdBytesWritten(ctx context.Context) (float64, error) {
+	pki := filepath.Dir(os.Getenv("KUBECONFIG"))
+	pair, err := tls.LoadX509KeyPair(filepath.Join(pki, "etcd-client.crt"), filepath.Join(pki, "etcd-client.key"))
+	if err != nil {
+		return 0, fmt.Errorf("loading the etcd client certificate: %w", err)
+	}
+	ca, err := os.ReadFile(filepath.Join(pki, "etcd-ca.crt"))
+	if err != nil {
+		return 0, fmt.Errorf("loading the etcd CA: %w", err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots}}
+	metrics, err := get(ctx, transport, "https://127.0.0.1:2379/metrics", "")
+	if err != nil {
+		return 0, fmt.Errorf("reading the metrics of etcd: %w", err)
+	}
+	for line := range strings.Lines(metrics) {
+		if value, found := strings.CutPrefix(line, "etcd_debugging_mvcc_total_put_size_in_bytes "); found {
+			return strconv.ParseFloat(strings.TrimSpace(value), 64)
+		}
+	}
+	return 0, errors.New("etcd does not report the size of its writes")
+}
