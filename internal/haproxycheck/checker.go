@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
-	"fmt"
+	"hash"
 	"os"
 	"slices"
 	"sync"
@@ -62,6 +63,9 @@ type Verdict struct {
 	// Cached is true if the verdict comes from an earlier check of the same output with the same
 	// HAProxy version.
 	Cached bool
+	// Skipped is the number of crt-list lines that HAProxy did not load, because it had accepted them
+	// with the same certificates and settings. Warnings about those lines are not repeated.
+	Skipped int
 }
 
 // Checker validates outputs with HAProxy. It is safe for concurrent use.
@@ -78,7 +82,19 @@ type Checker struct {
 
 	// cache holds recent verdicts by fingerprint.
 	cache *lru.Cache
+	// accepted holds the crt-list lines of recent valid outputs, by acceptedEntry.
+	accepted *lru.Cache
 }
+
+// acceptedEntry identifies a crt-list line that one HAProxy version has accepted.
+type acceptedEntry struct {
+	version string
+	key     entryKey
+}
+
+// maxAcceptedEntries limits Checker.accepted. It covers the largest output under a few different
+// TLS settings, which alternate during a canary. HAProxy loads an evicted line again.
+const maxAcceptedEntries = 16384
 
 // maxCachedVerdicts limits the verdict cache. The cache serves outputs that are checked
 // repeatedly: during the search for an invalid input, and in rehearsals.
@@ -88,11 +104,15 @@ const maxCachedVerdicts = 64
 // empty. The binary is looked up for each check, so a missing binary yields an Unknown verdict
 // instead of a startup failure.
 func New(binary, dir string) *Checker {
-	return &Checker{binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout, cache: lru.New(maxCachedVerdicts)}
+	return &Checker{
+		binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout,
+		cache: lru.New(maxCachedVerdicts), accepted: lru.New(maxAcceptedEntries),
+	}
 }
 
 // Check waits for its turn and validates output, using a cached verdict if possible. A check times
-// out after 30 seconds.
+// out after 30 seconds. NewOutput and Isolation checks skip the certificates that HAProxy has already
+// accepted with the same settings. Recovery and Rehearsal checks load every certificate.
 //
 // It returns an error only if ctx is canceled or if a Rehearsal check is preempted by a more
 // urgent check. Every other failure is reported as an Unknown verdict.
@@ -103,7 +123,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 	}
 	defer release()
 	started := time.Now()
-	verdict, err := c.check(ctx, output)
+	verdict, err := c.check(ctx, output, priority)
 	if err != nil {
 		verdict = Verdict{Outcome: Unknown, Message: err.Error(), Version: verdict.Version}
 	}
@@ -111,17 +131,50 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 		return Verdict{}, err
 	}
 	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.Plan.ID, "outcome", verdict.Outcome,
-		"cached", verdict.Cached, "took", time.Since(started), "haproxy", verdict.Version)
+		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "took", time.Since(started), "haproxy", verdict.Version)
 	return verdict, nil
 }
 
-func (c *Checker) check(ctx context.Context, output *checkpoint.Output) (Verdict, error) {
+func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority Priority) (Verdict, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, errTimeout)
 	defer cancel()
 	version, err := c.version(ctx)
 	if err != nil {
 		return Verdict{}, err
 	}
+	// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
+	if (priority == NewOutput || priority == Isolation) && !c.AllowUnsafe {
+		if lists, ok := parseCRTLists(output); ok {
+			return c.checkChangedCertificates(ctx, version, lists)
+		}
+	}
+	return c.runCached(ctx, version, output)
+}
+
+// checkChangedCertificates validates an output without the crt-list lines that HAProxy has accepted
+// before. Only the whole output can be refused, so that leaving out a file never rejects an input.
+func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
+	reduced, skipped := lists.without(func(key entryKey) bool {
+		_, found := c.accepted.Get(acceptedEntry{version, key})
+		return found
+	})
+	verdict, err := c.runCached(ctx, version, reduced)
+	verdict.Skipped = skipped
+	if err == nil && verdict.Outcome != Valid && skipped > 0 {
+		verdict, err = c.runCached(ctx, version, lists.output)
+	}
+	if err == nil && verdict.Outcome == Valid {
+		for _, entries := range lists.entries {
+			for _, e := range entries {
+				c.accepted.Add(acceptedEntry{version, e.key}, nil)
+			}
+		}
+	}
+	return verdict, err
+}
+
+// runCached runs HAProxy on an output, unless its verdict is cached.
+func (c *Checker) runCached(ctx context.Context, version string, output *checkpoint.Output) (Verdict, error) {
 	key := fingerprint(version, output)
 	if found, ok := c.cache.Get(key); ok {
 		verdict := found.(Verdict)
@@ -143,16 +196,20 @@ var errTimeout = errors.New("HAProxy check timed out")
 // separators.
 func fingerprint(version string, output *checkpoint.Output) [sha256.Size]byte {
 	h := sha256.New()
-	add := func(b []byte) {
-		_, _ = fmt.Fprintf(h, "%d:%s", len(b), b) // writing to a hash never fails
-	}
-	add([]byte(version))
-	add(output.Configuration)
+	hashFields(h, []byte(version), output.Configuration)
 	for _, a := range output.Artifacts {
-		add([]byte(a.RuntimePath))
-		add(a.Content)
+		hashFields(h, []byte(a.RuntimePath), a.Content)
 	}
 	return [sha256.Size]byte(h.Sum(nil))
+}
+
+// hashFields writes each field to h with a length prefix.
+func hashFields(h hash.Hash, fields ...[]byte) {
+	for _, field := range fields {
+		// Writing to a hash never fails.
+		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(field))))
+		_, _ = h.Write(field)
+	}
 }
 
 // Priority orders waiting checks. Lower values run first, and equal values run in order of

@@ -1,0 +1,185 @@
+package haproxycheck
+
+import (
+	"crypto/sha256"
+	"hash"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list by
+// itself, so a line that it has accepted stays valid while the line, its certificate and the TLS
+// settings are unchanged. This file finds those lines, so that a check can leave them out.
+
+// certificateDir is the directory of an output's certificates.
+const certificateDir = "ssl"
+
+var (
+	// plainEntry matches a crt-list line that has only a certificate and host names. Options can
+	// conflict with those of other lines, and the filter "*" selects a default certificate. The suffix
+	// rules out files that HAProxy loads along with another certificate, such as a.pem.key.
+	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
+	// couplingSetting matches the lines outside backends with which one certificate can depend on
+	// another or on a map, or with which HAProxy opens files that the configuration does not name.
+	couplingSetting = regexp.MustCompile(`ocsp|generate-certificates|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*maps/`)
+)
+
+// backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
+var backendKeywords = []string{
+	"acl", "balance", "compression", "cookie", "default-server", "description", "hash-type", "http-after-response", "http-check",
+	"http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on", "server", "stick",
+	"stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
+}
+
+// entryKey is a hash of everything that decides whether HAProxy accepts one crt-list line.
+type entryKey [sha256.Size]byte
+
+// crtListEntry is one line of a crt-list.
+type crtListEntry struct {
+	line string
+	// certificate is the path in the line. It is empty for a blank line or a comment.
+	certificate string
+	key         entryKey
+}
+
+// crtLists holds the lines of an output's crt-lists.
+type crtLists struct {
+	output *checkpoint.Output
+	// entries has the lines of each crt-list, by path.
+	entries map[string][]crtListEntry
+	// listedOnly has the paths of the certificates that only crt-lists refer to.
+	listedOnly map[string]bool
+}
+
+// parseCRTLists returns the crt-lists of an output. ok is false if it has none, or if it is not
+// certain that their lines are independent of each other.
+func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
+	// 1. Hash the part of the configuration that can affect certificates.
+	settings := sha256.New()
+	listPaths, named, ok := scanConfiguration(output.Configuration, settings)
+	if !ok || len(listPaths) == 0 {
+		return nil, false
+	}
+
+	// 2. Split the crt-lists into lines.
+	files := make(map[string][]byte, len(output.Artifacts))
+	for _, a := range output.Artifacts {
+		files[a.RuntimePath] = a.Content
+	}
+	lists = &crtLists{output: output, entries: map[string][]crtListEntry{}, listedOnly: map[string]bool{}}
+	for list := range listPaths {
+		content, exists := files[list]
+		if !exists || named[path.Base(list)] {
+			return nil, false
+		}
+		for line := range strings.Lines(string(content)) {
+			entry := crtListEntry{line: line}
+			if line != "\n" && line[0] != '#' {
+				found := plainEntry.FindStringSubmatch(line)
+				if found == nil || files[found[1]] == nil {
+					return nil, false
+				}
+				entry.certificate = found[1]
+				lists.listedOnly[entry.certificate] = !named[path.Base(entry.certificate)]
+			}
+			lists.entries[list] = append(lists.entries[list], entry)
+		}
+	}
+
+	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
+	for _, a := range output.Artifacts {
+		if a.Family != checkpoint.Map && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
+			hashFields(settings, []byte(a.RuntimePath), a.Content)
+		}
+	}
+
+	// 4. Compute the key of each line.
+	settingsDigest := settings.Sum(nil)
+	for list, entries := range lists.entries {
+		for i, e := range entries {
+			h := sha256.New()
+			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate])
+			entries[i].key = entryKey(h.Sum(nil))
+		}
+	}
+	return lists, true
+}
+
+// scanConfiguration writes all lines to settings, except for the ordinary lines of backends. It
+// returns the paths of the crt-lists of bind lines, and the base name of every other word that may
+// be a path. ok is false if the configuration does not allow leaving out any certificate.
+func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, named map[string]bool, ok bool) {
+	listPaths, named = map[string]bool{}, map[string]bool{}
+	inBackend := false
+	for line := range strings.Lines(string(configuration)) {
+		words, ok := splitWords(line)
+		if !ok {
+			return nil, nil, false
+		}
+		switch {
+		case len(words) == 0:
+		case words[0] == "backend":
+			inBackend = true
+		case inBackend && slices.Contains(backendKeywords, words[0]):
+		case couplingSetting.MatchString(strings.Join(words, " ")):
+			return nil, nil, false
+		default:
+			// The line may still belong to the backend, in which HAProxy would ignore a bind line.
+			if inBackend {
+				hashFields(settings, []byte("backend"))
+			}
+			hashFields(settings, []byte(line))
+			inBackend = false
+		}
+		for i := 1; i < len(words); i++ {
+			if words[0] == "bind" && words[i-1] == "crt-list" {
+				listPaths[words[i]] = true
+				continue
+			}
+			if path.Base(path.Clean(words[i])) == certificateDir && fileKeyword.MatchString(words[i-1]) {
+				return nil, nil, false // HAProxy loads all files in the directory
+			}
+			for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
+				named[name] = true
+			}
+		}
+	}
+	return listPaths, named, true
+}
+
+// endsFileName reports whether r can precede or follow a file name within a word, as in the
+// arguments of a converter.
+func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
+
+// without returns the output without the accepted lines and the certificates that only they use,
+// and the number of those lines. It keeps the first certificate of each crt-list, which is the
+// default certificate, and all line numbers.
+func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Output, skipped int) {
+	contents, needed := map[string][]byte{}, map[string]bool{}
+	for list, entries := range l.entries {
+		first := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
+		for i, e := range entries {
+			if i > first && l.listedOnly[e.certificate] && accepted(e.key) {
+				e.line = "\n"
+				skipped++
+			} else {
+				needed[e.certificate] = true
+			}
+			contents[list] = append(contents[list], e.line...)
+		}
+	}
+	reduced = &checkpoint.Output{Configuration: l.output.Configuration}
+	for _, a := range l.output.Artifacts {
+		if content, isList := contents[a.RuntimePath]; isList {
+			a.Content = content
+		}
+		if needed[a.RuntimePath] || !l.listedOnly[a.RuntimePath] {
+			reduced.Artifacts = append(reduced.Artifacts, a)
+		}
+	}
+	return reduced, skipped
+}
