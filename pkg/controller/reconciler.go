@@ -54,6 +54,8 @@ type reconciler struct {
 	fleet          *fleet.Fleet
 	publisher      *publish.Publisher
 	reporter       *reporter
+	// changed is raised when the next render might differ.
+	changed fleet.Signal
 
 	// machine and canary are nil until the predecessor's state has been restored.
 	machine *quarantine.Machine
@@ -93,6 +95,7 @@ func (q requeue) before(t time.Time) requeue {
 
 // run reconciles after every change until renderCtx ends. ctx is the term's context.
 func (r *reconciler) run(ctx, renderCtx context.Context, changed fleet.Signal) {
+	r.changed = changed
 	defer r.inputs.setLastGood(ctx, nil)
 	// A follower's caches can be behind the previous leader's. Rendering them would undo
 	// changes that are already being served.
@@ -161,7 +164,7 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 	// 3. Render and validate them. Nothing is recorded or applied without validation.
 	if ok {
 		rev := r.revision(attempt.Template)
-		output, result := r.renderAndValidate(renderCtx, rev, attempt)
+		output, result := r.renderAndValidate(ctx, renderCtx, rev, attempt)
 		if renderCtx.Err() != nil {
 			return requeue{}, false // the failure may be caused by the drain
 		}
@@ -182,8 +185,16 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 		}
 	}
 
-	// 5. Store the inputs, record the intent, and deploy.
-	status := r.settleCanary(&in)
+	// 5. Deploy the desired output and report the result.
+	next, ready := r.deployAndReport(ctx, renderCtx, &in)
+	return next, ok && ready && r.machine.HasWork()
+}
+
+// deployAndReport acts on the machine's last decision. ready is false if there is no usable output
+// or if it could not be recorded.
+func (r *reconciler) deployAndReport(ctx, renderCtx context.Context, in *quarantine.Inputs) (next requeue, ready bool) {
+	// 1. Store the inputs, record the intent, and deploy.
+	status := r.settleCanary(in)
 	next, err := r.deploy(ctx, renderCtx, status)
 	if err == nil {
 		err = r.releaseCanaryPod(ctx)
@@ -193,7 +204,7 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 		klog.FromContext(ctx).Error(err, "Could not record the intent, so the output is not deployed")
 	}
 
-	// 6. Report, and start pods from the checkpoint if there is no output.
+	// 2. Report, and start pods from the checkpoint if there is no output.
 	r.reporter.reportCanary(r.template, r.canary)
 	if status.Blocked != nil {
 		r.report(renderCtx, status) // a drain can cause failures, which are not reported
@@ -204,6 +215,8 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 		return r.retry(), false
 	}
 	r.failures = 0
+
+	// 3. Schedule the retries that no notification will trigger.
 	if at, scheduled := r.machine.NextRetry(); scheduled {
 		next = next.before(at)
 	}
@@ -213,7 +226,49 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 	if !isSettled(&in.Newest) || in.LastKnownGood != nil && !isSettled(in.LastKnownGood) {
 		next = next.before(time.Now().Add(retryBackoff.Initial))
 	}
-	return next, ok && status.Blocked == nil && r.machine.HasWork()
+	return next, status.Blocked == nil
+}
+
+// deployEndpointsUntil deploys endpoint changes until done is closed, so that they do not wait for
+// a running check. It paces them like run.
+func (r *reconciler) deployEndpointsUntil(ctx, renderCtx context.Context, done <-chan struct{}) {
+	var due <-chan time.Time
+	var restUntil time.Time
+	notified := false
+	for {
+		select {
+		case <-done:
+			if notified {
+				r.changed.Raise() // other inputs may have changed too
+			}
+			return
+		case <-r.changed:
+			if notified = true; due == nil {
+				due = time.After(max(minQuiet, time.Until(restUntil)))
+			}
+		case <-due:
+			started := time.Now()
+			r.deployEndpoints(ctx, renderCtx)
+			due, restUntil = nil, time.Now().Add(min(time.Since(started), maxQuiet))
+		}
+	}
+}
+
+// deployEndpoints deploys the accepted inputs with the newest endpoints, if that needs no check.
+// Otherwise a later attempt picks them up.
+func (r *reconciler) deployEndpoints(ctx, renderCtx context.Context) {
+	started, in := time.Now(), r.readInputs(renderCtx)
+	var output *validOutput
+	if !r.machine.UpdateEndpoints(in, func(attempt quarantine.Attempt) bool {
+		var failure *quarantine.Failure
+		output, failure = r.render(renderCtx, r.lastGood, attempt)
+		return failure == nil && output.inheritValidation(r.desired) && renderCtx.Err() == nil
+	}) {
+		return
+	}
+	r.desired = output
+	r.reporter.metrics.observeRender(quarantine.Deploy, time.Since(started))
+	r.deployAndReport(ctx, renderCtx, &in) // the reconcile that waits for the check schedules any retry
 }
 
 // isSettled is false for a source whose state can change without a notification.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -263,6 +266,97 @@ func TestReconciler_EndpointChangeDoesNotWaitForCheck(t *testing.T) {
 		pass(time.Minute)
 		s.expectServed("10.0.0.2")
 		s.expectTags("route")
+	})
+}
+
+// endpointHistory returns the last byte of the endpoint in each output that the pod loaded.
+func (p *proxyPod) endpointHistory() (history []int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, files := range p.outputs {
+		_, rest, _ := strings.Cut(string(files[plan.ConfigPath]), " 10.0.0.")
+		number, _, _ := strings.Cut(rest, ":")
+		n, _ := strconv.Atoi(number) // 0 if the output has no endpoint
+		history = append(history, n)
+	}
+	return history
+}
+
+func TestReconciler_DeploysEndpointsWhileCheckRuns(t *testing.T) {
+	tests := []struct {
+		name   string
+		change func(*scenario)
+		// served is text that the pod must serve after the given number of checks.
+		served string
+		checks int64
+	}{
+		{"new route", func(s *scenario) { s.setSite("new/site", "route") }, "'route'", 1},
+		{"new template", func(s *scenario) { s.setConfig(harmlessConfig) }, "maxconn 10", 1},
+		{"invalid template", func(s *scenario) { s.setConfig(configHead + typo) }, "'one'", 1},
+		{"route that changes during its check", func(s *scenario) {
+			s.setSite("new/site", "first")
+			pass(100 * time.Millisecond)
+			s.setSite("new/site", "second")
+		}, "'second'", 2},
+		{"search", func(s *scenario) {
+			s.setSite("x/site", "faulty")
+			s.setSite("y/site", "route")
+		}, "'route'", 4},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			runCanaryScenario(t, func(t *testing.T, s *scenario) {
+				s.setSite("a/site", "one")
+				s.setEndpoint("10.0.0.1")
+				s.restart()
+				const checkTime = 3100 * time.Millisecond
+				s.haproxy.setDelay(checkTime)
+				tc.change(s)
+				for i := range int(tc.checks)*4 + 1 {
+					pass(800*time.Millisecond - 2*maxQuiet)
+					address := fmt.Sprint("10.0.0.", i+2)
+					s.setEndpoint(address)
+					pass(2 * maxQuiet)
+					s.expectServed(address + ":")
+				}
+				s.expectServed(tc.served)
+				if got := s.pod.endpointHistory(); !slices.IsSorted(got) {
+					t.Errorf("endpoints were rolled back: %v", got)
+				}
+			})
+		})
+	}
+}
+
+// The new template prints the endpoint outside a backend, so each change needs another check.
+func TestReconciler_EndpointChangesDoNotStarveOutputThatNeedsChecks(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		s.haproxy.setDelay(3100 * time.Millisecond)
+		s.setConfig(configHead + "  maxconn 10\n{{ range resources \"endpoints\" }}  description at-{{ .address }}\n{{ end }}" + siteBackends)
+		for i := range 20 {
+			pass(750 * time.Millisecond)
+			s.setEndpoint(fmt.Sprint("10.0.0.", i+2))
+		}
+		s.expectServed("maxconn 10")
+		if got := s.pod.endpointHistory(); !slices.IsSorted(got) {
+			t.Errorf("endpoints were rolled back: %v", got)
+		}
+	})
+}
+
+func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		s.haproxy.setDelay(3 * time.Second)
+		s.setSite("new/site", "route")
+		pass(time.Second)
+		s.setEndpoint("faulty")
+		pass(time.Minute)
+		s.expectHistory("", "route")
+		s.expectQuarantined("endpoints app/app")
 	})
 }
 

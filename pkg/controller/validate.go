@@ -42,34 +42,24 @@ type validOutput struct {
 }
 
 // renderAndValidate makes one attempt. The output is nil if the result is a failure.
-func (r *reconciler) renderAndValidate(ctx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, quarantine.Result) {
-	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
-	if err != nil {
-		if e, ok := errors.AsType[*render.Error](err); ok {
-			logUnredacted(ctx, e.Unredacted())
-		}
-		return nil, quarantine.Result{Failure: renderFailure(err, attempt.Objects)}
-	}
-	output := &validOutput{ingresses: rendered.Report}
-	if output.Prepared, err = r.prepare(rendered, rev.renderer); err != nil {
-		return nil, quarantine.Result{Failure: &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
-	}
-
+func (r *reconciler) renderAndValidate(ctx, renderCtx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, quarantine.Result) {
+	output, failure := r.render(renderCtx, rev, attempt)
 	// Changes of servers and map rows cannot make a valid configuration invalid.
-	if base := validatedBase(output, rev.validated, r.validated); base != nil {
-		output.warnings = base.warnings
-	} else if failure := r.check(ctx, rev, attempt, output); failure != nil {
+	if failure == nil && !output.inheritValidation(rev.validated, r.validated, r.desired) {
+		failure = r.check(ctx, renderCtx, rev, attempt, output)
+	}
+	if failure != nil {
 		return nil, quarantine.Result{Failure: failure}
 	}
 	r.validated, rev.validated = output, output
 
 	if attempt.MustKeepRoutes {
-		if failure := r.checkRoutesKept(ctx, output); failure != nil {
+		if failure := r.checkRoutesKept(renderCtx, output); failure != nil {
 			return nil, quarantine.Result{Failure: failure}
 		}
 	}
 	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}}
-	for secret, message := range rendered.InvalidSecrets {
+	for secret, message := range output.ingresses.InvalidSecrets {
 		for _, key := range keysOf([]render.ObjectRef{secret}, attempt.Objects) {
 			result.Unusable[key] = &quarantine.Failure{Reason: string(ingress.ReasonCertificateInvalid), Message: message}
 		}
@@ -77,14 +67,32 @@ func (r *reconciler) renderAndValidate(ctx context.Context, rev *revision, attem
 	return output, result
 }
 
-// validatedBase returns one of the validated outputs whose result also applies to output, or nil.
-func validatedBase(output *validOutput, validated ...*validOutput) *validOutput {
+// render renders and prepares the output of an attempt. The caller must validate it.
+func (r *reconciler) render(ctx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, *quarantine.Failure) {
+	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
+	if err != nil {
+		if e, ok := errors.AsType[*render.Error](err); ok {
+			logUnredacted(ctx, e.Unredacted())
+		}
+		return nil, renderFailure(err, attempt.Objects)
+	}
+	output := &validOutput{ingresses: rendered.Report}
+	if output.Prepared, err = r.prepare(rendered, rev.renderer); err != nil {
+		return nil, &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
+	}
+	return output, nil
+}
+
+// inheritValidation reports whether the result of one of the validated outputs also applies to o.
+// If so, o takes its warnings.
+func (o *validOutput) inheritValidation(validated ...*validOutput) bool {
 	for _, base := range slices.Compact(validated) {
-		if base != nil && plan.InheritsValidation(base.Plan, base.Configuration, output.Plan, output.Configuration) {
-			return base
+		if base != nil && plan.InheritsValidation(base.Plan, base.Configuration, o.Plan, o.Configuration) {
+			o.warnings = base.warnings
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it
@@ -107,13 +115,21 @@ func (r *reconciler) prepare(rendered *render.Output, renderer *render.Renderer)
 }
 
 // check runs `haproxy -c` and sets the output's warnings. It returns nil if HAProxy accepts
-// the output.
-func (r *reconciler) check(ctx context.Context, rev *revision, attempt quarantine.Attempt, output *validOutput) *quarantine.Failure {
+// the output. Endpoint changes are deployed while it waits.
+func (r *reconciler) check(ctx, renderCtx context.Context, rev *revision, attempt quarantine.Attempt, output *validOutput) *quarantine.Failure {
 	priority := haproxycheck.NewOutput
 	if attempt.Searching {
 		priority = haproxycheck.Isolation
 	}
-	verdict, err := r.checker.Check(ctx, output.Output, priority)
+	var verdict haproxycheck.Verdict
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		verdict, err = r.checker.Check(renderCtx, output.Output, priority)
+	}()
+	r.deployEndpointsUntil(ctx, renderCtx, done)
+
 	redact := rev.renderer.Redactor(output.Output)
 	switch {
 	case err != nil:
@@ -142,7 +158,7 @@ func (r *reconciler) check(ctx context.Context, rev *revision, attempt quarantin
 	// Locating the template line needs another render, so skip it while searching for an invalid
 	// input.
 	if verdict.File == plan.ConfigPath && !attempt.Searching {
-		if location, ok := rev.renderer.Locate(ctx, attempt.Objects, output.Configuration, verdict.Line); ok {
+		if location, ok := rev.renderer.Locate(renderCtx, attempt.Objects, output.Configuration, verdict.Line); ok {
 			failure.Message += fmt.Sprintf(" (from %s)", location)
 		}
 	}

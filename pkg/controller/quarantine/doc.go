@@ -20,8 +20,8 @@
 //     A deleted object is never used again. An object is retried when it changes, when
 //     the template changes, and with backoff.
 //  6. A search works on a fixed snapshot and ends within MaxAttempts. Meanwhile a leader
-//     that has deployed keeps deploying endpoint changes. A leader that has not deployed
-//     finishes the search first.
+//     that has deployed keeps deploying endpoint changes, also while an attempt is being
+//     validated. A leader that has not deployed finishes the search first.
 //  7. Without a complete Record, a result that leaves out an object is deployed only if it
 //     keeps every route that is being served.
 //  8. Inputs.Override lets the newest template quarantine any object.

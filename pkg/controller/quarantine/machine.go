@@ -116,15 +116,15 @@ func (m *Machine) Observe(result Result) Decision {
 		if failure != nil {
 			return TryNext // the round finds the object that is at fault
 		}
-		m.accepted = update.objects
-		m.scheduleRetries(update.changes)
-		if m.round != nil {
-			maps.Copy(m.round.newerEndpoints, update.resources)
-		}
+		m.acceptEndpoints(update)
 		return Deploy
 	}
 
 	r := m.round
+	if r.repeating = failure == nil && r.deploysIfValid() && r.staleEndpoints; r.repeating {
+		r.adoptNewerEndpoints()
+		return TryNext
+	}
 	switch r.observe(failure); r.phase {
 	case succeeded:
 		m.accept(r)
@@ -147,12 +147,12 @@ func (m *Machine) Observe(result Result) Decision {
 }
 
 // WouldAccept reports whether Observe would accept the template and objects of the last attempt,
-// given this result. It is false for an attempt that only updates endpoints.
+// given this result. It is false for an attempt that only updates endpoints or must be repeated.
 func (m *Machine) WouldAccept(result Result) bool {
 	if m.endpoints != nil || result.Failure != nil || m.newlyUnusable(result.Unusable) != nil {
 		return false
 	}
-	return m.round.phase == allChanges || m.round.phase == withQuarantined || m.round.phase == confirm
+	return m.round.deploysIfValid() && !m.round.staleEndpoints
 }
 
 // ChangesObjects reports whether the last attempt also changes objects other than endpoints. Call it

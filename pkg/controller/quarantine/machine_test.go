@@ -338,6 +338,40 @@ func TestMachine_DeploysEndpointsDuringSearch(t *testing.T) {
 	h.wantServed("a/route:1", "a/ep:"+last)
 }
 
+func TestMachine_RepeatsOvertakenAttemptOnce(t *testing.T) {
+	h := newHarness(t, "a/route:1", "a/ep:1")
+	h.settle()
+	h.set("a/route:2")
+	update := func(value string) bool {
+		h.set("a/ep:" + value)
+		return h.machine.UpdateEndpoints(h.inputs(), func(attempt Attempt) bool {
+			h.served, _ = h.evaluate(attempt)
+			return true
+		})
+	}
+
+	h.machine.Next(h.inputs())
+	if !update("2") {
+		t.Fatal("no endpoint update during the first attempt")
+	}
+	h.wantServed("a/route:1", "a/ep:2")
+	if h.machine.WouldAccept(Result{}) || h.machine.Observe(Result{}) != TryNext {
+		t.Fatal("accepted an attempt with older endpoints")
+	}
+
+	h.set("a/route:3")
+	repeat, _ := h.machine.Next(h.inputs())
+	if update("3") {
+		t.Error("an endpoint update overtook the repeat")
+	}
+	if h.served, _ = h.evaluate(repeat); h.machine.Observe(Result{}) != Deploy {
+		t.Fatal("the repeat was not accepted")
+	}
+	h.wantServed("a/route:2", "a/ep:2")
+	h.settle()
+	h.wantServed("a/route:3", "a/ep:3")
+}
+
 func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
 	invalid := routes("x", 20, "bad")
 	h := newHarness(t, invalid...)

@@ -17,8 +17,9 @@ const (
 	maxPasses = 3
 )
 
-// MaxAttempts bounds the attempts of one search, excluding endpoint updates. objects is
-// the number of objects that are searched, and rejected the number that fail.
+// MaxAttempts bounds the attempts of one search, excluding endpoint updates and the up to three
+// repeats that they cause. objects is the number of objects that are searched, and rejected the
+// number that fail.
 func MaxAttempts(objects, rejected int) int {
 	// Splits at a named object alternate with bisections, and each yields up to three
 	// groups. No tree has more than twice as many nodes as leaves.
@@ -82,6 +83,10 @@ type round struct {
 	brokenNamespaces []string
 	// newerEndpoints were deployed while the round ran.
 	newerEndpoints map[string]endpointResource
+	// staleEndpoints means that source lacks some of newerEndpoints.
+	staleEndpoints bool
+	// repeating means that the attempt repeats a valid one whose endpoints were stale.
+	repeating bool
 }
 
 // conditions describe the situation in which a round started. They do not change.
@@ -136,6 +141,11 @@ func (r *round) isHeld(key Key) bool {
 }
 
 func (r *round) searching() bool { return r.phase >= baseline }
+
+// deploysIfValid reports whether a valid attempt in this phase ends the round.
+func (r *round) deploysIfValid() bool {
+	return r.phase == allChanges || r.phase == withQuarantined || r.phase == confirm
+}
 
 // unchangedSince is 0 if an object has changed since it was rejected and 1 otherwise, so
 // that an owner's fix is retried first.
