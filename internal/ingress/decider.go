@@ -116,5 +116,5 @@ func (c *ingressInfo) sameRouting(other *networkingv1.Ingress) bool {
 }
 
 func sameElements[T comparable](a, b []T) bool {
-	return len(a) == len(b) && sets.New(a...).HasAll(b...)
+	return slices.Equal(a, b) || len(a) == len(b) && sets.New(a...).HasAll(b...)
 }

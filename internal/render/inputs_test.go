@@ -3,9 +3,11 @@ package render
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -105,6 +107,28 @@ func namesOf(s Snapshot, kind string) string {
 		out = append(out, o.key.Namespace+"/"+o.key.Name)
 	}
 	return strings.Join(out, " ")
+}
+
+func TestInputs_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var objects []runtime.Object
+		for name := 'a'; name <= 'z'; name++ {
+			objects = append(objects, object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: edge, name: map-"+string(name)+"}}"))
+		}
+		f := newInputs(t, objects...)
+		if err := f.update(map[string]v1alpha1.WatchedResource{"maps": {APIVersion: "v1", Resources: "configmaps"}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		first, firstErr := f.Snapshot(t.Context(), f.resources)
+		second, secondErr := f.Snapshot(t.Context(), f.resources)
+		if err := errors.Join(firstErr, secondErr); err != nil {
+			t.Fatal(err)
+		}
+		if len(first["maps"].Objects) != len(objects) || !slices.Equal(first["maps"].Objects, second["maps"].Objects) {
+			t.Errorf("two snapshots of %q have different orders", namesOf(first, "maps"))
+		}
+	})
 }
 
 func TestInputs_WatchesDeclaredNamespaces(t *testing.T) {

@@ -75,10 +75,6 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 		Artifacts:         make([]checkpoint.Artifact, 0, len(state.addedCerts)+len(r.files)),
 	}
 	total := len(configuration)
-	for path, content := range state.addedCerts {
-		total += len(content)
-		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, content))
-	}
 	for _, path := range slices.Sorted(maps.Keys(r.files)) {
 		family := r.files[path]
 		content, err := state.renderFile(path)
@@ -94,6 +90,11 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 		}
 		total += len(content)
 		output.Artifacts = append(output.Artifacts, newArtifact(path, family, content))
+	}
+	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
+	for _, path := range slices.Sorted(maps.Keys(state.addedCerts)) {
+		total += len(state.addedCerts[path])
+		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, state.addedCerts[path]))
 	}
 	if total > api.MaxApplyBytes {
 		return nil, tooLarge("the output has %d bytes, the limit is %d", total, api.MaxApplyBytes)

@@ -91,6 +91,9 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 	for resource, kind := range s {
 		// An informer replaces an object when it changes, so equal pointers need no deep
 		// comparison.
+		if slices.Equal(older[resource].Objects, kind.Objects) {
+			continue
+		}
 		was, is := sets.New(older[resource].Objects...), sets.New(kind.Objects...)
 		before := map[ObjectKey]*unstructured.Unstructured{}
 		for o := range was.Difference(is) {

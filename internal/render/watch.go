@@ -47,6 +47,8 @@ type watch struct {
 	// creatable is true if discovery initially listed the create verb. If the verb disappears
 	// later, the CRD is being deleted along with all its objects.
 	creatable bool
+	// listed is the result of the last call of list, or nil if an object has changed since.
+	listed []*unstructured.Unstructured
 
 	// deleted is true if objects were deleted since the last discovery request.
 	deleted atomic.Bool
@@ -156,14 +158,19 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 		cache.ToListWatcherWithWatchListSemantics(source, w.config.Client), &unstructured.Unstructured{}, 0, cache.Indexers{})
 	// These calls fail only on an informer that has already been started.
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc: func(any) { w.config.Changed() },
+		AddFunc: func(any) {
+			w.forgetList()
+			w.config.Changed()
+		},
 		UpdateFunc: func(before, after any) {
+			w.forgetList()
 			if !isIngressStatusUpdate(before, after) {
 				w.config.Changed()
 			}
 		},
 		DeleteFunc: func(any) {
 			w.deleted.Store(true)
+			w.forgetList()
 			w.config.Changed()
 		},
 	})
@@ -227,15 +234,12 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 	if len(informers) == 0 {
 		return nil, notSynced
 	}
-	var out []*unstructured.Unstructured
 	for _, informer := range informers {
 		if !informer.HasSynced() {
 			return nil, notSynced
 		}
-		for _, object := range informer.GetStore().List() {
-			out = append(out, object.(*unstructured.Unstructured))
-		}
 	}
+	out := w.list()
 	if creatable && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
 			w.deleted.Store(true)
@@ -243,6 +247,27 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 		}
 	}
 	return out, nil
+}
+
+// list returns the objects of all informers. Their order stays the same until one of them changes,
+// so that comparing two snapshots can skip an unchanged resource.
+func (w *watch) list() []*unstructured.Unstructured {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.listed == nil {
+		for _, informer := range w.informers {
+			for _, object := range informer.GetStore().List() {
+				w.listed = append(w.listed, object.(*unstructured.Unstructured))
+			}
+		}
+	}
+	return slices.Clip(w.listed)
+}
+
+func (w *watch) forgetList() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.listed = nil
 }
 
 // worstError returns the ongoing failure to report, preferring permanent errors over transient

@@ -24,6 +24,8 @@ type Machine struct {
 	accepted    render.Snapshot
 	versions    map[string]uint64
 	quarantined map[Key]*entry
+	// versioned are the objects that versions was computed from, or nil if it is the predecessor's.
+	versioned render.Snapshot
 	// deployed is true once this machine has returned Deploy.
 	deployed bool
 
@@ -328,7 +330,7 @@ func (m *Machine) accept(r *round) {
 		}
 	}
 	m.template, m.accepted, m.quarantined = r.source.Template, m.attempt.Objects, quarantined
-	m.versions = highestVersions(r.source.Objects)
+	m.versions, m.versioned = highestVersions(r.source.Objects, m.versioned, m.versions), r.source.Objects
 	m.deployed, m.blocked, m.round = true, nil, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -48,10 +49,15 @@ func resourceVersion(o *Object) (version uint64, ok bool) {
 	return version, err == nil
 }
 
-// highestVersions returns the highest resourceVersion of each watched resource.
-func highestVersions(s render.Snapshot) map[string]uint64 {
+// highestVersions returns the highest resourceVersion of each watched resource. It reuses known, the
+// result for older, for the resources that have not changed.
+func highestVersions(s, older render.Snapshot, known map[string]uint64) map[string]uint64 {
 	highest := map[string]uint64{}
 	for resource, kind := range s {
+		if version, ok := known[resource]; ok && len(kind.Objects) > 0 && slices.Equal(kind.Objects, older[resource].Objects) {
+			highest[resource] = version
+			continue
+		}
 		for _, o := range kind.Objects {
 			if version, ok := resourceVersion(o); ok {
 				highest[resource] = max(highest[resource], version)
