@@ -33,6 +33,7 @@ linters:
           - "**/internal/ingress/*.go"
           - "**/pkg/controller/quarantine/*.go"
           - "**/pkg/controller/canary/*.go"
+          - "**/pkg/controller/capacity/*.go"
           - "!$test"
           allow:
           - k8s.io/client-go/util/cert

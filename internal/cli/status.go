@@ -97,6 +97,9 @@ type TemplateStatus struct {
 	// Blocked lists the template's False conditions, most severe first. It is null if the template
 	// cannot be read.
 	Blocked []metav1.Condition `json:"blocked"`
+	// Capacity is the template's CapacityAvailable condition, whose message has the usage. It is nil if
+	// no controller has reported it.
+	Capacity *metav1.Condition `json:"capacity,omitempty"`
 	// LastKnownGood names the inputs of which an earlier revision is being rendered.
 	LastKnownGood string `json:"lastKnownGood,omitempty"`
 	// RecoveryEvent describes HAPTIC's event about a recovery, which is its only sign that rendering
@@ -223,6 +226,8 @@ func (t *TemplateStatus) setServing(template *unstructured.Unstructured) {
 		t.Serving, t.ServingMessage = ServingPartly, "the newest template failed its canary"
 	case inputsBehind:
 		t.Serving, t.ServingMessage = ServingPartly, "some inputs are not current"
+	case t.Capacity != nil && t.Capacity.Reason == reasonEndpointsLimited:
+		t.Serving, t.ServingMessage = ServingPartly, "some endpoints do not fit"
 	case len(t.Proxies.Failing) > 0:
 		t.Serving, t.ServingMessage = ServingPartly, "some proxies are not updated"
 	case template == nil:
@@ -239,6 +244,9 @@ func (t *TemplateStatus) setServing(template *unstructured.Unstructured) {
 // reasonWouldRemoveRoutes is the reason of the Validated condition that the override resolves.
 const reasonWouldRemoveRoutes = "WouldRemoveRoutes"
 
+// reasonEndpointsLimited is the reason of the CapacityAvailable condition while servers are omitted.
+const reasonEndpointsLimited = "EndpointsLimited"
+
 // readHoldfast fills in what a Holdfast leader reports about rendering. template may be nil.
 func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *unstructured.Unstructured) {
 	conditions := inventory.StoredConditions(template)
@@ -249,6 +257,7 @@ func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *
 	if validated.Reason == reasonWouldRemoveRoutes {
 		t.Override = v1alpha1.ForceGenerationCommand(template)
 	}
+	t.Capacity = meta.FindStatusCondition(conditions, v1alpha1.ConditionCapacityAvailable)
 	switch {
 	case fallback.Reason == string(checkpoint.ReasonUsingLastKnownGood):
 		t.Source, t.LastKnownGood = SourceLastKnownGood, fallback.Message

@@ -47,6 +47,12 @@ func TestStatus_Print(t *testing.T) {
 				Type: v1alpha1.ConditionInputsAccepted, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "ingresses a/1",
 			}}
 		}, RecoverabilityYes, []string{"objects are held back for 10m, since", "why        ingresses a/1"}},
+		{"the fleet has room", func(e *fixture) {
+			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionTrue, "BelowHighWaterMark", "3% used; routes: 2, certificates: 1")
+		}, RecoverabilityYes, []string{"  capacity   3% used; routes: 2, certificates: 1\n"}},
+		{"the fleet is full", func(e *fixture) {
+			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionFalse, "EndpointsLimited", "98% used")
+		}, RecoverabilityYes, []string{"PARTLY, some endpoints do not fit", "capacity   FULL for 60m, since 2026-03-01 12:00Z: 98% used", "add a second fleet"}},
 		{"the newest output cannot be stored", func(e *fixture) {
 			e.template.Status.Conditions = []metav1.Condition{{
 				Type: v1alpha1.ConditionRetained, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "spec.retainedPlan is missing",

@@ -146,6 +146,7 @@ var conditionTexts = map[string]conditionText{
 
 	"InputUnavailable":      {title: renderingFailed, remedy: "Make the input available again." + untilThen},
 	"TooLarge":              {title: renderingFailed, remedy: "Reduce the size of the output, or split the template." + untilThen},
+	"CapacityExceeded":      {title: renderingFailed, remedy: "Delete the new Ingresses that do not fit, or raise namespaceLimits."},
 	"GateRefused":           {title: renderingFailed, remedy: "Fix the reported line, or roll back to the HAProxy version that accepted it." + untilThen},
 	"GateUnknown":           {title: renderingFailed, remedy: "Find out why the controller cannot run HAProxy to validate the output." + untilThen},
 	reasonWouldRemoveRoutes: {title: renderingFailed, remedy: "Fix the named object or the template." + untilThen + " To deploy without the invalid objects and lose their routes, run:"},
@@ -256,6 +257,7 @@ func (t *TemplateStatus) rows(now time.Time) []row {
 		}
 		s.add("retained", "checkpoint %.8s from %s%s", c.Status.Checksum, c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
+	t.addCapacity(s)
 	t.addProxies(s)
 	if t.HAPTIC {
 		s.add("note", "Pods and HAProxy were not asked. HAPTIC can still refuse a recovery. It reports that, and render failures, only in events, which expire.")
@@ -329,6 +331,17 @@ func (s *screen) addWithPodCommand(label, message string) {
 	s.add(label, "%s", podCommand.ReplaceAllString(message, "see the command below"))
 	for _, match := range podCommand.FindAllStringSubmatch(message, maxListedNames) {
 		s.kubectl(match[1], match[2])
+	}
+}
+
+func (t *TemplateStatus) addCapacity(s *screen) {
+	switch c := t.Capacity; {
+	case c == nil:
+	case c.Status == metav1.ConditionTrue:
+		s.add("capacity", "%s", abbreviate(c.Message))
+	default:
+		s.add("capacity", "FULL %s: %s", s.since(c.LastTransitionTime.Time), abbreviate(c.Message))
+		s.add("do", "Delete unused routes, set namespaceLimits, or add a second fleet.")
 	}
 }
 

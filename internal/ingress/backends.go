@@ -31,7 +31,7 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 		d.report(subject, ReasonBackendUnsupported, "invalid Service name %s or port %s", quoteTruncated(b.Service.Name), quoteTruncated(portName(b)))
 		return Backend{}
 	}
-	backend := Backend{Service: Object{"Service", subject.Namespace, b.Service.Name}, restricted: s.hasAccessRules()}
+	backend := Backend{Service: Object{"Service", subject.Namespace, b.Service.Name}, restricted: s.hasAccessRules(), subject: subject}
 	if d.serviceCloses(subject, backend.Service) {
 		return Backend{Name: Forbidden}
 	}
@@ -92,10 +92,7 @@ func (d *decision) updateServers() {
 	}
 	for i := range d.result.Backends {
 		b := &d.result.Backends[i]
-		list := &b.Servers
-		if b.restricted {
-			list = &b.RestrictedServers
-		}
+		list := b.serverList()
 		if endpoints := byService[b.Service]; b.port != nil && (*list == nil || !slices.Equal(b.endpoints, endpoints)) {
 			b.endpoints, *list = endpoints, servers(endpoints, b.port, b.undeclared)
 		}

@@ -17,8 +17,9 @@ import (
 const Forbidden = "closed_route"
 
 // maxRejectedBytes bounds the routes that the rejected Ingresses of one namespace may close. They
-// may have been rejected for their size, and must not make the output too large again.
-const maxRejectedBytes = 256 << 10
+// may have been rejected for their size, and must not make the output too large again, so the
+// limit is less than the space that a full fleet keeps in reserve.
+const maxRejectedBytes = 32 << 10
 
 // maxNamespaceNetworks bounds the source lists of one namespace. A list is repeated in the backend
 // of each path, so a small Ingress could otherwise produce a huge configuration.

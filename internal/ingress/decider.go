@@ -27,7 +27,10 @@ const (
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options Options
-	last    *decision
+	// MaxServers bounds the servers of all backends together, except that each backend keeps one.
+	// Zero means no limit. It may change between calls.
+	MaxServers int
+	last       *decision
 }
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in tenants'
@@ -76,7 +79,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 		}
 	}
 	dec.last = d
-	return d.result
+	return d.withinLimits(dec.MaxServers)
 }
 
 // tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds

@@ -81,7 +81,7 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 			if d.owners.oldest[host] == nil {
 				d.owners.oldest[host] = c
 			}
-			if d.owners.ownerOf(host) == c.Namespace || d.options.isShared(host) {
+			if (d.owners.ownerOf(host) == c.Namespace || d.options.isShared(host)) && (!c.heldBack || d.reserveHeldHost(c.Namespace, host)) {
 				d.addHost(host)
 			}
 		}
@@ -89,6 +89,27 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 	for _, hosts := range d.byWildcard {
 		slices.Sort(hosts)
 	}
+}
+
+// These limits bound the names of the hosts that are in the result only for held-back Ingresses. Such
+// Ingresses may have been refused because the fleet is full, and must not fill it further. A host
+// beyond the limits keeps its owner, but its requests are routed as if no Ingress named it.
+const (
+	maxHeldHostBytes          = 16 << 10
+	maxNamespaceHeldHostBytes = 4 << 10
+)
+
+// reserveHeldHost reports whether the result has room for the host of a held-back Ingress.
+func (d *decision) reserveHeldHost(namespace, host string) bool {
+	if d.hosts[host] != nil {
+		return true
+	}
+	if d.heldHostBytes[namespace]+len(host) > maxNamespaceHeldHostBytes || d.allHeldHostBytes+len(host) > maxHeldHostBytes {
+		return false
+	}
+	d.heldHostBytes[namespace] += len(host)
+	d.allHeldHostBytes += len(host)
+	return true
 }
 
 func (d *decision) addHost(host string) {

@@ -63,6 +63,11 @@ type decision struct {
 	protectedServices map[Object]bool
 	// terminating has the names of the namespaces that are being deleted.
 	terminating map[string]bool
+	// routeCounts is the sum of CountRoutes over the served Ingresses, by namespace.
+	routeCounts map[string]int
+	// heldHostBytes counts toward maxNamespaceHeldHostBytes, and allHeldHostBytes toward maxHeldHostBytes.
+	heldHostBytes    map[string]int
+	allHeldHostBytes int
 }
 
 // ingressInfo is an Ingress of the served class. hosts has the canonical host of each rule, or ""
@@ -95,7 +100,7 @@ func newDecision(in *Input, options *Options) *decision {
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
 		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size)}, createdAt: in.Now,
 		serviceAnnotations: map[*corev1.Service]annotations{}, rejectedBytes: map[string]int{}, networks: map[string]int{}, terminating: map[string]bool{},
-		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{},
+		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, routeCounts: map[string]int{}, heldHostBytes: map[string]int{},
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{},
 	}
 	for _, i := range in.RejectedIngresses {
@@ -169,6 +174,7 @@ func (d *decision) matchesClass(i *networkingv1.Ingress) bool {
 // addRoutes adds the paths and the default backend of one Ingress.
 func (d *decision) addRoutes(c *ingressInfo) {
 	d.applyAnnotations(c)
+	d.routeCounts[c.Namespace] += countRoutes(c.Ingress, &c.parsed)
 	for i := range c.Spec.Rules {
 		rule := &c.Spec.Rules[i]
 		host := c.hosts[i]
@@ -301,9 +307,7 @@ func (d *decision) sortResult() {
 		r.Hosts = append(r.Hosts, *d.hosts[host])
 	}
 	slices.SortFunc(r.Backends, func(a, b Backend) int { return cmp.Compare(a.Name, b.Name) })
-	r.Problems = slices.SortedFunc(maps.Keys(d.problems), func(a, b Problem) int {
-		return cmp.Or(a.compare(b.Object), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Message, b.Message))
-	})
+	r.Problems = slices.SortedFunc(maps.Keys(d.problems), compareProblems)
 }
 
 // addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise

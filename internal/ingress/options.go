@@ -32,6 +32,9 @@ type Options struct {
 	// PublishAddresses are IP addresses and host names to publish instead of those of
 	// PublishService.
 	PublishAddresses []string `json:"publishAddresses"`
+	// NamespaceLimits bounds what each namespace may use. The entry "*" applies to the namespaces
+	// that have no entry of their own.
+	NamespaceLimits map[string]Limits `json:"namespaceLimits"`
 
 	trustedProxies    []netip.Prefix
 	trustedProxiesErr error
@@ -80,8 +83,20 @@ func (o *Options) Complete() error {
 			return fmt.Errorf("publishAddresses: %q: expected an IP address or a host name", given)
 		}
 	}
+	for namespace, limits := range o.NamespaceLimits {
+		if namespace != "*" && len(validation.IsDNS1123Label(namespace)) > 0 || limits.Routes < 0 || limits.Endpoints < 0 {
+			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
+		}
+	}
 	o.PublishService.Kind, o.DefaultCertificate.Kind = "Service", "Secret"
 	return nil
+}
+
+func (o *Options) limitsOf(namespace string) Limits {
+	if limits, ok := o.NamespaceLimits[namespace]; ok {
+		return limits
+	}
+	return o.NamespaceLimits["*"]
 }
 
 func (o *Options) isShared(host string) bool {

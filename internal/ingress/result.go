@@ -54,6 +54,8 @@ type Report struct {
 	// served Ingress or the default certificate references. Each has a message that never quotes
 	// its data. Certificates that have expired or are for other hosts are not listed.
 	InvalidSecrets map[Object]string `json:"-"`
+	// Usage counts the routes, certificates and servers.
+	Usage Usage `json:"-"`
 }
 
 // Host is a host name or a single-label wildcard. Backend serves the requests that match none of
@@ -94,6 +96,8 @@ type Backend struct {
 	undeclared bool
 	restricted bool
 	endpoints  []*discoveryv1.EndpointSlice
+	// subject is the object on which the backend's problems are reported.
+	subject Object
 }
 
 // Certificate is a TLS Secret together with the hosts that it is served for.
@@ -164,6 +168,9 @@ const (
 	// ReasonAccessRuleRejected means that routes are closed because a quarantined revision adds or
 	// changes an access rule.
 	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
+	// ReasonEndpointsLimited means that some endpoints of a Service get no requests, because its
+	// namespace exceeds its limit or the fleet is full.
+	ReasonEndpointsLimited Reason = "EndpointsLimited"
 )
 
 // Problem describes one error in an object. Each cause is reported once per object.
@@ -179,6 +186,10 @@ type Problem struct {
 }
 
 func (p Problem) String() string { return p.Object.String() + ": " + p.Message }
+
+func compareProblems(a, b Problem) int {
+	return cmp.Or(a.compare(b.Object), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Message, b.Message))
+}
 
 // Origins returns the objects that produced a part of an output. word is the key of a map entry,
 // the name of a certificate file, or the name of a backend.

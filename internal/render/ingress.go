@@ -67,6 +67,10 @@ func (r *renderState) ingresses() (*ingress.Result, error) {
 	return r.routes, err
 }
 
+// LimitServers sets how many servers the "ingress" function returns in later renders. Each backend
+// keeps at least one. Zero means no limit.
+func (r *Renderer) LimitServers(maxServers int) { r.ingress.MaxServers = maxServers }
+
 // decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
 // their names in watchedResources. Typed conversions are cached by pointer: an informer replaces
 // an object when it changes, and most objects are unchanged in the next render.

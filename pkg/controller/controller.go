@@ -36,6 +36,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -92,6 +93,8 @@ func (o *Options) Validate() error {
 type Controller struct {
 	options  Options
 	identity string
+	// sizeLimit is the size limit of a checkpoint. Tests lower it.
+	sizeLimit capacity.Limit
 
 	agents    fleet.Agents
 	checker   Checker
@@ -183,7 +186,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		events:         newEventWriter(core.CoreV1(), metrics.Events),
 		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(registry),
 		publishMetrics: publish.NewMetrics(registry), fleetMetrics: fleet.NewMetrics(registry), health: newHealth(),
-		templates: &templateWatch{changed: fleet.NewSignal()}, inputsChanged: fleet.NewSignal(),
+		templates: &templateWatch{changed: fleet.NewSignal()}, inputsChanged: fleet.NewSignal(), sizeLimit: publish.MaxCheckpointBytes,
 	}, nil
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -56,8 +57,10 @@ type installation struct {
 	editOpenAPI func(document map[string]any)
 	// pruned, if set, names a field that the HAProxyCfg CRD prunes.
 	pruned *atomic.Pointer[string]
-	pods   int
-	ended  []func()
+	// sizeLimit, if set, lowers the size limit of a checkpoint.
+	sizeLimit capacity.Limit
+	pods      int
+	ended     []func()
 }
 
 // install runs a test under synctest and then stops all controllers.
@@ -100,6 +103,9 @@ func (in *installation) start(name string) *process {
 		Options{Namespace: namespace, Template: tplName, Identity: name, AgentPort: 9444},
 		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
 	in.must(err)
+	if in.sizeLimit > 0 {
+		c.sizeLimit = in.sizeLimit
+	}
 	if in.objects != nil {
 		c.dynamic, c.discovery = in.objects.client, objectDiscovery{c.discovery, in.objects}
 	}

@@ -72,7 +72,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	t.reconciler = &reconciler{
 		templates: c.templates, templateClient: c.templateClient, inputs: c.inputs, checker: c.checker, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
-		store: lastgood.NewStore(secrets, template, term), deltaKeys: deltaKeys,
+		store: lastgood.NewStore(secrets, template, term), deltaKeys: deltaKeys, capacity: capacityState{limit: c.sizeLimit},
 		intent: &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
 	return t

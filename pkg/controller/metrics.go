@@ -18,13 +18,14 @@ import (
 
 // Metrics are the controller's metrics about rendering and deployment.
 type Metrics struct {
-	Renders, Events, Deployments *prometheus.CounterVec
-	RenderSeconds                prometheus.Histogram
-	Blocked, Pods, Failing       prometheus.Gauge
-	Rejected, Problems           *prometheus.GaugeVec
-	UsingLastKnownGood           *prometheus.GaugeVec
-	Canaries                     *prometheus.CounterVec
-	CanaryRejected               prometheus.Gauge
+	Renders, Events, Deployments   *prometheus.CounterVec
+	RenderSeconds                  prometheus.Histogram
+	Blocked, Pods, Failing         prometheus.Gauge
+	Rejected, Problems             *prometheus.GaugeVec
+	UsingLastKnownGood             *prometheus.GaugeVec
+	Canaries                       *prometheus.CounterVec
+	CanaryRejected                 prometheus.Gauge
+	CapacityUsed, OmittedEndpoints prometheus.Gauge
 }
 
 // NewMetrics creates the metrics and registers them with reg.
@@ -51,6 +52,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		Canaries:           counter("canaries_total", "Canaries of new template revisions, by outcome: passed, rejected, not_started (will be retried) or skipped (the agent is too old)."),
 		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
+		CapacityUsed:       gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
+		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit or the fleet is full. Only the leader reports it."),
 		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
 		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
 		Failing:            gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
@@ -104,6 +107,8 @@ func (m *Metrics) reset() {
 	m.UsingLastKnownGood.Reset()
 	m.Blocked.Set(0)
 	m.CanaryRejected.Set(0)
+	m.CapacityUsed.Set(0)
+	m.OmittedEndpoints.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)
 	m.Rejected.Reset()

@@ -74,6 +74,7 @@ type reconciler struct {
 	// storeProblems are the parts of the last known good inputs that could not be restored
 	// or, once an output is accepted, stored.
 	storeProblems []string
+	capacity      capacityState
 	// failures counts consecutive failed API requests.
 	failures int
 }
@@ -204,6 +205,7 @@ func (r *reconciler) reconcile(ctx, renderCtx context.Context) (next requeue, ag
 		return r.retry(), false
 	}
 	r.failures = 0
+	next = r.reportUsage(ctx, next)
 	if at, scheduled := r.machine.NextRetry(); scheduled {
 		next = next.before(at)
 	}

@@ -14,9 +14,11 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/canary"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -62,6 +64,9 @@ const (
 	reasonCanaryWaiting = "Waiting"
 	reasonCanaryRunning = "Running"
 	reasonCanaryFailed  = "CanaryFailed"
+
+	reasonBelowHighWaterMark = "BelowHighWaterMark"
+	reasonAboveHighWaterMark = "AboveHighWaterMark"
 )
 
 const (
@@ -274,6 +279,20 @@ func (r *reporter) storeCondition(s reconcileState) metav1.Condition {
 		return newCondition(conditionType, true, reasonInputsStored, "")
 	}
 	return newCondition(conditionType, false, reasonInputsNotStored, text)
+}
+
+// reportUsage reports how full the deployed output is. bytes is the size of its checkpoint.
+func (r *reporter) reportUsage(template *v1alpha1.HAProxyTemplateConfig, limit capacity.Limit, bytes int, usage *ingress.Usage) {
+	r.metrics.CapacityUsed.Set(float64(bytes) / float64(limit))
+	r.metrics.OmittedEndpoints.Set(float64(usage.OmittedServers))
+	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
+	if usage.AtMaxServers {
+		condition.Status, condition.Reason = metav1.ConditionFalse, string(ingress.ReasonEndpointsLimited)
+	} else if bytes > limit.LowestMark() {
+		condition.Status, condition.Reason = metav1.ConditionFalse, reasonAboveHighWaterMark
+	}
+	condition.ObservedGeneration = template.Generation
+	r.status.Set(condition)
 }
 
 // reportCanary sets the CanaryPassed condition, which exists only while the newest revision is held back.

@@ -37,22 +37,17 @@ type validOutput struct {
 	*fleet.Prepared
 	// ingresses is what the output means for the owners of Ingresses.
 	ingresses ingress.Report
+	// nearlyFull means that the output leaves little room for new routes.
+	nearlyFull bool
 	// warnings are those of the most recent `haproxy -c` run that the output relies on.
 	warnings []string
 }
 
 // renderAndValidate makes one attempt. The output is nil if the result is a failure.
 func (r *reconciler) renderAndValidate(ctx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, quarantine.Result) {
-	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
-	if err != nil {
-		if e, ok := errors.AsType[*render.Error](err); ok {
-			logUnredacted(ctx, e.Unredacted())
-		}
-		return nil, quarantine.Result{Failure: renderFailure(err, attempt.Objects)}
-	}
-	output := &validOutput{ingresses: rendered.Report}
-	if output.Prepared, err = r.prepare(rendered, rev.renderer); err != nil {
-		return nil, quarantine.Result{Failure: &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
+	output, failure := r.renderWithinCapacity(ctx, rev, attempt)
+	if failure != nil {
+		return nil, quarantine.Result{Failure: failure}
 	}
 
 	// Changes of servers and map rows cannot make a valid configuration invalid.
@@ -68,8 +63,8 @@ func (r *reconciler) renderAndValidate(ctx context.Context, rev *revision, attem
 			return nil, quarantine.Result{Failure: failure}
 		}
 	}
-	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}}
-	for secret, message := range rendered.InvalidSecrets {
+	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}, NearlyFull: output.nearlyFull}
+	for secret, message := range output.ingresses.InvalidSecrets {
 		for _, key := range keysOf([]render.ObjectRef{secret}, attempt.Objects) {
 			result.Unusable[key] = &quarantine.Failure{Reason: string(ingress.ReasonCertificateInvalid), Message: message}
 		}

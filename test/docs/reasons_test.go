@@ -17,7 +17,7 @@ import (
 var reasonFiles = []string{
 	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
 	"internal/render/errors.go", "internal/ingress/result.go",
-	"pkg/controller/validate.go", "pkg/controller/reporter.go",
+	"pkg/controller/validate.go", "pkg/controller/reporter.go", "pkg/controller/quarantine/types.go",
 }
 
 // reasons returns the values of the file's constants whose names start with "Reason" or "reason".

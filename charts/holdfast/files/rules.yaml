@@ -168,6 +168,24 @@ spec:
         summary: '{{ $value }} {{ $labels.resource }} are held back from the proxies of {{ $labels.namespace }}'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event InputRejected on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+    - alert: HAProxyFleetNearlyFull
+      expr: max by (namespace) (holdfast_controller_capacity_used_ratio) > 0.8
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'The proxies of {{ $labels.namespace }} use {{ $value | humanizePercentage }} of their capacity'
+        description: 'From 90%, new routes are refused, those of the largest namespace first. kubectl retained status -n {{ $labels.namespace }} shows the usage. Delete unused routes, set namespaceLimits, or add a second fleet.'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+    - alert: HAProxyEndpointsOmitted
+      expr: max by (namespace) (holdfast_controller_omitted_endpoints) > 0
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} endpoints get no requests from the proxies of {{ $labels.namespace }}'
+        description: Their namespace exceeds its limit, or the fleet is full. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
     - alert: HAProxyRetainedViewNotReady
       expr: max(holdfast_apiserver_ready) == 0 or absent(holdfast_apiserver_ready) or max(holdfast_apiserver_active) == 0
       for: 5m

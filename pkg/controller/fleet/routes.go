@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
@@ -26,6 +27,37 @@ import (
 // It returns an error if a pod or the checkpoint cannot be read and no other source says what is
 // served. The caller should retry later. MissingRoutes changes nothing and does not depend on Run.
 func (f *Fleet) MissingRoutes(ctx context.Context, next *plan.Plan) (missing []string, err error) {
+	served, err := f.readServedPlans(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return missingRoutes(served, next), nil
+}
+
+// ServedRouteKeys returns the RouteKeys of the configured pods and of the newest verified checkpoint.
+// It fails in the same cases as MissingRoutes.
+func (f *Fleet) ServedRouteKeys(ctx context.Context) (sets.Set[string], error) {
+	served, err := f.readServedPlans(ctx)
+	return RouteKeys(served...), err
+}
+
+// RouteKeys returns the keys of the map rows whose value is one of their plan's backends.
+func RouteKeys(plans ...*plan.Plan) sets.Set[string] {
+	keys := sets.New[string]()
+	for p := range sets.New(plans...) {
+		for _, m := range p.Maps {
+			for _, entry := range m.Entries {
+				if _, routes := p.Backends[entry.Value]; routes {
+					keys.Insert(entry.Key)
+				}
+			}
+		}
+	}
+	return keys
+}
+
+// readServedPlans returns the plans of the configured pods and of the newest verified checkpoint.
+func (f *Fleet) readServedPlans(ctx context.Context) ([]*plan.Plan, error) {
 	pods, _ := f.deps.Pods()
 	// The last element of both slices is for the checkpoint.
 	served, errs := make([]*plan.Plan, len(pods)+1), make([]error, len(pods)+1)
@@ -52,7 +84,7 @@ func (f *Fleet) MissingRoutes(ctx context.Context, next *plan.Plan) (missing []s
 	if err := cmp.Or(errs...); err != nil && len(served) == 0 {
 		return nil, fmt.Errorf("cannot determine which routes are being served: %w", err)
 	}
-	return missingRoutes(served, next), nil
+	return served, nil
 }
 
 // podPlan returns the plan that a pod has applied, or nil if the pod was never configured or

@@ -25,6 +25,8 @@ type encodedOutput struct {
 	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of
 	// bytes left for pod entries in the fullest object that carries them.
 	largestObjectBytes, podEntryBudget int
+	// checkpointBytes is the stored size of the checkpoint's HAProxyCfg.
+	checkpointBytes int
 }
 
 // encodedFile is one file of an output in its stored form.
@@ -188,8 +190,9 @@ func (e *encodedOutput) measure(namespace string) error {
 	// covers the pointers.
 	e.podEntryBudget = maxStoredBytes - max(fullest, size)
 	size += len(e.payload)
+	e.checkpointBytes = size
 	if e.largestObjectBytes = max(e.largestObjectBytes, size); size > maxObjectBytes {
-		return &SizeError{File: e.largestContributor(), Subject: "checkpoint object", Bytes: size, Limit: maxObjectBytes}
+		return &SizeError{File: e.largestContributor(), Subject: SubjectCheckpoint, Bytes: size, Limit: maxObjectBytes}
 	}
 	return nil
 }

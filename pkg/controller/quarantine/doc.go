@@ -25,4 +25,6 @@
 //  7. Without a complete Record, a result that leaves out an object is deployed only if it
 //     keeps every route that is being served.
 //  8. Inputs.Override lets the newest template quarantine any object.
+//  9. Valid objects for which there is no room are quarantined too. There can be thousands, so
+//     they are refused in groups and retried together, soon after any deletion.
 package quarantine

@@ -42,6 +42,8 @@ type harness struct {
 	override bool
 	// haproxy holds rules in the same word syntax as a template. They apply to every template.
 	haproxy string
+	// room, if set, is the number of routes that fit. See checkRoom.
+	room int
 	// hint replaces the object that an error names.
 	hint func(culprit Key) []Key
 
@@ -190,6 +192,9 @@ func (h *harness) evaluate(attempt Attempt) (map[string]string, Result) {
 		if _, kept := output[id]; attempt.MustKeepRoutes && !kept {
 			return fail("output", "would remove "+id)
 		}
+	}
+	if h.room > 0 {
+		h.checkRoom(attempt, output, &result)
 	}
 	return output, result
 }

@@ -93,7 +93,7 @@ func (m *Machine) Next(in Inputs) (attempt Attempt, ok bool) {
 		}
 	}
 	if m.endpoints = m.planEndpointUpdate(in, r); m.endpoints != nil {
-		m.attempt, m.endpointsTried = Attempt{Template: m.template, Objects: m.endpoints.objects}, true
+		m.attempt, m.endpointsTried = Attempt{Template: m.template, Objects: m.endpoints.objects, Changes: m.endpoints.changes}, true
 		return m.attempt, true
 	}
 	if m.round == nil {
@@ -103,6 +103,8 @@ func (m *Machine) Next(in Inputs) (attempt Attempt, ok bool) {
 	m.endpointsTried, m.attempt = false, Attempt{
 		Template:       r.source.Template,
 		Objects:        r.source.Objects.With(held),
+		Changes:        r.attemptChanges(),
+		FirstOfTerm:    r.cold,
 		Searching:      r.searching() && r.phase != confirm,
 		MustKeepRoutes: r.phase == confirm && m.versions == nil && len(held) > 0 && !r.override,
 	}
@@ -125,6 +127,9 @@ func (m *Machine) Observe(result Result) Decision {
 	}
 
 	r := m.round
+	if failure == nil {
+		r.search.nearlyFull = result.NearlyFull
+	}
 	switch r.observe(failure); r.phase {
 	case succeeded:
 		m.accept(r)
@@ -242,7 +247,7 @@ func (m *Machine) planRound(in Inputs) *round {
 	r.wasBlocked, r.cold = m.blocked != nil, !m.deployed
 
 	// Sort the changes into those of quarantined objects and all others.
-	var due []*entry
+	var due, refused []*entry
 	for key, change := range r.changes {
 		e := m.quarantined[key]
 		if e == nil || e.UID != change.New.GetUID() {
@@ -254,23 +259,30 @@ func (m *Machine) planRound(in Inputs) *round {
 			e.raise(soon)
 		}
 		r.stillQuarantined++
-		if e.isDue(m.now) {
+		if e.Reason == ReasonCapacityExceeded {
+			refused = append(refused, e)
+		} else if e.isDue(m.now) {
 			due = append(due, e)
 		}
+	}
+
+	// Objects that wait for room are retried together, so that the oldest gets it.
+	if !slices.ContainsFunc(refused, func(e *entry) bool { return e.isDue(m.now) }) {
+		refused = nil
 	}
 
 	// New changes are tried before quarantined objects are retried, but they postpone a retry by
 	// at most one round.
 	urgent := !m.deployed || r.newTemplate || r.wasBlocked
 	if urgent || !r.onlyEndpoints && !m.retriesSkipped {
-		r.retriesSkipped, due = len(due) > 0, nil
+		r.retriesSkipped, due, refused = len(due)+len(refused) > 0, nil, nil
 	}
 	slices.SortFunc(due, func(a, b *entry) int {
 		aAt, _ := a.dueAt()
 		bAt, _ := b.dueAt()
 		return cmp.Or(cmp.Compare(r.unchangedSince(a), r.unchangedSince(b)), aAt.Compare(bAt), a.Key.Compare(b.Key))
 	})
-	for _, e := range due[:min(len(due), maxRetriesPerRound)] {
+	for _, e := range slices.Concat(due[:min(len(due), maxRetriesPerRound)], refused) {
 		r.suspects, r.onlyEndpoints = append(r.suspects, e.Key), false
 	}
 	released := r.stillQuarantined < len(m.quarantined)
@@ -334,15 +346,15 @@ func (m *Machine) accept(r *round) {
 
 // scheduleRetries notes accepted changes that may have fixed quarantined objects.
 func (m *Machine) scheduleRetries(changes []render.Change) {
-	namespaces := map[string]bool{}
+	namespaces, deletion := map[string]bool{}, false
 	for _, change := range changes {
 		if !isEndpointChange(change) {
-			namespaces[change.Key.Namespace] = true
+			namespaces[change.Key.Namespace], deletion = true, deletion || change.New == nil
 		}
 	}
 	for key, e := range m.quarantined {
 		// Cluster-scoped objects and HTTP resources have no namespace and can affect all.
-		if namespaces[key.Namespace] || namespaces[""] {
+		if namespaces[key.Namespace] || namespaces[""] || deletion && e.Reason == ReasonCapacityExceeded {
 			e.raise(soon)
 		} else if len(changes) > 0 {
 			e.raise(eventually)

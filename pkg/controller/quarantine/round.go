@@ -171,6 +171,25 @@ func (r *round) attemptHeld() map[Key]*Object {
 	return held
 }
 
+// attemptChanges returns the changes that the next attempt adds to the base.
+func (r *round) attemptChanges() (changes []render.Change) {
+	var tried []candidate
+	switch r.phase {
+	case allChanges:
+		tried = r.suspectCandidates()
+	case withQuarantined:
+		return slices.Collect(maps.Values(r.changes))
+	case bisect:
+		tried = r.search.next()
+	}
+	for _, c := range tried {
+		if !c.accepted {
+			changes = append(changes, r.changes[c.key])
+		}
+	}
+	return changes
+}
+
 // observe advances the round by the result of its last attempt. failure is nil if that
 // attempt was valid.
 func (r *round) observe(failure *Failure) {

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// maxRefusalsPerNamespace is how many objects of a namespace a pass must have tried alone and
+// refused for lack of room, before it refuses the namespace's other growth in groups.
+const maxRefusalsPerNamespace = 3
+
 // candidate is a revision that a search tries to add to the base.
 type candidate struct {
 	key Key
@@ -53,6 +57,10 @@ type search struct {
 	passes int
 	// worthRepeating means that a candidate was accepted after another was rejected.
 	worthRepeating bool
+	// nearlyFull is Result.NearlyFull of the base.
+	nearlyFull bool
+	// refusals counts, by namespace, the candidates of this pass that had no room when tried alone.
+	refusals map[string]int
 }
 
 type group struct {
@@ -65,7 +73,7 @@ type group struct {
 // begin starts a pass.
 func (s *search) begin(candidates []candidate) {
 	slices.SortFunc(candidates, compareCandidates)
-	*s = search{passes: s.passes + 1}
+	*s = search{passes: s.passes + 1, nearlyFull: s.nearlyFull, refusals: map[string]int{}}
 	s.push(candidates, false)
 }
 
@@ -96,6 +104,13 @@ func (s *search) observe(failure *Failure, failures map[Key]*Failure) {
 	}
 	if len(g.candidates) == 1 {
 		s.pending, failures[g.candidates[0].key] = append(s.pending, g.candidates[0]), failure
+		if key := g.candidates[0].key; failure.Refused[key] != nil {
+			s.refusals[key.Namespace]++
+		}
+		return
+	}
+	if rest := s.refuseInBulk(g.candidates, failure, failures); len(rest) < len(g.candidates) {
+		s.push(rest, g.splitAtSuspect)
 		return
 	}
 	named := slices.IndexFunc(g.candidates, func(c candidate) bool { return slices.Contains(failure.Suspects, c.key) })
@@ -108,4 +123,18 @@ func (s *search) observe(failure *Failure, failures map[Key]*Failure) {
 	half := len(g.candidates) / 2
 	s.push(g.candidates[half:], false)
 	s.push(g.candidates[:half], false)
+}
+
+// refuseInBulk rejects the refused candidates that are not worth an attempt of their own, because older
+// ones have shown that the fleet or their namespace is full. It returns the other candidates.
+func (s *search) refuseInBulk(candidates []candidate, failure *Failure, failures map[Key]*Failure) (rest []candidate) {
+	for _, c := range candidates {
+		full := s.nearlyFull && len(s.refusals) > 0 || s.refusals[c.key.Namespace] >= maxRefusalsPerNamespace
+		if refusal := failure.Refused[c.key]; refusal != nil && full {
+			s.pending, failures[c.key] = append(s.pending, c), refusal
+		} else {
+			rest = append(rest, c)
+		}
+	}
+	return rest
 }

@@ -52,13 +52,25 @@ type Failure struct {
 	// Transient means that the same inputs may succeed later, for example after
 	// `haproxy -c` timed out. A transient failure never quarantines an object.
 	Transient bool
+	// Refused has a failure with ReasonCapacityExceeded for each of Attempt.Changes that grows in
+	// a namespace for which the output has no room.
+	Refused map[Key]*Failure
 }
+
+// ReasonCapacityExceeded is the reason of a valid object for which there is no room.
+const ReasonCapacityExceeded = "CapacityExceeded"
 
 // Attempt is a set of inputs for the caller to render and validate.
 type Attempt struct {
 	// Template is the hash of the template revision to render.
 	Template string
 	Objects  render.Snapshot
+	// Changes are the changes that the attempt tries. They exclude those that an earlier step of a
+	// search has accepted.
+	Changes []render.Change
+	// FirstOfTerm means that the machine has not deployed yet. A change without an old revision may
+	// then be an update of an object that is being served.
+	FirstOfTerm bool
 	// Searching means that the attempt is a step of a search. It has a lower priority
 	// than other validations.
 	Searching bool
@@ -75,6 +87,8 @@ type Result struct {
 	// whose key does not match its certificate, each with the reason. An unusable input
 	// is quarantined if it has an earlier accepted revision.
 	Unusable map[Key]*Failure
+	// NearlyFull means that a valid output leaves little room for any namespace.
+	NearlyFull bool
 }
 
 // Decision is the machine's response to a Result.

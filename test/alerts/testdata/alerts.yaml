@@ -357,6 +357,38 @@ tests:
         summary: '2 ingresses are held back from the proxies of edge'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputRejected on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+- name: one fleet is nearly full and omits endpoints, and another has room
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_capacity_used_ratio{namespace="edge",pod="c-0"}
+    values: 0.85x30
+  - series: holdfast_controller_capacity_used_ratio{namespace="edge",pod="c-1"}
+    values: 0x30
+  - series: holdfast_controller_capacity_used_ratio{namespace="other",pod="c-0"}
+    values: 0.79x30
+  - series: holdfast_controller_omitted_endpoints{namespace="edge",pod="c-0"}
+    values: 7x30
+  - series: holdfast_controller_omitted_endpoints{namespace="other",pod="c-0"}
+    values: 3x5 0x25
+  alert_rule_test:
+  - {eval_time: 14m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
+  - {eval_time: 14m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
+  - eval_time: 16m
+    alertname: HAProxyFleetNearlyFull
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge}
+      exp_annotations:
+        summary: The proxies of edge use 85% of their capacity
+        description: 'From 90%, new routes are refused, those of the largest namespace first. kubectl retained status -n edge shows the usage. Delete unused routes, set namespaceLimits, or add a second fleet.'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+  - eval_time: 16m
+    alertname: HAProxyEndpointsOmitted
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge}
+      exp_annotations:
+        summary: 7 endpoints get no requests from the proxies of edge
+        description: Their namespace exceeds its limit, or the fleet is full. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
 - name: no series exist
   interval: 1m
   input_series: []
@@ -367,6 +399,8 @@ tests:
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyInputsRejected, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyInputsStale, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRecoveryNotReady, exp_alerts: []}

@@ -51,7 +51,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 
 	// 1. One command installs the CRDs and a fleet that serves Ingresses.
 	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.redirectToHTTPS=false")
-	eventually(t, "the Ingress is served", settleTimeout, shopResponds)
+	eventually(t, "the Ingress is served", settleTimeout, responds(edge, "shop.example", "shop says hello"))
 	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
 
 	// 2. An upgrade adopts the CRDs and the template, and a rollback restores the same template.
@@ -66,16 +66,17 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0")
 	upgrade()
 	check("0", ".spec.replicas", "deployment/proxy")
-	upgrade("--set=proxy.replicaCount=2", "--force-conflicts")
+	upgrade("--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false", "--force-conflicts")
 	check("2", ".spec.replicas", "deployment/proxy")
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
-	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second"}
+	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second,ingress.extraContext.redirectToHTTPS=false"}
 	out, err := exec.CommandContext(t.Context(), owncluster.Binary("helm"), append(second, "--take-ownership")...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "already installed in namespace "+system) {
 		t.Errorf("installing a second API server: %v, want an error that names the first one:\n%s", err, out)
 	}
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
+	checkIngressMovesToSecondFleet(t, "haptic", "second")
 	helm(t, "uninstall", "second", "--namespace=haptic")
 	runCheck(t, 0, "the aggregated API is installed, reachable, permitted and current", "-A", "--wait")
 
@@ -87,9 +88,35 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	awaitNoLeftovers(t, before)
 }
 
-// shopResponds requests the demo's shop through a proxy.
-func shopResponds(ctx context.Context) error {
-	address, err := tryKube(ctx, "-n", edge, "get", "pods", "-l", "app.kubernetes.io/name=holdfast-proxy", "-o", "jsonpath={.items[0].status.podIP}")
+// checkIngressMovesToSecondFleet gives the demo's blog the class of a second fleet. Each fleet must
+// then serve only its own class, and the one API server must verify the checkpoints of both.
+func checkIngressMovesToSecondFleet(t *testing.T, namespace, class string) {
+	t.Helper()
+	const notFound = "no such host or path"
+	kube(t, "-n", "web", "patch", "ingress/blog", "--type=merge", "-p", fmt.Sprintf(`{"spec":{"ingressClassName":%q}}`, class))
+	eventually(t, "the second fleet serves its class", settleTimeout, responds(namespace, "blog.example", "blog says hello"))
+	eventually(t, "the second fleet ignores the other class", settleTimeout, responds(namespace, "shop.example", notFound))
+	eventually(t, "the first fleet serves its class", settleTimeout, responds(edge, "shop.example", "shop says hello"))
+	eventually(t, "the first fleet has released the Ingress", settleTimeout, responds(edge, "blog.example", notFound))
+	for _, fleet := range []string{edge, namespace} {
+		eventually(t, "a checkpoint in "+fleet+" is verified", settleTimeout, func(ctx context.Context) error {
+			out, err := tryKube(ctx, "-n", fleet, "get", "rckpt", "-o", `jsonpath={.items[*].status.conditions[?(@.type=="Verified")].status}`)
+			if err == nil && !strings.Contains(out, "True") {
+				err = fmt.Errorf("the Verified conditions are %q", out)
+			}
+			return err
+		})
+	}
+}
+
+// responds returns a check that a proxy in the namespace responds to a request for the host with a
+// body that starts with want.
+func responds(namespace, host, want string) func(context.Context) error {
+	return func(ctx context.Context) error { return checkResponse(ctx, namespace, host, want) }
+}
+
+func checkResponse(ctx context.Context, namespace, host, want string) error {
+	address, err := tryKube(ctx, "-n", namespace, "get", "pods", "-l", "app.kubernetes.io/name=holdfast-proxy", "-o", "jsonpath={.items[0].status.podIP}")
 	if err != nil {
 		return err
 	}
@@ -97,14 +124,14 @@ func shopResponds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	request.Host, request.Close = "shop.example", true
+	request.Host, request.Close = host, true
 	response, err := new(http.Transport).RoundTrip(request)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
-	if err == nil && !strings.HasPrefix(string(body), "shop says hello") {
+	if err == nil && !strings.HasPrefix(string(body), want) {
 		err = fmt.Errorf("response is %s: %s", response.Status, body)
 	}
 	return err

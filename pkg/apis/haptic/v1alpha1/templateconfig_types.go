@@ -18,6 +18,10 @@ const ConditionHTTPResources = "HTTPResourcesCurrent"
 // rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
+// ConditionCapacityAvailable indicates whether the fleet has room for the new routes of every
+// namespace. Its message has the usage.
+const ConditionCapacityAvailable = "CapacityAvailable"
+
 // ConditionWatchesCurrent indicates whether all watched resources can be listed and watched. A
 // resource that cannot is rendered from its cached objects.
 const ConditionWatchesCurrent = "WatchesCurrent"

@@ -1,0 +1,88 @@
+package capacity
+
+import (
+	"strings"
+	"testing"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+const limit Limit = 1_000_000
+
+func TestRefusal(t *testing.T) {
+	usage := &ingress.Usage{Routes: 100, Namespaces: map[string]ingress.NamespaceUsage{
+		"large": {Routes: 80}, "small": {Routes: 1}, "limited": {Routes: 19, RouteLimit: 10},
+	}}
+	tests := []struct {
+		name, namespace, before, after string
+		bytes                          int
+		want                           string
+	}{
+		{"below all marks", "large", "", "a", 900_000, ""},
+		{"the largest consumer is refused first", "large", "", "a", 920_000, "fill it to 91%"},
+		{"a small consumer still has room", "small", "", "a", 920_000, ""},
+		{"above all marks", "small", "", "a", 951_000, "fill it to 95%"},
+		{"unchanged routes", "large", "a b", "b a", 990_000, ""},
+		{"fewer routes", "large", "a b", "a", 990_000, ""},
+		{"a replaced route in a full fleet", "large", "a", "b", 990_000, "the fleet is full"},
+		{"growth beyond the namespace's limit", "limited", "a", "a b", 1, "limit of 10 routes"},
+		{"a replaced route beyond the namespace's limit", "limited", "a", "b", 1, ""},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			withHosts := func(hosts string) *networkingv1.Ingress {
+				if hosts == "" {
+					return nil
+				}
+				i := &networkingv1.Ingress{}
+				i.Namespace = tc.namespace
+				for host := range strings.FieldsSeq(hosts) {
+					i.Spec.Rules = append(i.Spec.Rules, networkingv1.IngressRule{Host: host})
+				}
+				return i
+			}
+			got := limit.Refusal(withHosts(tc.before), withHosts(tc.after), usage, tc.bytes)
+			if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+				t.Errorf("Refusal() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestFitServers(t *testing.T) {
+	tests := []struct {
+		name string
+		// The first 1,000 servers cost firstCost bytes each, and the others laterCost.
+		routeBytes, firstCost, laterCost int
+		wanted, budget                   int
+		minBytes, maxBytes, maxRenders   int
+	}{
+		{"slightly too many", 900_000, 20, 20, 5001, 5001, 970_000, 990_000, 2},
+		{"far too many", 100_000, 20, 20, 500_000, 500_000, 970_000, 990_000, 2},
+		{"later servers are expensive", 900_000, 10, 120, 5000, 5000, 970_000, 990_000, 5},
+		{"later servers are cheap", 900_000, 90, 10, 5000, 5000, 970_000, 990_000, 8},
+		{"routes exceed the target", 990_000, 20, 20, 5000, 5000, 992_000, 1_000_000, 2},
+		{"routes exceed the limit", 1_000_000, 20, 20, 5000, 5000, 1_100_000, 1_100_000, 1},
+		{"room for some omitted servers", 500_000, 20, 20, 50_000, 4000, 970_000, 990_000, 4},
+		{"room for all omitted servers", 500_000, 20, 20, 5000, 4000, 600_000, 600_000, 1},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			renders := -1
+			render := func(maxServers int) Size {
+				renders++
+				n := min(maxServers, tc.wanted)
+				return Size{Bytes: tc.routeBytes + min(n, 1000)*tc.firstCost + max(n-1000, 0)*tc.laterCost, Servers: n, AtMaxServers: n < tc.wanted}
+			}
+			got := limit.FitServers(render(tc.budget), render)
+			if got.Bytes < tc.minBytes || got.Bytes > tc.maxBytes || renders > tc.maxRenders {
+				t.Errorf("FitServers() = %+v after %d renders, want %d to %d bytes after at most %d", got, renders, tc.minBytes, tc.maxBytes, tc.maxRenders)
+			}
+			if got.Bytes <= limit.Bytes() && BudgetFor(got).IsOutdated(limit, got) {
+				t.Error("the new budget is outdated, so every endpoint change would search again")
+			}
+		})
+	}
+}

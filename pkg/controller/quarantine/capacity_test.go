@@ -1,0 +1,69 @@
+package quarantine
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// checkRoom refuses the attempt's new objects with the value "route" if the output has more than
+// h.room of them.
+func (h *harness) checkRoom(attempt Attempt, output map[string]string, result *Result) {
+	used := 0
+	for _, value := range output {
+		used += strings.Count(value, "route")
+	}
+	result.NearlyFull = used >= h.room
+	failure := &Failure{Reason: ReasonCapacityExceeded, Refused: map[Key]*Failure{}}
+	for _, c := range attempt.Changes {
+		if used > h.room && c.Old == nil && strings.Contains(c.New.Object["value"].(string), "route") {
+			failure.Refused[c.Key], failure.Suspects = &Failure{Reason: ReasonCapacityExceeded}, append(failure.Suspects, c.Key)
+			result.Failure = failure
+		}
+	}
+}
+
+func TestCapacity_RefusesAndRetriesInGroups(t *testing.T) {
+	h := newHarness(t, routes("n", 500, "route")...)
+	h.room = 100
+	expect := func(step string, maxAttempts int, served, refused string) {
+		t.Helper()
+		h.attempts = 0
+		h.wait(10 * time.Second)
+		if h.attempts > maxAttempts || h.served[served] == "" || h.served[refused] != "" {
+			t.Errorf("%s: %d attempts, %s is %q and %s is %q; want at most %d attempts and only the first served",
+				step, h.attempts, served, h.served[served], refused, h.served[refused], maxAttempts)
+		}
+	}
+	expect("first installation", 40, "n099/route", "n100/route")
+	delete(h.objects, "n000/route")
+	expect("a deletion", 20, "n100/route", "n101/route")
+	h.restart()
+	expect("a new leader", 10, "n100/route", "n101/route")
+
+	// The retries that endpoint changes cause back off, so they add little to each change.
+	h.attempts = 0
+	const changes = 200
+	for i := range changes {
+		h.set(fmt.Sprint("n001/ep:", i))
+		h.wait(time.Second)
+	}
+	if h.attempts > changes+40 {
+		t.Errorf("%d endpoint changes took %d attempts", changes, h.attempts)
+	}
+}
+
+func TestCapacity_LargeObjectsOfOneNamespaceDoNotBlockOthers(t *testing.T) {
+	h := newHarness(t)
+	h.room = 2
+	for i := range 100 {
+		h.set(fmt.Sprintf("filler/large%d:route route route", i))
+	}
+	h.set("shop/small:route")
+	h.settle()
+	h.wantServed("shop/small:route")
+	if h.attempts > 50 {
+		t.Errorf("the search took %d attempts, want at most 50", h.attempts)
+	}
+}
