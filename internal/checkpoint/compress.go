@@ -98,6 +98,21 @@ func pack(content []byte) string {
 	return base64.StdEncoding.EncodeToString(encoder().EncodeAll(content, nil))
 }
 
+// minBase64Bytes is the size below which packBase64 would save too little to be worth its own encoder.
+const minBase64Bytes = 4 << 10
+
+// packBase64 is like pack, for content that is mostly base64. By default, zstd stores a block without
+// repetitions as it is. That wastes a quarter of it, and makes the size jump whenever a few repetitions
+// come or go.
+func packBase64(content []byte) string {
+	if len(content) < minBase64Bytes {
+		return pack(content)
+	}
+	// A small window makes the encoder cheap enough to create for each call.
+	e := newEncoder(zstd.WithAllLitEntropyCompression(true), zstd.WithWindowSize(256<<10))
+	return base64.StdEncoding.EncodeToString(e.EncodeAll(content, nil))
+}
+
 // unpack reverses pack. It accepts the output of any zstd encoder, and base64 with line breaks.
 func unpack(text string, limit int64) ([]byte, error) {
 	if size := int64(base64.StdEncoding.DecodedLen(len(text))); size > limit+maxOverhead {
@@ -175,13 +190,15 @@ func decodingError(err error, limit int64) error {
 
 // encoder is shared by the whole process because it holds a window of several MiB. It serializes
 // concurrent calls.
-var encoder = sync.OnceValue(func() *zstd.Encoder {
-	e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+var encoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder() })
+
+func newEncoder(options ...zstd.EOption) *zstd.Encoder {
+	e, err := zstd.NewWriter(nil, append(options, zstd.WithEncoderConcurrency(1))...)
 	if err != nil {
 		panic(fmt.Sprintf("invalid zstd encoder options: %v", err))
 	}
 	return e
-})
+}
 
 // decoder is shared by the whole process and decodes up to GOMAXPROCS values at once. It is not
 // pooled, because pooled decoders would carry channels from one synctest bubble into another.

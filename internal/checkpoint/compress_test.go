@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -206,4 +207,17 @@ func FuzzDecodeContent(f *testing.F) {
 			t.Fatalf("round trip returned %d bytes, want %d: %v", len(back), len(content), err)
 		}
 	})
+}
+
+// The size of a payload must not depend on whether its inner layer happens to have repetitions.
+func TestPackBase64_AddsLittleToRandomContent(t *testing.T) {
+	var inner []byte
+	for sum := sha256.Sum256(nil); len(inner) < 200<<10; sum = sha256.Sum256(sum[:]) {
+		inner = append(inner, sum[:]...)
+	}
+	text := pack(inner)
+	packed := packBase64([]byte(text))
+	if got, err := unpack(packed, MaxValueBytes); err != nil || string(got) != text || len(packed) > len(text)*102/100 {
+		t.Errorf("%d bytes were packed to %d, and unpacked to %d with error %v", len(text), len(packed), len(got), err)
+	}
 }

@@ -52,7 +52,7 @@ func EncodePayload(o *Output) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("encoding the outer payload: %w", err)
 	}
-	return pack(rawOuter), nil
+	return packBase64(rawOuter), nil
 }
 
 // artifactSums returns the artifacts as Evidence needs them: normalized, hashed and in canonical

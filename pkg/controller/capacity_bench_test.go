@@ -30,6 +30,7 @@ func BenchmarkCapacity(b *testing.B) {
 	if err := yaml.Unmarshal(raw, template); err != nil {
 		b.Fatal(err)
 	}
+	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	for _, shape := range []applicationShape{{1, 2, true}, {1, 10, true}, {1, 2, false}, {1, 10, false}, {10, 2, false}} {
 		b.Run(fmt.Sprintf("paths=%d,endpoints=%d,tls=%t", shape.paths, shape.endpoints, shape.tls), func(b *testing.B) {
 			mark, count := capacity.Limit(publish.MaxCheckpointBytes).LowestMark(), 1000
