@@ -76,6 +76,7 @@ type reconciler struct {
 	// storeProblems are the parts of the last known good inputs that could not be restored
 	// or, once an output is accepted, stored.
 	storeProblems []string
+	capacity      capacityState
 	// failures counts consecutive failed API requests.
 	failures int
 }
@@ -215,6 +216,7 @@ func (r *reconciler) deployAndReport(ctx, renderCtx context.Context, in *quarant
 		return r.retry(), false
 	}
 	r.failures = 0
+	next = r.reportUsage(ctx, next)
 
 	// 3. Schedule the retries that no notification will trigger.
 	if at, scheduled := r.machine.NextRetry(); scheduled {
@@ -261,7 +263,7 @@ func (r *reconciler) deployEndpoints(ctx, renderCtx context.Context) {
 	var output *validOutput
 	if !r.machine.UpdateEndpoints(in, func(attempt quarantine.Attempt) bool {
 		var failure *quarantine.Failure
-		output, failure = r.render(renderCtx, r.lastGood, attempt)
+		output, failure = r.renderWithinCapacity(renderCtx, r.lastGood, attempt)
 		return failure == nil && output.inheritValidation(r.desired) && renderCtx.Err() == nil
 	}) {
 		return

@@ -37,13 +37,15 @@ type validOutput struct {
 	*fleet.Prepared
 	// ingresses is what the output means for the owners of Ingresses.
 	ingresses ingress.Report
+	// nearlyFull means that the output leaves little room for new routes.
+	nearlyFull bool
 	// warnings are those of the most recent `haproxy -c` run that the output relies on.
 	warnings []string
 }
 
 // renderAndValidate makes one attempt. The output is nil if the result is a failure.
 func (r *reconciler) renderAndValidate(ctx, renderCtx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, quarantine.Result) {
-	output, failure := r.render(renderCtx, rev, attempt)
+	output, failure := r.renderWithinCapacity(renderCtx, rev, attempt)
 	// Changes of servers and map rows cannot make a valid configuration invalid.
 	if failure == nil && !output.inheritValidation(rev.validated, r.validated, r.desired) {
 		failure = r.check(ctx, renderCtx, rev, attempt, output)
@@ -58,29 +60,13 @@ func (r *reconciler) renderAndValidate(ctx, renderCtx context.Context, rev *revi
 			return nil, quarantine.Result{Failure: failure}
 		}
 	}
-	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}}
+	result := quarantine.Result{Unusable: map[quarantine.Key]*quarantine.Failure{}, NearlyFull: output.nearlyFull}
 	for secret, message := range output.ingresses.InvalidSecrets {
 		for _, key := range keysOf([]render.ObjectRef{secret}, attempt.Objects) {
 			result.Unusable[key] = &quarantine.Failure{Reason: string(ingress.ReasonCertificateInvalid), Message: message}
 		}
 	}
 	return output, result
-}
-
-// render renders and prepares the output of an attempt. The caller must validate it.
-func (r *reconciler) render(ctx context.Context, rev *revision, attempt quarantine.Attempt) (*validOutput, *quarantine.Failure) {
-	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
-	if err != nil {
-		if e, ok := errors.AsType[*render.Error](err); ok {
-			logUnredacted(ctx, e.Unredacted())
-		}
-		return nil, renderFailure(err, attempt.Objects)
-	}
-	output := &validOutput{ingresses: rendered.Report}
-	if output.Prepared, err = r.prepare(rendered, rev.renderer); err != nil {
-		return nil, &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
-	}
-	return output, nil
 }
 
 // inheritValidation reports whether the result of one of the validated outputs also applies to o.

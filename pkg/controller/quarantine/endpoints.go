@@ -49,7 +49,7 @@ func (m *Machine) UpdateEndpoints(in Inputs, validate func(Attempt) bool) bool {
 		return false
 	}
 	update := m.newEndpointUpdate(in)
-	if update == nil || !validate(Attempt{Template: m.template, Objects: update.objects}) {
+	if update == nil || !validate(Attempt{Template: m.template, Objects: update.objects, Changes: update.changes}) {
 		return false
 	}
 	if r.newTemplate {
