@@ -18,6 +18,10 @@ const ConditionHTTPResources = "HTTPResourcesCurrent"
 // rendering or HAProxy rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
+// ConditionCapacityAvailable is True if the fleet has room for the new routes of every
+// namespace. Its message has the usage.
+const ConditionCapacityAvailable = "CapacityAvailable"
+
 // ConditionWatchesCurrent is True if all watched resources can be listed and watched. A
 // resource that cannot is rendered from its cached objects.
 const ConditionWatchesCurrent = "WatchesCurrent"
