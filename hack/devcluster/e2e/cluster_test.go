@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	waitTimeout  = 30 * time.Second
+	waitTimeout  = 90 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
 

@@ -52,6 +52,7 @@ spec:
         env:
         - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: E2E_SERVE, value: "$(POD_IP):8080"}
+        startupProbe: {httpGet: {path: /live, port: web}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 60}
         readinessProbe: {httpGet: {path: /ready, port: web}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1}
         livenessProbe: {httpGet: {path: /live, port: web}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1}
         volumeMounts:

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"io"
 	"log"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,7 +36,16 @@ func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	defer run(t, repository, "devcluster", "down")
 	run(t, repository, "devcluster", "up", "--bin", bin)
-	before := objects(t, repository)
+	// The controller manager is still filling the namespaces of a new cluster.
+	for _, namespace := range []string{"default", "kube-node-lease", "kube-public", "kube-system"} {
+		for _, object := range []string{"serviceaccount/default", "configmap/kube-root-ca.crt"} {
+			run(t, repository, "kubectl", "-n", namespace, "wait", "--for=create", "--timeout=1m", object)
+		}
+	}
+	before, err := objects(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 
 	const shown = " Recoverable "
 	if out := run(t, repository, "make", "-C", "../../..", "demo", "CONTEXT=devcluster"); !strings.Contains(out, shown) {
@@ -57,9 +69,13 @@ func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 
 	run(t, repository, "make", "-C", "../../..", "demo-down", "CONTEXT=devcluster")
 	// Discovery lists the API groups of deleted CRDs for a moment longer.
-	after := objects(t, repository)
-	for deadline := time.Now().Add(time.Minute); after != before && time.Now().Before(deadline); {
-		after = objects(t, repository)
+	after, err := objects(t.Context())
+	for deadline := time.Now().Add(2 * time.Minute); (err != nil || after != before) && time.Now().Before(deadline); {
+		time.Sleep(time.Second)
+		after, err = objects(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	if diff := cmp.Diff(strings.Split(before, "\n"), strings.Split(after, "\n")); diff != "" {
 		t.Errorf("the demo left objects behind (-before +after):\n%s", diff)
@@ -67,9 +83,21 @@ func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 }
 
 // objects returns the names of all objects in the cluster except events.
-func objects(t *testing.T, repository string) string {
-	t.Helper()
-	kinds := strings.Fields(run(t, repository, "kubectl", "api-resources", "--verbs=list", "-o", "name"))
-	kinds = slices.DeleteFunc(kinds, func(kind string) bool { return strings.HasPrefix(kind, "events") })
-	return run(t, repository, "kubectl", "get", "--ignore-not-found", "-A", "-o", "name", strings.Join(kinds, ","))
+func objects(ctx context.Context) (string, error) {
+	kubectl := func(args ...string) (string, error) {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(ctx, "kubectl", args...)
+		cmd.Stderr = &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return "", fmt.Errorf("kubectl %s: %w: %s", args[0], err, stderr.String())
+		}
+		return string(out), nil
+	}
+	resources, err := kubectl("api-resources", "--verbs=list", "-o", "name")
+	if err != nil {
+		return "", err
+	}
+	kinds := slices.DeleteFunc(strings.Fields(resources), func(kind string) bool { return strings.HasPrefix(kind, "events") })
+	return kubectl("get", "--ignore-not-found", "-A", "-o", "name", strings.Join(kinds, ","))
 }

@@ -18,10 +18,15 @@ const (
 	maxPollDelay = time.Second
 )
 
-// Poll calls check until it returns nil. If limit passes or ctx is done first, it returns the last
-// error. It prefers an error from before the timeout, because that says more than a canceled call.
+// checkGrace is how long after a poll's limit a check that hangs is canceled.
+const checkGrace = 30 * time.Second
+
+// Poll calls check until it returns nil. It returns the last error once a check that began after
+// limit has failed, so the time that the check itself takes on a busy machine does not count. It
+// prefers an error from before ctx was done, because that says more than a canceled call.
 func Poll(ctx context.Context, what string, limit time.Duration, check func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	deadline := time.Now().Add(limit)
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(checkGrace))
 	defer cancel()
 	var last error
 	for {
@@ -32,6 +37,9 @@ func Poll(ctx context.Context, what string, limit time.Duration, check func(ctx 
 		}
 		if last == nil || ctx.Err() == nil {
 			last = err
+		}
+		if began.After(deadline) {
+			cancel()
 		}
 		select {
 		case <-ctx.Done():

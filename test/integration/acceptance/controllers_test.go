@@ -36,11 +36,11 @@ func (s *scenario) leader(ctx context.Context) (*corev1.Pod, error) {
 		holder, _, _ = strings.Cut(*lease.Spec.HolderIdentity, "_")
 	}
 	for _, pod := range s.pods.named(controllerName) {
-		if pod.Name == holder {
+		if pod.Name == holder && pod.Status.PodIP != "" {
 			return pod, nil
 		}
 	}
-	return nil, fmt.Errorf("lease holder %q is not an existing controller pod", holder)
+	return nil, fmt.Errorf("lease holder %q is not a controller pod with an address", holder)
 }
 
 // awaitLeader waits for a leader. If previous is not nil, the leader must be a different pod.

@@ -56,9 +56,7 @@ func TestRetainedConfigurationAfterRecentDeployment(t *testing.T) {
 	recordTiming(t, "leader deleted → replacement Ready", ready.Sub(deleted))
 	s.recordRecoveryTimings(next, added)
 	s.awaitEvent(eventActive, intent.Checksum, s.source.cause())
-	if err := s.wantActive(t.Context(), intent.Checksum); err != nil {
-		t.Error(err)
-	}
+	s.await("the lease reports that a checkpoint is in use", func(ctx context.Context) error { return s.wantActive(ctx, intent.Checksum) })
 }
 
 func TestLeaderChangeReloadsNothing(t *testing.T) {

@@ -85,5 +85,5 @@ func (s *scenario) awaitRepeatedRefusal(pod *corev1.Pod, reason string, substrin
 		}
 		return s.wantSample(ctx, leader, gauge+" 0")
 	})
-	s.wantUntouchedBootstrap(pod)
+	s.wantUntouchedBootstrap(s.awaitBootstrap(pod)) // a refusal does not imply that the agent has started
 }

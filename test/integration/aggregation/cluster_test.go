@@ -30,8 +30,10 @@ const (
 	groupPath       = "/apis/" + group + "/v1alpha1"
 	checkpointsPath = groupPath + "/namespaces/" + edge + "/retainedcheckpoints"
 
-	// settleTimeout limits how long a test waits for the cluster to converge.
-	settleTimeout = time.Minute
+	// settleTimeout limits how long a test waits for the cluster to converge. The aggregator
+	// retries an availability check after up to 30 seconds, and informers and the namespace
+	// controller then retry after up to a minute.
+	settleTimeout = 3 * time.Minute
 	// openAPITimeout limits the wait for the aggregator to serve our OpenAPI documents. It retries a
 	// failed download only after one minute, and doubles that delay after each further failure.
 	openAPITimeout = 4 * time.Minute

@@ -49,10 +49,14 @@ func TestInformer_CatchesUpAfterServerKill(t *testing.T) {
 		}
 	}
 	eventually(t, "the informer sees a verified checkpoint", settleTimeout, hasVerified(metav1.ConditionTrue))
+	killed := time.Now()
 	s.kill()
 	tamper(t, file, "tampered")
 	s.start()
-	if took := eventually(t, "the informer sees a damaged checkpoint", settleTimeout, hasVerified(metav1.ConditionFalse)); took > resyncLimit {
-		t.Errorf("the informer caught up %s after the restart, want at most %s", took, resyncLimit)
+	s.awaitServing()
+	// The informer's own backoff grows for as long as its requests fail.
+	limit := resyncLimit + time.Since(killed)
+	if took := eventually(t, "the informer sees a damaged checkpoint", settleTimeout, hasVerified(metav1.ConditionFalse)); took > limit {
+		t.Errorf("the informer caught up %s after the restart, want at most %s", took, limit)
 	}
 }

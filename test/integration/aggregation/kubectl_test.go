@@ -61,7 +61,7 @@ func TestKubectl_Output(t *testing.T) {
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	damaged, damagedMap := storeCheckpoint(t, "damaged")
 	tamper(t, damagedMap, "tampered 1\n")
-	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "True", damaged: "False"}))
+	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "Verified", damaged: "ChecksumMismatch"}))
 	eventually(t, "the OpenAPI schema is served", openAPITimeout, func(ctx context.Context) error {
 		_, err := tryKube(ctx, "explain", "rckpt")
 		return err
@@ -108,10 +108,10 @@ func TestKubectl_Output(t *testing.T) {
 }
 
 // verdicts returns a check that passes when the checkpoints' Verified conditions have the given
-// statuses, keyed by stored name.
+// reasons, keyed by stored name.
 func verdicts(want map[string]string) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
-		out, err := tryKube(ctx, "get", "rckpt", "-n", edge, "-o", `jsonpath={range .items[*]}{.status.storedName} {.status.conditions[?(@.type=="Verified")].status}{"\n"}{end}`)
+		out, err := tryKube(ctx, "get", "rckpt", "-n", edge, "-o", `jsonpath={range .items[*]}{.status.storedName} {.status.conditions[?(@.type=="Verified")].reason}{"\n"}{end}`)
 		got := map[string]string{}
 		for line := range strings.Lines(out) {
 			name, verdict, _ := strings.Cut(strings.TrimSpace(line), " ")

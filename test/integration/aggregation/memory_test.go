@@ -47,6 +47,7 @@ func TestMemory_StaysWithinLimitUnderAbuse(t *testing.T) {
 		})
 	}
 	holding.Wait()
+	s.awaitServing() // the handshakes may have delayed one of the aggregator's availability checks
 	path := checkpointsPath + "/" + checkpoint.ViewName(name) + "/config?path=" + hostsMap
 	statusCounts := map[int]int{}
 	for range slowReaders {

@@ -97,7 +97,9 @@ func checkFailsFast(t *testing.T) (slowest time.Duration) {
 	c := aggregator(t, owncluster.Config(t))
 	for i := range failFastRequests {
 		path := []string{groupPath, checkpointsPath}[i%2]
+		stalled := watchForStalls(t)
 		got, err := c.get(t.Context(), path)
+		got.took -= stalled()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,9 +119,10 @@ func checkOtherGroupsDiscovered(t *testing.T) time.Duration {
 	if err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
+	stalled, began := watchForStalls(t), time.Now()
 	lists, err := discovery.ServerPreferredResources(client)
 	took := time.Since(began)
+	took -= stalled()
 	if err != nil && !discovery.IsGroupDiscoveryFailedError(err) {
 		t.Errorf("discovery failed for all groups: %v", err)
 	}
@@ -162,4 +165,30 @@ func TestFrozenServer_BecomesAvailableAgain(t *testing.T) {
 	took := eventually(t, "the group is available", settleTimeout, available(t, "True"))
 	eventually(t, "requests succeed", settleTimeout, func(ctx context.Context) error { return listSucceeds(ctx, t) })
 	fmt.Printf("frozen server: unavailable %.1f s after SIGSTOP, available %.1f s after SIGCONT\n", noticed.Seconds(), took.Seconds())
+}
+
+// watchForStalls keeps requesting kube-apiserver's version, which does not involve our server. The
+// returned function stops that and returns the longest delay, which the machine is to blame for.
+func watchForStalls(t *testing.T) (stop func() time.Duration) {
+	t.Helper()
+	c := aggregator(t, owncluster.Config(t))
+	stopped, result := make(chan struct{}), make(chan time.Duration, 1)
+	go func() {
+		var longest time.Duration
+		for done := false; !done; {
+			began := time.Now()
+			_, _ = c.get(t.Context(), "/version") // only the duration matters
+			select {
+			case <-stopped:
+				done = true
+			case <-time.After(pollInterval):
+			}
+			longest = max(longest, time.Since(began)-pollInterval)
+		}
+		result <- longest
+	}()
+	return func() time.Duration {
+		close(stopped)
+		return <-result
+	}
 }

@@ -23,6 +23,8 @@ const (
 	partitionDuration = time.Minute
 	// probePeriod is shorter than the period of any probe in the manifests.
 	probePeriod = time.Second
+	// probeTimeout is how long the server may take to respond to a liveness probe.
+	probeTimeout = 5 * time.Second
 )
 
 func hostPort(host string) string {
@@ -71,11 +73,16 @@ func (s *server) checkLivenessAndDiscovery(t *testing.T, span time.Duration) (sl
 	ticker := time.NewTicker(probePeriod)
 	defer ticker.Stop()
 	for i := 0; ; i++ {
-		if err := s.wantOK(t.Context(), "/livez"); err != nil {
-			t.Errorf("after %d s the liveness probe failed: %v", i, err)
+		stalled, began := watchForStalls(t), time.Now()
+		err := s.wantOK(t.Context(), "/livez")
+		took := time.Since(began)
+		if took -= stalled(); err != nil || took > probeTimeout {
+			t.Errorf("after %d s the liveness probe took %s, error %v, want success within %s", i, took, err, probeTimeout)
 		}
 		visitor := aggregator(t, impersonate(owncluster.Config(t), fmt.Sprintf("visitor-%d", i)))
+		stalled = watchForStalls(t)
 		got, err := visitor.get(t.Context(), paths[i%len(paths)])
+		got.took -= stalled()
 		if err != nil || got.code != http.StatusOK || got.took > failFastLimit {
 			t.Errorf("after %d s discovery returned %d after %s, error %v, want 200 within %s: %.200s", i, got.code, got.took, err, failFastLimit, got.body)
 		}

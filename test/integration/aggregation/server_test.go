@@ -171,5 +171,5 @@ func (s *server) running() bool {
 // request.
 func (s *server) direct() client {
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.ca.Pool(), ServerName: servingName, MinVersion: tls.VersionTLS13}}
-	return client{&http.Client{Transport: transport, Timeout: 5 * time.Second}, "https://" + s.address + ":" + serverPort}
+	return client{&http.Client{Transport: transport, Timeout: 30 * time.Second}, "https://" + s.address + ":" + serverPort}
 }

@@ -58,6 +58,8 @@ func emptyCluster(t *testing.T) {
 	t.Helper()
 	const crds = "../../../manifests/base/crd"
 	kube(t, "delete", "--ignore-not-found", "apiservice", apiService)
+	// Other tests apply these files, and Helm refuses to install over their cluster-wide objects.
+	kube(t, "delete", "--ignore-not-found", "-f", "../../../manifests/base/apiserver/rbac.yaml", "-f", "../../../manifests/base/apiserver/registration.yaml")
 	kube(t, "delete", "--ignore-not-found", "namespace", system, edge)
 	kube(t, "delete", "--ignore-not-found", "-k", crds)
 	applyForTest(t, "apiVersion: v1\nkind: Namespace\nmetadata: {name: haptic}\n")
@@ -77,10 +79,12 @@ func emptyCluster(t *testing.T) {
 // listAllObjects returns the names of all objects in the cluster except events.
 func listAllObjects(t *testing.T) []string {
 	t.Helper()
-	names, err := tryListAllObjects(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	var names []string
+	// Discovery lists deleted CRDs and APIServices for a moment longer.
+	eventually(t, "all objects can be listed", settleTimeout, func(ctx context.Context) (err error) {
+		names, err = tryListAllObjects(ctx)
+		return err
+	})
 	return names
 }
 

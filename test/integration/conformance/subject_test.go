@@ -61,23 +61,36 @@ func builtinSubject(t *testing.T, config *rest.Config) *subject {
 	t.Helper()
 	core := kubernetes.NewForConfigOrDie(config)
 	leases := core.CoordinationV1().Leases(namespace)
+	// Reads that accept an old resourceVersion are served from a cache, which lags behind writes.
+	awaitCached := func(ctx context.Context, name, value string) error {
+		return eventually(ctx, func(ctx context.Context) bool {
+			cached, err := leases.Get(ctx, name, metav1.GetOptions{ResourceVersion: "0"})
+			return apierrors.IsNotFound(err) && value == "" || err == nil && cached.Labels[valueLabel] == value
+		})
+	}
 	return &subject{
 		name: "built-in", group: "coordination.k8s.io/v1", resource: "leases", kind: "Lease",
 		host: config.Host, client: httpClient(t, config),
 		write: func(ctx context.Context, name, value string) error {
 			found, err := leases.Get(ctx, name, metav1.GetOptions{})
-			if apierrors.IsNotFound(err) {
+			switch {
+			case apierrors.IsNotFound(err):
 				_, err = leases.Create(ctx, &coordinationv1.Lease{ObjectMeta: objectMeta(name, value)}, metav1.CreateOptions{})
-				return err
+			case err == nil:
+				found.Labels[valueLabel] = value
+				_, err = leases.Update(ctx, found, metav1.UpdateOptions{})
 			}
 			if err != nil {
 				return err
 			}
-			found.Labels[valueLabel] = value
-			_, err = leases.Update(ctx, found, metav1.UpdateOptions{})
-			return err
+			return awaitCached(ctx, name, value)
 		},
-		remove: func(ctx context.Context, name string) error { return leases.Delete(ctx, name, metav1.DeleteOptions{}) },
+		remove: func(ctx context.Context, name string) error {
+			if err := leases.Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
+				return err
+			}
+			return awaitCached(ctx, name, "")
+		},
 	}
 }
 

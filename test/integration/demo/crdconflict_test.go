@@ -51,6 +51,7 @@ func TestFullOverlay_RefusesHAPTICCRDs(t *testing.T) {
 		})
 		kube(t, "delete", "--timeout=60s", "-f", hapticCRDs)
 		kube(t, "apply", "--server-side", "--field-manager=holdfast", "-k", overlay)
+		awaitCRDs(t, "crd")
 		kube(t, "create", "-n", fleet, "-f", "testdata/haptic/template.yaml")
 		eventually(t, "a controller is the leader", func(ctx context.Context) error {
 			_, err := tryKube(ctx, "-n", fleet, "get", "lease", fleet+"-leader")

@@ -5,7 +5,6 @@ package demo
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/client-go/rest"
@@ -20,7 +19,7 @@ func TestFakeAPIServer_MatchesRealServer(t *testing.T) {
 	const namespace = "fakeapi-contract"
 	kube(t, "create", "namespace", namespace)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 		defer cancel()
 		if _, err := tryKube(ctx, "delete", "namespace", namespace, "--wait=true"); err != nil {
 			t.Error(err)

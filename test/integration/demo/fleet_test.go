@@ -23,7 +23,16 @@ func TestFleet_BackendChangeIsServedAndRetained(t *testing.T) {
 	before := mustNewest(t)
 	kube(t, "-n", web, "scale", "deployment/blog", "--replicas=2")
 	defer func() {
+		scaledUp := mustNewest(t)
 		kube(t, "-n", web, "scale", "deployment/blog", "--replicas=1")
+		// Requests avoid the stopped pod even before the controller has removed it.
+		eventually(t, "the removal of the pod is retained", func(ctx context.Context) error {
+			now, err := newest(ctx)
+			if err == nil && now.Name == scaledUp.Name {
+				err = fmt.Errorf("checkpoint %s is still the newest", now.Name)
+			}
+			return err
+		})
 		eventually(t, "one blog pod serves again", func(ctx context.Context) error { return wantBackendPods(ctx, "blog.example", 1) })
 		eventually(t, "the newest checkpoint is recoverable", recoverable)
 	}()
@@ -128,6 +137,7 @@ func TestFleet_LeaderChangeCausesNoReload(t *testing.T) {
 	if after := agentCounters(t, pods[0]); reloads(after) != reloads(counters) {
 		t.Errorf("the change of leader reloaded a proxy: before\n%s\nafter\n%s", counters, after)
 	}
+	awaitTwoPods(t, fleet, "holdfast-controller")
 }
 
 // wantBackendPods returns an error unless every proxy spreads requests for the host over exactly
@@ -234,6 +244,20 @@ func readyProxies(ctx context.Context, want int) error {
 		return fmt.Errorf("%d of %d proxies are ready, want %d", ready, len(pods), want)
 	}
 	return nil
+}
+
+// awaitTwoPods waits until exactly two pods have the name label, both Ready and not terminating.
+// "kubectl rollout status" does not wait for terminating pods.
+func awaitTwoPods(t *testing.T, namespace, name string) {
+	t.Helper()
+	eventually(t, "only two Ready pods of "+name+" are left", func(ctx context.Context) error {
+		out, err := tryKube(ctx, "-n", namespace, "get", "pods", "-l", "app.kubernetes.io/name="+name, "-o",
+			`jsonpath={range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp},{end}`)
+		if err == nil && out != "True,True," {
+			err = fmt.Errorf("their readiness and deletion times are %q", out)
+		}
+		return err
+	})
 }
 
 func holder(t *testing.T) string {

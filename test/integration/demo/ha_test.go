@@ -57,6 +57,8 @@ func enableHighAvailability(t *testing.T) {
 		_, err := activeAddress(ctx)
 		return err
 	})
+	awaitTwoPods(t, system, "holdfast-apiserver")
+	eventually(t, "the aggregator reaches the active replica", recoverable)
 }
 
 // runTwoReplicaMigration runs the commands that docs/install.md gives for moving from one replica
@@ -164,6 +166,7 @@ func checkRollingRestarts(t *testing.T) {
 }
 
 func checkFailover(t *testing.T) {
+	awaitTwoPods(t, system, "holdfast-apiserver") // a terminating replica may still be the active one
 	poll := startPoller(t)
 	informer := startInformer(t)
 	address, err := activeAddress(t.Context())

@@ -27,7 +27,7 @@ func onClusterWithHAPTIC(t *testing.T, kubectlArgs ...string) {
 	t.Helper()
 	onOwnCluster(t)
 	kube(t, append(kubectlArgs, "-f", hapticCRDs)...)
-	kube(t, "wait", "--for=condition=Established", "--timeout=30s", "crd", "--all")
+	awaitCRDs(t, "crd")
 }
 
 // onOwnCluster runs the test on its own empty cluster.

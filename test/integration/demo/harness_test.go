@@ -21,8 +21,9 @@ import (
 const (
 	fleet = "edge"
 	web   = "web"
-	// settleTimeout limits how long a test waits for the fleet to converge.
-	settleTimeout = 90 * time.Second
+	// settleTimeout limits how long a test waits for the fleet to converge. Some steps wait for
+	// the leader's verification, which runs once a minute, or for a proxy to drain.
+	settleTimeout = 3 * time.Minute
 )
 
 func cluster(ctx context.Context, args ...string) *exec.Cmd {

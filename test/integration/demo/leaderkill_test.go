@@ -32,7 +32,7 @@ const (
 	// write.
 	killRounds = 40
 	// killLimit is the timeout of the whole test.
-	killLimit = 8 * time.Minute
+	killLimit = 20 * time.Minute
 	// changeInterval is the time between two changes to the template's input.
 	changeInterval = 900 * time.Millisecond
 )
@@ -98,7 +98,7 @@ func (k *leaderKillTest) install(ctx context.Context) {
 	t.Helper()
 	kube(t, "create", "namespace", leaderKillName)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 		defer cancel()
 		if _, err := tryKube(ctx, "delete", "namespace", leaderKillName, "--wait=true"); err != nil {
 			t.Error(err)

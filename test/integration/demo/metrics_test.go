@@ -141,7 +141,7 @@ func TestMetrics_ContainNoPrivateKeys(t *testing.T) {
 	crds := strings.Join(owncluster.ThirdPartyCRDs(t), ",")
 	kube(t, "apply", "--server-side", "-f", crds)
 	defer kube(t, "delete", "-f", crds)
-	kube(t, "wait", "--for=condition=Established", "--timeout=60s", "-f", crds)
+	awaitCRDs(t, "-f", crds)
 	component := writeKustomization(t, nil, []string{"components/monitoring"})
 	kube(t, "apply", "--server-side", "-k", component)
 	defer kube(t, "delete", "--ignore-not-found", "-k", component) // the token Secret is deleted with its ServiceAccount

@@ -3,6 +3,7 @@
 package demo
 
 import (
+	"context"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -64,7 +65,7 @@ func TestOverlays_AreAcceptedAndHaveNoAPIService(t *testing.T) {
 	crds := strings.Join(owncluster.ThirdPartyCRDs(t), ",")
 	kube(t, "apply", "--server-side", "-f", crds)
 	defer kube(t, "delete", "-f", crds)
-	kube(t, "wait", "--for=condition=Established", "--timeout=60s", "-f", crds)
+	awaitCRDs(t, "-f", crds)
 	kube(t, "create", "namespace", hapticNamespace)
 	defer kube(t, "delete", "namespace", hapticNamespace, "--wait=false")
 	overlays, err := filepath.Glob("../../../manifests/overlays/*/kustomization.yaml")
@@ -184,4 +185,16 @@ func TestManifests_DoNotJoinPodIPAndPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// awaitCRDs waits until kubectl can list the kinds of the CRDs that the arguments select. Discovery
+// lists a CRD only some time after it is established.
+func awaitCRDs(t *testing.T, selection ...string) {
+	t.Helper()
+	names := kube(t, append([]string{"get", "-o", "name"}, selection...)...)
+	kinds := strings.Fields(strings.ReplaceAll(names, "customresourcedefinition.apiextensions.k8s.io/", ""))
+	eventually(t, "every kind can be listed", func(ctx context.Context) error {
+		_, err := tryKube(ctx, "get", "-A", strings.Join(kinds, ","))
+		return err
+	})
 }

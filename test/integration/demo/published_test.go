@@ -19,6 +19,7 @@ import (
 // TestPublished_ReportsTamperingButNotChurn follows every version of the DeploymentIntent with a
 // watch, so it also sees a condition that is False only for a moment.
 func TestPublished_ReportsTamperingButNotChurn(t *testing.T) {
+	eventually(t, "earlier changes are retained", recoverable)
 	next := watchIntent(t)
 	await := func(status metav1.ConditionStatus) *views.DeploymentIntentStatus {
 		t.Helper()

@@ -33,6 +33,8 @@ func TestRestore_NamespaceAsDocumented(t *testing.T) {
 	for _, c := range documentedCommands(t, docs.UnderHeading("restore.md", "After a restore")) {
 		eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, "../../..", c.Line) })
 	}
+	// One proxy is enough for a checkpoint, but the next test needs the whole fleet.
+	awaitTwoPods(t, fleet, "holdfast-proxy")
 }
 
 // veleroFilters returns the excluded resources and the label selector of the documented Velero

@@ -45,6 +45,7 @@ func TestRestore_EtcdSnapshot(t *testing.T) {
 var routesAfterSnapshot = []string{"one", "two", "three"}
 
 func checkEtcdRestore(t *testing.T, command string, restarted []string) {
+	awaitTwoPods(t, fleet, "holdfast-controller")
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
 	before := listCheckpoints(t)
 	restore := snapshot(t, command, restarted)

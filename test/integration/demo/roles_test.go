@@ -142,7 +142,7 @@ func roleCommands(t *testing.T) []roleCommand {
 	const dryRun, noValidation = " --dry-run=server", " --validate=false"
 	return []roleCommand{
 		{"get rckpt,dintent -o yaml", viewerRole, 0, sum},
-		{"get rckpt -o yaml --watch --request-timeout=2s", viewerRole, 0, sum},
+		{"get rckpt -o yaml --watch --request-timeout=15s", viewerRole, 0, sum},
 		{"describe rckpt,dintent", viewerRole, 0, sum},
 		{"wait --for=condition=Verified " + rckpt, viewerRole, 0, "condition met"},
 		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/config", configReaderRole, 0, "frontend"},

@@ -380,6 +380,7 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 	s.renewWithWeakKey(kiosk)
 	s.setBackendOption(typo)
 	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "template", kiosk.secret)
+	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.restartControllers(func() {
 		stored, err := s.inputSecrets(s.t.Context())
 		must(s.t, err)
@@ -403,6 +404,7 @@ func renderBlockedAfterCrash(s *scenario) (repair func()) {
 	s.dependOnHTTPResource()
 	s.switchHTTPResource("off")
 	s.awaitLiveEndpoints()
+	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.killControllers()
 	s.addProxy()
 	return func() { s.switchHTTPResource("on") }
