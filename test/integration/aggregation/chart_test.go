@@ -66,7 +66,8 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0")
 	upgrade()
 	check("0", ".spec.replicas", "deployment/proxy")
-	upgrade("--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false", "--force-conflicts")
+	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false"
+	upgrade(twoProxies, "--force-conflicts")
 	check("2", ".spec.replicas", "deployment/proxy")
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
@@ -76,7 +77,16 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 		t.Errorf("installing a second API server: %v, want an error that names the first one:\n%s", err, out)
 	}
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
+	// The API server can read the second fleet's namespace only while the second release exists.
+	upgradeAPIServer := func(args ...string) {
+		t.Helper()
+		upgrade(append(args, twoProxies, "--force-conflicts")...)
+		kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=2m")
+		eventually(t, "requests succeed", settleTimeout, func(ctx context.Context) error { return listSucceeds(ctx, t) })
+	}
+	upgradeAPIServer("--set=apiserver.extraNamespaces={haptic}")
 	checkIngressMovesToSecondFleet(t, "haptic", "second")
+	upgradeAPIServer()
 	helm(t, "uninstall", "second", "--namespace=haptic")
 	runCheck(t, 0, "the aggregated API is installed, reachable, permitted and current", "-A", "--wait")
 
