@@ -206,7 +206,7 @@ down() {
 		say "there is no demo in the cluster of context $context"
 		return
 	fi
-	# Delete in the order of docs/install.md. The namespace with the demo's label goes last.
+	# Delete in the order of docs/tasks/uninstall.md. The namespace with the demo's label goes last.
 	kube delete --ignore-not-found apiservice "$api"
 	kube delete --ignore-not-found namespace "$fleet"
 	kube delete --ignore-not-found -k manifests/overlays/full

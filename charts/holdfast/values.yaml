@@ -239,7 +239,7 @@ apiserver:
   # checkpoints that contain them are reported as Unknown.
   secretAccess: true
   # Write the API server's audit log to its standard output. It does not record reads of the stored
-  # objects. See `docs/auditing.md`.
+  # objects. See `docs/tasks/audit-a-fleet.md`.
   auditLog: false
   # The image of the API server. A release sets `tag` and `digest`. Clear `digest` when you change
   # `tag`.

@@ -99,7 +99,7 @@ func TestAuthentication_UsesConfiguredHeaderNames(t *testing.T) {
 }
 
 // An authenticated user still needs permissions, also when bypassing the aggregator.
-// docs/security.md lists the paths that need none.
+// docs/design/threat-model.md lists the paths that need none.
 func TestAuthorization_DeniesUserWithoutPermissions(t *testing.T) {
 	d := newAuthFixture(t)
 	ca := certificates.NewAuthority(t, "fronts")

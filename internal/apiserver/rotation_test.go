@@ -34,7 +34,7 @@ func TestAuthentication_ReloadsFrontProxyCA(t *testing.T) {
 	d.setAuthConfig(authConfig(nil, two))
 	d.waitForCode("first CA after its removal", byOne, 401)
 	d.waitForCode("second CA after the first was removed", byTwo, 200)
-	// Open watches are not authenticated again, as docs/security.md describes.
+	// Open watches are not authenticated again, as docs/design/threat-model.md describes.
 	select {
 	case <-watching:
 		t.Error("the rotation ended an open watch")

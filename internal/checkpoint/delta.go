@@ -27,7 +27,7 @@ func (o *Output) ID() OutputID { return OutputID{PlanID: o.Plan.ID, Checksum: o.
 
 // ServerDelta describes the intended output as a checkpoint plus changes of its servers. It is
 // stored in the intent, so recovery does not need a checkpoint of every endpoint change. See
-// docs/wire-format.md for the stored format.
+// docs/design/stored-format.md for the stored format.
 type ServerDelta struct {
 	// Base identifies the checkpoint that the changes apply to.
 	Base OutputID `json:"base"`

@@ -1,7 +1,7 @@
 // Package checkpoint implements the stored format of checkpoints and verifies them. A checkpoint
 // is a rendered HAProxy configuration, with its files, that a pod has acknowledged. The format is
 // shared with HAPTIC, so everything this package writes must match it byte for byte. See
-// docs/wire-format.md.
+// docs/design/stored-format.md.
 //
 // The package is pure: it reads no clock, starts no goroutines, does not log and does not import
 // Kubernetes. Package convert builds its inputs from API objects. It does not check Leases,

@@ -4,7 +4,7 @@ import "slices"
 
 // Reason is a machine-readable cause of a finding, a condition or a refused recovery. The values
 // are the constants of this package. They are stable, so operators, alerts and tests can rely on
-// them. docs/operations.md explains each one.
+// them. docs/troubleshooting/reasons.md explains each one.
 type Reason string
 
 // Reasons for a successful or pending verification.
@@ -205,7 +205,7 @@ const (
 	ReasonUnsupportedKind Reason = "UnsupportedKind"
 )
 
-// Remedies shared by several reasons. docs/operations.md repeats each remedy verbatim.
+// Remedies shared by several reasons. docs/troubleshooting/reasons.md repeats each remedy verbatim.
 const (
 	remedyModified = "Find out who modified the stored objects. If rendering works, the leader repairs the newest checkpoint automatically; older checkpoints are eventually garbage collected."
 	remedyMissing  = "Restore the object from a backup. If rendering works, the leader publishes the checkpoint again."

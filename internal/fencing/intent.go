@@ -15,7 +15,7 @@ import (
 const maxIntentBytes = 64 << 10
 
 // Intent records the output that the fleet should run and the term that may replace it. See
-// docs/wire-format.md for the stored format.
+// docs/design/stored-format.md for the stored format.
 type Intent struct {
 	// UID is the UID of the template.
 	UID string `json:"uid"`
@@ -83,7 +83,7 @@ func (i Intent) DeltaTarget() checkpoint.DeltaTarget {
 }
 
 // Encode returns the annotation value. Fields appear in the order documented in
-// docs/wire-format.md.
+// docs/design/stored-format.md.
 func (i Intent) Encode() string {
 	raw, err := json.Marshal(i)
 	if err != nil {

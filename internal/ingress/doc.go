@@ -1,6 +1,6 @@
 // Package ingress computes the hosts, routes, backends, servers and certificates for the Ingresses
 // of a cluster, and reports the problems of each object. Decider.Decide lists the steps, and
-// docs/templating.md describes the rules.
+// docs/reference/templating.md describes the rules.
 //
 // An Ingress never affects a host that another namespace owns. Equal objects produce an equal
 // Result regardless of their order. The current time affects only the reported problems.

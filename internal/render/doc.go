@@ -1,6 +1,6 @@
 // Package render turns an HAProxyTemplateConfig and the objects it watches into an output: the
 // HAProxy configuration, its auxiliary files, and the plan that describes both. See
-// docs/templating.md for the template functions.
+// docs/reference/templating.md for the template functions.
 //
 // Rendering is deterministic. Templates are Go templates with the sprig functions that use no
 // clock, environment, network or randomness. Object lists are sorted, and maps are iterated in key

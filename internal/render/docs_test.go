@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-const templatingDoc = "../../docs/templating.md"
+const templatingDoc = "../../docs/reference/templating.md"
 
 // docHead is prepended to the template of every example.
 const docHead = "global\n    default-path config\n"

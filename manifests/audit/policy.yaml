@@ -1,6 +1,6 @@
 # An audit policy for kube-apiserver that records every read of HAProxy configuration text. It is
 # not a Kubernetes object: pass it to --audit-policy-file. If the cluster already has a policy, put
-# these rules first, because the first matching rule wins. See docs/auditing.md.
+# these rules first, because the first matching rule wins. See docs/tasks/audit-a-fleet.md.
 #
 # Do not raise the level. Higher levels copy configurations and private keys into the log.
 apiVersion: audit.k8s.io/v1

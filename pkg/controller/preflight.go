@@ -136,9 +136,9 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 
 // Remedies for each RefusalError.
 const (
-	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/install.md)"
-	remedyNamespace    = "remove HAPTIC from the namespace, or install the fleet in its own namespace (docs/upgrade.md)"
-	remedyLease        = "stop that controller, or set spec.controller.leaderElection.leaseName to another Lease (docs/upgrade.md)"
+	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/tasks/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/tasks/install.md)"
+	remedyNamespace    = "remove HAPTIC from the namespace, or install the fleet in its own namespace (docs/tasks/upgrade.md)"
+	remedyLease        = "stop that controller, or set spec.controller.leaderElection.leaseName to another Lease (docs/tasks/upgrade.md)"
 )
 
 // RefusalError means that the controller must not start, because it would modify another product's

@@ -5,13 +5,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+const (
+	repositoryURL = "https://github.com/holdfast-project/holdfast/blob/main/"
+	// runbookPage has one section for each alert, named after the alert.
+	runbookPage = "docs/troubleshooting/alerts.md"
 )
 
 // prometheusRule holds the fields of a PrometheusRule that the tests inspect.
@@ -81,14 +86,17 @@ func TestAlerts_HaveTestsRunbooksAndMetrics(t *testing.T) {
 	source := sources(t)
 	_, absent, _ := strings.Cut(string(tests), "\n- name: no series exist\n")
 	absent, _, _ = strings.Cut(absent, "\n- name:")
-	operations, err := os.ReadFile("../../docs/operations.md")
+	runbooks, err := os.ReadFile("../../" + runbookPage)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, group := range rules(t).Spec.Groups {
 		for _, rule := range group.Rules {
-			if !slices.Contains(sectionURLs(string(operations)), rule.Annotations["runbook_url"]) {
-				t.Errorf("alert %s: runbook_url %q is not a section of docs/operations.md", rule.Alert, rule.Annotations["runbook_url"])
+			if !strings.Contains(string(runbooks), "\n### "+rule.Alert+"\n") {
+				t.Errorf("alert %s has no section in %s", rule.Alert, runbookPage)
+			}
+			if got, want := rule.Annotations["runbook_url"], repositoryURL+runbookPage+"#"+strings.ToLower(rule.Alert); got != want {
+				t.Errorf("alert %s: runbook_url is %q, want %q", rule.Alert, got, want)
 			}
 			text := string(tests)
 			if !regexp.MustCompile(`alertname: ` + rule.Alert + `\n\s+exp_alerts:\n`).MatchString(text) {
@@ -107,15 +115,6 @@ func TestAlerts_HaveTestsRunbooksAndMetrics(t *testing.T) {
 			}
 		}
 	}
-}
-
-// sectionURLs returns the URL of each section of docs/operations.md, given the document's text.
-func sectionURLs(document string) (found []string) {
-	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(document, -1) {
-		anchor := regexp.MustCompile(`[^a-z0-9 -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
-		found = append(found, "https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#"+strings.ReplaceAll(anchor, " ", "-"))
-	}
-	return found
 }
 
 // sources returns the concatenated non-test Go source of pkg and internal, where the metrics are

@@ -2,6 +2,7 @@ package docs
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,12 +20,30 @@ type Command struct {
 
 func (c Command) String() string { return c.Document + ": " + c.Line }
 
-// Commands returns the lines of all shell code blocks in docs/*.md, README.md and CONTRIBUTING.md,
-// in document order. root is the repository root.
-func Commands(root string) ([]Command, error) {
-	documents, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+// pagesWithCommands returns the Markdown files in docs/ and its subdirectories, in lexical order.
+// It omits the CLI reference, which repeats the plugin's help. The tests in cmd/kubectl-retained
+// run those examples.
+func pagesWithCommands(root string) ([]string, error) {
+	cliReference := filepath.Join(root, "docs", "reference", "cli.md")
+	var pages []string
+	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" && path != cliReference {
+			pages = append(pages, path)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("finding documents: %w", err)
+	}
+	return pages, nil
+}
+
+// Commands returns the lines of all shell code blocks in docs/, README.md and CONTRIBUTING.md, in
+// document order. root is the repository root.
+func Commands(root string) ([]Command, error) {
+	documents, err := pagesWithCommands(root)
+	if err != nil {
+		return nil, err
 	}
 	var found []Command
 	for _, document := range append(documents, filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")) {

@@ -44,7 +44,7 @@ func commands(t *testing.T) []command {
 			found = append(found, command{where: c.Document, args: strings.Fields(rest)})
 		}
 	}
-	documents, err := filepath.Glob("../../docs/*.md")
+	documents, err := pagesWithCommands("../..")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -104,7 +104,7 @@ func isTrue(b *bool) bool { return b != nil && *b }
 // appear in no other overlay, so the checks skip them.
 const demoAppNamespace = "web"
 
-// TestManifests_PodsAreHardened checks every pod for the hardening that docs/security.md promises.
+// TestManifests_PodsAreHardened checks every pod for the hardening that docs/design/threat-model.md promises.
 func TestManifests_PodsAreHardened(t *testing.T) {
 	seen := map[string]bool{}
 	for _, overlay := range overlays(t) {

@@ -13,6 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
+// remediesPage tells operators what to do about each reason.
+const remediesPage = "docs/troubleshooting/reasons.md"
+
 // reasonFiles are the source files that declare condition and event reasons.
 var reasonFiles = []string{
 	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
@@ -48,26 +51,25 @@ func reasons(t *testing.T, file string) []string {
 	return found
 }
 
-// TestOperationsGuide_CoversEveryReason checks that an operator can look up every reason code in
-// docs/operations.md.
-func TestOperationsGuide_CoversEveryReason(t *testing.T) {
-	raw, err := os.ReadFile("../../docs/operations.md")
+// TestTroubleshooting_CoversEveryReason checks that an operator can look up every reason code.
+func TestTroubleshooting_CoversEveryReason(t *testing.T) {
+	raw, err := os.ReadFile("../../" + remediesPage)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range reasonFiles {
 		for _, reason := range reasons(t, "../../"+file) {
 			if !regexp.MustCompile(`\b` + reason + `\b`).Match(raw) {
-				t.Errorf("%s: docs/operations.md does not explain %s", file, reason)
+				t.Errorf("%s: %s does not explain %s", file, remediesPage, reason)
 			}
 		}
 	}
 }
 
-// TestOperationsGuide_RemediesMatchPlugin checks that docs/operations.md and the plugin give the
+// TestTroubleshooting_RemediesMatchPlugin checks that the documentation and the plugin give the
 // same remedy for each kind of damage.
-func TestOperationsGuide_RemediesMatchPlugin(t *testing.T) {
-	raw, err := os.ReadFile("../../docs/operations.md")
+func TestTroubleshooting_RemediesMatchPlugin(t *testing.T) {
+	raw, err := os.ReadFile("../../" + remediesPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +83,7 @@ func TestOperationsGuide_RemediesMatchPlugin(t *testing.T) {
 	}
 	for _, reason := range reasons(t, "../../internal/checkpoint/reasons.go") {
 		if want := checkpoint.Remedy(checkpoint.Reason(reason)); advised[reason] != want {
-			t.Errorf("the remedy for %s in docs/operations.md is %q, want %q", reason, advised[reason], want)
+			t.Errorf("the remedy for %s in %s is %q, want %q", reason, remediesPage, advised[reason], want)
 		}
 	}
 }

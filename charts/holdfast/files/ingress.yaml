@@ -1,5 +1,5 @@
 # The Ingress library: a ready-to-use template that serves Ingresses. The "ingress" template
-# function computes the routes, and this template prints them. See docs/templating.md for the
+# function computes the routes, and this template prints them. See docs/reference/templating.md for the
 # routing rules, and ingress-rights.yaml for the required RBAC.
 apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig
@@ -20,7 +20,7 @@ spec:
     # Watch only TLS Secrets, because the controller caches every watched object in memory.
     certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
   # A change to this template is rejected if it breaks one of these probes on the first pod. If you
-  # move a port on purpose, change its probe in the same edit. See docs/canary.md.
+  # move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
   rollout:
     probes:
     - {name: ready, protocol: HTTP, port: 8404, path: /ready, expectedStatus: 200}

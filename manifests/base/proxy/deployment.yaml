@@ -50,7 +50,7 @@ spec:
       # The default would add five minutes.
       tolerations:
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 2}
-      # 35 s for HAProxy's preStop sleep, plus 25 s for open connections. See docs/install.md.
+      # 35 s for HAProxy's preStop sleep, plus 25 s for open connections. See docs/tasks/expose.md.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true

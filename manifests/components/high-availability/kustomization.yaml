@@ -1,5 +1,5 @@
 # Runs two API server replicas: one is active and the other is a warm standby. When you switch
-# from one replica, delete the Service's old endpoints once. See docs/install.md.
+# from one replica, delete the Service's old endpoints once. See docs/tasks/install.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

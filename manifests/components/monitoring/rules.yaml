@@ -17,7 +17,7 @@ spec:
       annotations:
         summary: No configuration can be rendered for the proxies in {{ $labels.namespace }}
         description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynothingrendered
     # The leader counts once a minute, and only while it cannot render.
     - alert: HAProxyServingStaleEndpoints
       expr: max by (namespace) (max_over_time(holdfast_controller_stale_endpoints[2m])) > 0
@@ -27,7 +27,7 @@ spec:
       annotations:
         summary: The proxies in {{ $labels.namespace }} serve {{ $value }} addresses that are no longer endpoints
         description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-proxies-serve-stale-endpoints
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
     # HAProxyInputsRejected covers objects that keep an earlier revision.
     - alert: HAProxyUsingLastKnownGood
       expr: max by (namespace, input) (max_over_time(holdfast_controller_using_last_known_good{input!="object"}[3m])) == 1
@@ -37,7 +37,7 @@ spec:
       annotations:
         summary: The proxies in {{ $labels.namespace }} use the last known good {{ $labels.input }}
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-last-known-good-inputs-are-in-use
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyusinglastknowngood
     # HAPTIC exports the same metric and has its own alert. The second condition limits this one
     # to Holdfast's controllers. There is no max_over_time, because a brief recovery would then
     # fire the alert.
@@ -51,7 +51,7 @@ spec:
       annotations:
         summary: Replacement proxies in {{ $labels.namespace }} start from a retained checkpoint
         description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationactive
     # Also fires when the result has been unknown for that long.
     - alert: HAProxyRecoveryNotReady
       expr: |-
@@ -63,7 +63,7 @@ spec:
       annotations:
         summary: Replacement proxies in {{ $labels.namespace }} might not start if rendering failed now
         description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
     - alert: HAProxyPodsRefuseOutput
       expr: max by (namespace) (max_over_time(holdfast_controller_failing_pods[3m])) > 0
       for: 10m
@@ -72,7 +72,7 @@ spec:
       annotations:
         summary: '{{ $value }} proxies in {{ $labels.namespace }} cannot apply the current configuration'
         description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#proxies-that-do-not-take-an-output
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxypodsrefuseoutput
     # This alert and HAProxyDeploymentIntentWithoutCheckpoint are suppressed while one of HAPTIC's
     # alerts reports their cause. Some HAPTIC releases omit the namespace label.
     - alert: HAProxyRetainedConfigurationUnusable
@@ -87,7 +87,7 @@ spec:
       annotations:
         summary: Replacement proxies of {{ $labels.template_namespace }}/{{ $labels.template }} would not start if rendering failed now
         description: 'For the cause and the fix, run: kubectl retained status -n {{ $labels.template_namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationunusable
     - alert: HAProxyRetainedCheckpointsNotLoadable
       expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Loadable", status="False"}) == 1
       for: 10m
@@ -96,7 +96,7 @@ spec:
       annotations:
         summary: The running HAPTIC release cannot load the checkpoints of {{ $labels.template_namespace }}/{{ $labels.template }}
         description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#retainedcheckpoint
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointsnotloadable
     - alert: HAProxyDeploymentIntentWithoutCheckpoint
       expr: |-
         max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Checkpointed", status="False"}) == 1
@@ -109,7 +109,7 @@ spec:
       annotations:
         summary: The intent of {{ $labels.template_namespace }}/{{ $labels.template }} has no checkpoint
         description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxydeploymentintentwithoutcheckpoint
     - alert: HAProxyRetainedCheckpointDamaged
       expr: max without (instance, pod) (holdfast_apiserver_checkpoints{state="Damaged"}) > 0
       for: 5m
@@ -118,7 +118,7 @@ spec:
       annotations:
         summary: '{{ $value }} retained checkpoints fail verification'
         description: 'Stored objects were modified or deleted. A leader that can render repairs the current checkpoint. To list the objects, run: kubectl retained verify -A'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointdamaged
     - alert: HAProxyRetainedCheckpointChanged
       expr: sum by (namespace) (increase(holdfast_controller_checkpoints_damaged_total[1h])) > 0
       labels:
@@ -126,7 +126,7 @@ spec:
       annotations:
         summary: Another client changed a retained checkpoint in {{ $labels.namespace }} within the last hour
         description: The leader repairs the checkpoint. A CheckpointDamaged event on the template names the modified object and the client that last wrote it.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointchanged
     - alert: HAProxyControllerWithoutLeader
       expr: max by (namespace) (holdfast_controller_leading) == 0
       for: 2m
@@ -135,7 +135,7 @@ spec:
       annotations:
         summary: No controller is the leader in {{ $labels.namespace }}
         description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollerwithoutleader
     # Applies only to namespaces that have Holdfast agents or recently had controllers, so it
     # stays silent in audit mode.
     - alert: HAProxyControllerGone
@@ -149,7 +149,7 @@ spec:
       annotations:
         summary: No controller of {{ $labels.namespace }} is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - alert: HAProxyInputsStale
       expr: max by (namespace, resource) (holdfast_controller_stale_inputs and on (namespace, pod) holdfast_controller_leading == 1) == 1
       for: 5m
@@ -158,7 +158,7 @@ spec:
       annotations:
         summary: Changes of {{ $labels.resource }} do not reach the proxies of {{ $labels.namespace }}
         description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsstale
     - alert: HAProxyInputsRejected
       expr: max by (namespace, resource) (holdfast_controller_rejected_inputs) > 0
       for: 15m
@@ -167,7 +167,7 @@ spec:
       annotations:
         summary: '{{ $value }} {{ $labels.resource }} are held back from the proxies of {{ $labels.namespace }}'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event InputRejected on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsrejected
     - alert: HAProxyRetainedViewNotReady
       expr: max(holdfast_apiserver_ready) == 0 or absent(holdfast_apiserver_ready) or max(holdfast_apiserver_active) == 0
       for: 5m
@@ -176,7 +176,7 @@ spec:
       annotations:
         summary: The Holdfast API server is not serving
         description: The API server is not running, has no active replica, or has not finished its initial verification. Recovery does not depend on it, and kubectl retained status still works.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewnotready
     - alert: HAProxyRetainedViewStale
       expr: max by (kind, stream_namespace) (time() - holdfast_apiserver_stream_failing_since_timestamp_seconds) > 60
       for: 4m
@@ -185,7 +185,7 @@ spec:
       annotations:
         summary: The Holdfast API server cannot watch {{ $labels.kind }} objects
         description: The API server returns 503 instead of stale data. Its log shows the cause, usually a missing RBAC permission. Recovery does not depend on it, and kubectl retained status still works.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewstale
     # Certificates are renewed when a third of their lifetime is left, so at seven days renewal is
     # long overdue.
     - alert: HAProxyRetainedViewCertificateExpires
@@ -196,7 +196,7 @@ spec:
       annotations:
         summary: The serving certificate of the aggregated API expires in {{ $value | printf "%.1f" }} days
         description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewcertificateexpires
     - alert: HAProxyFleetIdentityExpires
       expr: min by (namespace, pod) (holdfast_agent_identity_remaining_seconds or holdfast_controller_identity_remaining_seconds) / 86400 < 7
       for: 1h
@@ -205,7 +205,7 @@ spec:
       annotations:
         summary: The certificate of {{ $labels.pod }} in {{ $labels.namespace }} expires in {{ $value | printf "%.1f" }} days
         description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetidentityexpires
     - alert: HAProxyCertificateIssuerFails
       expr: time() - holdfast_issuer_last_success_timestamp_seconds > 3600
       for: 10m
@@ -214,4 +214,4 @@ spec:
       annotations:
         summary: A certificate issuer has been failing for an hour
         description: The readiness endpoint and the log of the issuer show the cause. A new installation cannot start without certificates. An existing one keeps working, because certificates are renewed a month before they expire.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycertificateissuerfails

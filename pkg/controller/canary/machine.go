@@ -3,7 +3,7 @@
 // HAProxy's configuration check accepts templates that break traffic, for example by moving a
 // listener. The output of a new revision therefore goes to one pod first, and the revision is used
 // only after that pod's probes have passed. Until then, and after a failure, the controller renders
-// the last known good template. See docs/canary.md.
+// the last known good template. See docs/concepts/canary.md.
 //
 // The package is pure: it performs no I/O, reads no clock and starts no goroutines.
 package canary

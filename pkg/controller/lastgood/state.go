@@ -5,7 +5,7 @@
 // Each part is a compressed, immutable, content-addressed Secret that the template owns:
 // the template spec, the body of each HTTP resource, the quarantine list, and for each
 // namespace the last accepted revisions of its quarantined objects. The intent references
-// the parts by SHA-256, so they are fenced like the intent. docs/wire-format.md describes
+// the parts by SHA-256, so they are fenced like the intent. docs/design/stored-format.md describes
 // the format.
 package lastgood
 

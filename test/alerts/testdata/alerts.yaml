@@ -29,7 +29,7 @@ tests:
       exp_annotations:
         summary: Replacement proxies in edge start from a retained checkpoint
         description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationactive
   - {eval_time: 20m, alertname: HAProxyControllerWithoutLeader, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyControllerGone, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyRetainedViewNotReady, exp_alerts: []}
@@ -75,7 +75,7 @@ tests:
       exp_annotations:
         summary: No configuration can be rendered for the proxies in edge
         description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#at-night-proxies-answer-503-and-nothing-can-be-rendered
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynothingrendered
 - name: stale endpoints are served across a leader change, only briefly, or not at all
   interval: 1m
   input_series:
@@ -96,7 +96,7 @@ tests:
       exp_annotations:
         summary: The proxies in edge serve 4 addresses that are no longer endpoints
         description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-proxies-serve-stale-endpoints
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
 - name: the last known good template is used across a leader change
   interval: 1m
   input_series:
@@ -115,7 +115,7 @@ tests:
       exp_annotations:
         summary: The proxies in edge use the last known good template
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-last-known-good-inputs-are-in-use
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyusinglastknowngood
 - name: pods reject every output across a leader change
   interval: 1m
   input_series:
@@ -134,7 +134,7 @@ tests:
       exp_annotations:
         summary: '2 proxies in edge cannot apply the current configuration'
         description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#proxies-that-do-not-take-an-output
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxypodsrefuseoutput
 - name: tampering that is repaired before any view shows it
   interval: 1m
   input_series:
@@ -151,7 +151,7 @@ tests:
       exp_annotations:
         summary: Another client changed a retained checkpoint in edge within the last hour
         description: The leader repairs the checkpoint. A CheckpointDamaged event on the template names the modified object and the client that last wrote it.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointchanged
   - {eval_time: 80m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
 - name: the recovery rehearsal fails across a leader change
   interval: 1m
@@ -179,12 +179,12 @@ tests:
       exp_annotations:
         summary: Replacement proxies in edge might not start if rendering failed now
         description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
     - exp_labels: {severity: critical, namespace: unknown}
       exp_annotations:
         summary: Replacement proxies in unknown might not start if rendering failed now
         description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n unknown'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
 - name: an intent without a usable checkpoint
   interval: 1m
   input_series:
@@ -209,7 +209,7 @@ tests:
       exp_annotations:
         summary: Replacement proxies of edge/web would not start if rendering failed now
         description: 'For the cause and the fix, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#why-a-recovery-is-refused
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationunusable
   - {eval_time: 9m, alertname: HAProxyRetainedCheckpointsNotLoadable, exp_alerts: []}
   - eval_time: 11m
     alertname: HAProxyRetainedCheckpointsNotLoadable
@@ -218,7 +218,7 @@ tests:
       exp_annotations:
         summary: The running HAPTIC release cannot load the checkpoints of edge/web
         description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#retainedcheckpoint
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointsnotloadable
   - {eval_time: 29m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
   - eval_time: 31m
     alertname: HAProxyDeploymentIntentWithoutCheckpoint
@@ -227,7 +227,7 @@ tests:
       exp_annotations:
         summary: The intent of edge/web has no checkpoint
         description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxydeploymentintentwithoutcheckpoint
 - name: stored objects that were changed
   interval: 1m
   input_series:
@@ -244,7 +244,7 @@ tests:
       exp_annotations:
         summary: '2 retained checkpoints fail verification'
         description: 'Stored objects were modified or deleted. A leader that can render repairs the current checkpoint. To list the objects, run: kubectl retained verify -A'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#checkpoints-that-are-changed-or-cannot-be-stored
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointdamaged
 - name: no controller is the leader, and the API server is not ready
   interval: 1m
   input_series:
@@ -263,7 +263,7 @@ tests:
       exp_annotations:
         summary: No controller is the leader in edge
         description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollerwithoutleader
   - eval_time: 7m
     alertname: HAProxyRetainedViewNotReady
     exp_alerts:
@@ -271,7 +271,7 @@ tests:
       exp_annotations: &view
         summary: The Holdfast API server is not serving
         description: The API server is not running, has no active replica, or has not finished its initial verification. Recovery does not depend on it, and kubectl retained status still works.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewnotready
 - name: one namespace has no controllers while another does
   interval: 1m
   input_series:
@@ -292,12 +292,12 @@ tests:
       exp_annotations:
         summary: No controller of edge is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - exp_labels: {severity: critical, namespace: never}
       exp_annotations:
         summary: No controller of never is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#no-controller-leads
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
 - name: a watch fails persistently, or only briefly
   interval: 1m
   input_series:
@@ -316,7 +316,7 @@ tests:
       exp_annotations:
         summary: The Holdfast API server cannot watch HAProxyCfg objects
         description: The API server returns 503 instead of stale data. Its log shows the cause, usually a missing RBAC permission. Recovery does not depend on it, and kubectl retained status still works.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#the-aggregated-api-does-not-answer
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewstale
 - name: a watched resource can no longer be listed
   interval: 1m
   input_series:
@@ -339,7 +339,7 @@ tests:
       exp_annotations:
         summary: Changes of ingresses do not reach the proxies of edge
         description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsstale
 - name: inputs are rejected persistently, or only briefly
   interval: 1m
   input_series:
@@ -356,7 +356,7 @@ tests:
       exp_annotations:
         summary: '2 ingresses are held back from the proxies of edge'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputRejected on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#template-conditions
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsrejected
 - name: no series exist
   interval: 1m
   input_series: []
@@ -419,7 +419,7 @@ tests:
       exp_annotations:
         summary: The serving certificate of the aggregated API expires in 6.5 days
         description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewcertificateexpires
 - name: an agent's certificate was not renewed
   interval: 1m
   input_series:
@@ -438,7 +438,7 @@ tests:
       exp_annotations:
         summary: The certificate of b in edge expires in 6.5 days
         description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetidentityexpires
 - name: only a controller's certificate was not renewed
   interval: 1m
   input_series:
@@ -455,7 +455,7 @@ tests:
       exp_annotations:
         summary: The certificate of c in edge expires in 6.5 days
         description: Renewal is overdue. After the certificate expires, controllers cannot connect to agents, proxies receive no changes, and new proxies stay NotReady.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetidentityexpires
 - name: a failing issuer, one that never succeeded, and a healthy one
   interval: 1m
   input_series:
@@ -474,6 +474,6 @@ tests:
       exp_annotations: &issuer
         summary: A certificate issuer has been failing for an hour
         description: The readiness endpoint and the log of the issuer show the cause. A new installation cannot start without certificates. An existing one keeps working, because certificates are renewed a month before they expire.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/operations.md#certificates
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycertificateissuerfails
     - exp_labels: {severity: warning, namespace: new}
       exp_annotations: *issuer

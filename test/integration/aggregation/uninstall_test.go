@@ -23,7 +23,7 @@ func runDocumented(t *testing.T, line string) {
 	t.Helper()
 	args, isKubectl := strings.CutPrefix(line, "kubectl ")
 	if !isKubectl {
-		t.Fatalf("docs/install.md has a command other than kubectl: %s", line)
+		t.Fatalf("the documentation has a command other than kubectl: %s", line)
 	}
 	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), strings.Fields(args)...)
 	cmd.Dir = "../../.."
@@ -117,7 +117,7 @@ func checkNamespaceDeletion(t *testing.T) time.Duration {
 }
 
 // TestUninstall_DocumentedCommandsLeaveNothing interrupts the installation at several points, and
-// then installs and uninstalls with the commands in docs/install.md. Every command must succeed,
+// then installs and uninstalls with the documented commands. Every command must succeed,
 // the APIService must be deleted first, and no object may be left behind.
 //
 // See kubernetes/kubernetes#60807.
@@ -127,12 +127,12 @@ func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
 	for writes := 1; killAtWrite(t, writes, "kubectl", "apply", "--server-side", "-k", overlay); writes += 3 {
 		checkNoDeadAPIService(t)
 	}
-	for _, command := range docs.Find(t, docs.UnderHeading("install.md", "Beside HAPTIC: look, touch nothing")) {
+	for _, command := range docs.Find(t, docs.UnderHeading("audit-haptic.md", "Install audit mode with kustomize")) {
 		runDocumented(t, command.Line)
 	}
-	commands := docs.Find(t, docs.UnderHeading("install.md", "Uninstall"))
+	commands := docs.Find(t, docs.UnderHeading("uninstall.md", "Uninstall audit mode"))
 	if !strings.HasPrefix(commands[0].Line, "kubectl delete apiservice "+apiService) {
-		t.Errorf("docs/install.md does not delete the APIService first: %q", commands)
+		t.Errorf("docs/tasks/uninstall.md does not delete the APIService first: %q", commands)
 	}
 	for _, command := range commands {
 		runDocumented(t, command.Line)

@@ -13,7 +13,7 @@ import (
 )
 
 // TestFleetCA_ManualRotationNeedsNoRestart replaces the fleet's CA with the command in
-// docs/install.md. Controllers and agents must both get new certificates, and changes must reach
+// docs/tasks/tls.md. Controllers and agents must both get new certificates, and changes must reach
 // every proxy again, without any restart.
 func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 	bundle := func(ctx context.Context, secret string) (string, error) {
@@ -24,7 +24,7 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, began := restartCounts(t), time.Now()
-	for _, c := range documentedCommands(t, docs.UnderHeading("install.md", "Certificates")) {
+	for _, c := range documentedCommands(t, docs.UnderHeading("tls.md", "Replace a CA")) {
 		runDocumented(t, "../../..", c.Line)
 	}
 	eventually(t, "controllers and agents trust the same new CA", func(ctx context.Context) error {

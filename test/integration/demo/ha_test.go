@@ -59,11 +59,11 @@ func enableHighAvailability(t *testing.T) {
 	})
 }
 
-// runTwoReplicaMigration runs the commands that docs/install.md gives for moving from one replica
+// runTwoReplicaMigration runs the commands that docs/tasks/install.md gives for moving from one replica
 // to two.
 func runTwoReplicaMigration(t *testing.T) {
 	t.Helper()
-	for _, c := range documentedCommands(t, docs.UnderHeading("install.md", "Two replicas")) {
+	for _, c := range documentedCommands(t, docs.UnderHeading("install.md", "Run two API servers")) {
 		runDocumented(t, "../../..", c.Line)
 	}
 }

@@ -5,6 +5,7 @@ package demo
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -12,14 +13,24 @@ import (
 	"github.com/holdfast-project/holdfast/test/docs"
 )
 
-// testedElsewhere maps a documentation heading to the test that runs its commands.
-var testedElsewhere = map[string]string{
-	"Beside HAPTIC: look, touch nothing": "TestUninstall_DocumentedCommandsLeaveNothing",
-	"Two replicas":                       "TestHighAvailability_ReplicasActAsOneServer",
+// testedElsewhere reports whether another test runs the command.
+func testedElsewhere(c docs.Command) bool {
+	switch c.Heading {
+	case "Install audit mode with kustomize", "Uninstall audit mode":
+		return true // TestUninstall_DocumentedCommandsLeaveNothing
+	case "Run two API servers":
+		return true // TestHighAvailability_ReplicasActAsOneServer
+	}
+	return inTutorial(c) // TestTutorials_DocumentedCommandsWork
 }
 
+// mayFailAtFirst matches the commands that the test retries. The status command may not know yet
+// about a pod that just became ready, kube-apiserver lists a group in discovery shortly after it
+// becomes available, and a new RoleBinding takes a moment to apply.
+var mayFailAtFirst = regexp.MustCompile(` (retained (status|check)|get (retainedcheckpoints|dintent))`)
+
 // TestInstall_DocumentedCommandsWork installs Holdfast on an empty cluster with the commands in
-// docs/install.md, runs the commands of all other documents against it, and uninstalls it in both
+// docs/tasks/install.md, runs the commands of all other documents against it, and uninstalls it in both
 // documented ways.
 func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	onOwnCluster(t)
@@ -28,10 +39,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	run := func(commands []docs.Command) {
 		for _, c := range commands {
 			ran[c.Line] = true
-			if strings.Contains(c.Line, " retained status") || strings.Contains(c.Line, " get retainedcheckpoints") || strings.Contains(c.Line, " get dintent") {
-				// Retry these commands. The status command may not know yet about a pod that just
-				// became ready, and kube-apiserver lists a group in discovery shortly after it
-				// becomes available.
+			if mayFailAtFirst.MatchString(c.Line) {
 				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
 				continue
 			}
@@ -39,7 +47,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 		}
 	}
 	removes := func(c docs.Command) bool { return strings.Contains(c.Line, " delete ") }
-	full := docs.UnderHeading("install.md", "Everything, without HAPTIC")
+	full := docs.UnderHeading("install.md", "Install with kustomize")
 	began := time.Now()
 	run(documentedCommands(t, full))
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
@@ -47,10 +55,10 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	examples = exampleReplacer(t)
 
 	run(documentedCommands(t, func(c docs.Command) bool {
-		return testedElsewhere[c.Heading] == "" && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")
+		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")
 	}))
 
-	refused := docs.UnderHeading("install.md", "If HAPTIC is there after all")
+	refused := docs.UnderHeading("install.md", "If the cluster already has HAPTIC")
 	run(documentedCommands(t, func(c docs.Command) bool { return refused(c) && removes(c) }))
 	for name := range strings.Lines(installedObjects(t, dir)) {
 		if !strings.HasPrefix(name, "customresourcedefinition") {
@@ -59,13 +67,13 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	}
 	run(documentedCommands(t, func(c docs.Command) bool { return c.Document == "upgrade.md" && removes(c) }))
 	run(documentedCommands(t, full)[:1])
-	run(documentedCommands(t, docs.UnderHeading("install.md", "Uninstall everything")))
+	run(documentedCommands(t, docs.UnderHeading("uninstall.md", "Uninstall full mode")))
 	if names := installedObjects(t, dir) + kube(t, "get", "clusterroles,clusterrolebindings,crd", "-o", "name"); strings.Contains(names, "holdfast") || strings.Contains(names, "haptic") {
 		t.Errorf("left behind after uninstalling:\n%s", names)
 	}
 
 	for _, c := range documentedCommands(t, func(docs.Command) bool { return true }) {
-		if !ran[c.Line] && testedElsewhere[c.Heading] == "" && !docs.UnderHeading("install.md", "Uninstall")(c) && !strings.Contains(c.Line, " krew ") {
+		if !ran[c.Line] && !testedElsewhere(c) && !strings.Contains(c.Line, " krew ") {
 			t.Errorf("no test runs %s", c)
 		}
 	}

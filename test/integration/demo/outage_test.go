@@ -6,9 +6,34 @@ import (
 	"context"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/docs"
 )
+
+// inTutorial reports whether the command belongs to a tutorial that uses the demo's applications.
+func inTutorial(c docs.Command) bool {
+	return c.Document == "getting-started.md" || c.Document == "tls.md" && c.Heading == "Serve an Ingress over HTTPS"
+}
+
+// TestTutorials_DocumentedCommandsWork follows the tutorials in the running demo. It repeats a
+// command until it succeeds, because the fleet needs a moment to act on the previous one.
+func TestTutorials_DocumentedCommandsWork(t *testing.T) {
+	defer kube(t, "-n", web, "delete", "--ignore-not-found", "ingress/hello", "ingress/secure", "secret/secure-tls")
+	dir, functions := t.TempDir(), ""
+	for _, c := range docs.Find(t, inTutorial) {
+		switch {
+		case strings.Contains(c.Line, "make "):
+			// TestMain starts and stops the demo.
+		case strings.Contains(c.Line, "() {"):
+			functions += c.Line + "\n"
+		default:
+			eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, functions+c.Line) })
+		}
+	}
+}
 
 // outageLimit is the timeout for hack/demo-outage.sh. The script's steps have their own timeouts,
 // which give more precise messages.

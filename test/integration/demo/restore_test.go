@@ -21,7 +21,7 @@ import (
 var derivedResources = []string{"pods", "replicasets.apps", "endpoints", "endpointslices.discovery.k8s.io", "events", "events.events.k8s.io", "controllerrevisions.apps"}
 
 // TestRestore_NamespaceAsDocumented deletes the fleet's namespace and restores it as the Velero
-// command in docs/restore.md would. It emulates Velero, which would need object storage and
+// command in docs/tasks/backup-and-restore.md would. It emulates Velero, which would need object storage and
 // container images.
 func TestRestore_NamespaceAsDocumented(t *testing.T) {
 	excluded, selector := veleroFilters(t)
@@ -30,7 +30,7 @@ func TestRestore_NamespaceAsDocumented(t *testing.T) {
 	kube(t, "create", "namespace", fleet)
 	kube(t, "create", "-f", backup)
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
-	for _, c := range documentedCommands(t, docs.UnderHeading("restore.md", "After a restore")) {
+	for _, c := range documentedCommands(t, docs.UnderHeading("backup-and-restore.md", "Check the result")) {
 		eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, "../../..", c.Line) })
 	}
 }
@@ -40,7 +40,7 @@ func TestRestore_NamespaceAsDocumented(t *testing.T) {
 func veleroFilters(t *testing.T) (excluded []string, selector string) {
 	t.Helper()
 	const restore = "velero restore create "
-	command := docs.Find(t, func(c docs.Command) bool { return c.Document == "restore.md" && strings.HasPrefix(c.Line, restore) })[0]
+	command := docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Line, restore) })[0]
 	flags := pflag.NewFlagSet("velero", pflag.ContinueOnError)
 	flags.String("from-backup", "", "")
 	flags.String("include-namespaces", "", "")

@@ -17,7 +17,7 @@ const (
 	KindSecret = "Secret"
 )
 
-// Labels on stored objects. They are part of the storage format; see docs/wire-format.md.
+// Labels on stored objects. They are part of the storage format; see docs/design/stored-format.md.
 const (
 	// LabelTemplateConfig is set on every HAProxyCfg. Its value is the unmodified name of the
 	// template.

@@ -1,5 +1,5 @@
 # Test CRDs modeled on HAPTIC's. They have the same names as Holdfast's, but prune unknown fields
-# at the root, in spec and in status. The last kind exists only in HAPTIC. docs/wire-format.md
+# at the root, in spec and in status. The last kind exists only in HAPTIC. docs/design/stored-format.md
 # describes the stored format.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
