@@ -113,7 +113,7 @@ func (m *conflictMonitor) report(ctx context.Context, conflict *RefusalError) {
 	condition := metav1.Condition{Type: v1alpha1.ConditionConflictFree}
 	if conflict != nil {
 		message := "HAPTIC was installed after Holdfast: " + conflict.Found + ". Holdfast keeps managing this fleet, but refuses to start for a new one. " +
-			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/README.md)."
+			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/controllers.md)."
 		condition = newCondition(condition.Type, false, reasonHAPTICInstalled, fleet.Truncate(message, maxMessageBytes))
 	}
 	m.reporter.status.Set(condition)

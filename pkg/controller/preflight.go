@@ -136,7 +136,7 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 
 // Remedies for each RefusalError.
 const (
-	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/tasks/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/tasks/install.md)"
+	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/tasks/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/tasks/audit-haptic.md)"
 	remedyNamespace    = "remove HAPTIC from the namespace, or install the fleet in its own namespace (docs/tasks/upgrade.md)"
 	remedyLease        = "stop that controller, or set spec.controller.leaderElection.leaseName to another Lease (docs/tasks/upgrade.md)"
 )

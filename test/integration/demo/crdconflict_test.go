@@ -105,7 +105,7 @@ func checkControllersRefuse(t *testing.T) {
 	wantExplanation := func(ctx context.Context, args ...string) error {
 		output, err := tryKube(ctx, append([]string{"-n", fleet}, args...)...)
 		var problems []error
-		for _, want := range append([]string{"refused to start", "docs/tasks/upgrade.md", "docs/tasks/install.md", "haproxytemplatelibraries.haproxy-haptic.org"}, sharedCRDs...) {
+		for _, want := range append([]string{"refused to start", "docs/tasks/upgrade.md", "docs/tasks/audit-haptic.md", "haproxytemplatelibraries.haproxy-haptic.org"}, sharedCRDs...) {
 			if !strings.Contains(output, want) {
 				problems = append(problems, fmt.Errorf("kubectl %s does not print %q: %s", strings.Join(args, " "), want, output))
 			}
