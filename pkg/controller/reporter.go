@@ -14,9 +14,11 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/canary"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -101,6 +103,13 @@ const (
 	// reasonCanaryFailed means that CanaryPassed and Validated are False, because the newest
 	// template revision failed on the canary pod.
 	reasonCanaryFailed = "CanaryFailed"
+
+	// reasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
+	// routes.
+	reasonBelowHighWaterMark = "BelowHighWaterMark"
+	// reasonAboveHighWaterMark means that CapacityAvailable is False, because the output is so close
+	// to its size limit that new routes may be refused.
+	reasonAboveHighWaterMark = "AboveHighWaterMark"
 )
 
 const (
@@ -313,6 +322,20 @@ func (r *reporter) storeCondition(s reconcileState) metav1.Condition {
 		return newCondition(conditionType, true, reasonInputsStored, "")
 	}
 	return newCondition(conditionType, false, reasonInputsNotStored, text)
+}
+
+// reportUsage reports how full the deployed output is. bytes is the size of its checkpoint.
+func (r *reporter) reportUsage(template *v1alpha1.HAProxyTemplateConfig, limit capacity.Limit, bytes int, usage *ingress.Usage) {
+	r.metrics.CapacityUsed.Set(float64(bytes) / float64(limit))
+	r.metrics.OmittedEndpoints.Set(float64(usage.OmittedServers))
+	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
+	if usage.AtMaxServers {
+		condition.Status, condition.Reason = metav1.ConditionFalse, string(ingress.ReasonEndpointsLimited)
+	} else if bytes > limit.LowestMark() {
+		condition.Status, condition.Reason = metav1.ConditionFalse, reasonAboveHighWaterMark
+	}
+	condition.ObservedGeneration = template.Generation
+	r.status.Set(condition)
 }
 
 // reportCanary sets the CanaryPassed condition, which exists only while the newest revision is held back.

@@ -54,6 +54,14 @@ func supportedOps(running string) []string {
 // runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
 type runtimeClient struct {
+	// crtLists caches the result of readCRTLists.
+	crtLists func() (map[string]crtList, error)
+	// loadedCerts caches the names of the certificates that the worker had before the update.
+	loadedCerts []string
+	// changed limits comparisons to these paths. If it is nil, all files are compared.
+	changed        map[string]bool
+	serverDefaults *backendConfig // parsed before the first server is added
+
 	cli    *cliClient
 	socket string
 	prefix string   // "@!PID " when socket is the master's
@@ -72,7 +80,9 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 		content, err := root.ReadFile(api.ConfigPath)
 		return string(content), err
 	})
-	return &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}, nil
+	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}
+	c.crtLists = sync.OnceValues(c.readCRTLists)
+	return c, nil
 }
 
 func (c *runtimeClient) close() { _ = c.root.Close() } // The root is only read from.
@@ -107,11 +117,11 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 		config, err := c.config()
 		switch {
 		case err != nil:
-			return opError("cannot read the configuration from the upload; it may be unchanged")
+			return opError("cannot read the configuration")
 		case isConditional(config):
 			return opError("configuration has conditional blocks, so servers cannot be verified")
-		case op.Kind == plan.OpServerAdd && hasDefaultServer(config, op.Backend):
-			return opError("configuration has default-server settings, which servers added at runtime do not inherit")
+		case op.Kind == plan.OpServerAdd && c.serverDefaults == nil:
+			c.serverDefaults = parseServerDefaults(config)
 		}
 	}
 	switch op.Kind {
@@ -145,6 +155,12 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 		return c.replaceMap(ctx, op.Path)
 	case plan.OpCertReplace:
 		return c.replaceCertificate(ctx, op.Path)
+	case plan.OpCertAdd:
+		return c.addCertificate(ctx, op.Path)
+	case plan.OpCertDelete:
+		return c.deleteCertificate(ctx, op.Path)
+	case plan.OpCRTListUpdate:
+		return c.updateCRTList(ctx, op.Path)
 	}
 	return opError("unknown operation kind")
 }
@@ -210,10 +226,14 @@ func (c *runtimeClient) setState(ctx context.Context, server string, disabled bo
 	return c.exec(ctx, "set server "+server+" state "+state)
 }
 
-// addServer adds a server and, unless it is disabled, takes it out of its initial maintenance
-// state.
+// addServer adds a server with its backend's default-server keywords and, unless it is disabled,
+// takes it out of its initial maintenance state.
 func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
-	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port))
+	keywords, ok := c.serverDefaults.inheritedKeywords(op.Backend)
+	if !ok {
+		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
+	}
+	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
 	if op.Weight != nil {
 		command += fmt.Sprintf(" weight %d", *op.Weight)
 	}
@@ -223,13 +243,14 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if err := c.exec(ctx, command, "New server registered."); err != nil {
 		return err
 	}
-	config, err := c.config()
-	if err == nil && hasDynamicCookies(config, op.Backend) {
+	if c.serverDefaults.hasDynamicCookies(op.Backend) {
 		// HAProxy 2.6 gives a new server no cookie. This command computes all cookies again.
-		err = c.exec(ctx, "enable dynamic-cookie backend "+op.Backend)
+		if err := c.exec(ctx, "enable dynamic-cookie backend "+op.Backend); err != nil {
+			return err
+		}
 	}
-	if err != nil || op.Disabled {
-		return err
+	if op.Disabled {
+		return nil
 	}
 	return c.setState(ctx, server, false)
 }

@@ -24,6 +24,8 @@ type Machine struct {
 	accepted    render.Snapshot
 	versions    map[string]uint64
 	quarantined map[Key]*entry
+	// versioned are the objects that versions was computed from, or nil if it is the predecessor's.
+	versioned render.Snapshot
 	// deployed is true once this machine has returned Deploy.
 	deployed bool
 
@@ -93,7 +95,7 @@ func (m *Machine) Next(in Inputs) (attempt Attempt, ok bool) {
 		}
 	}
 	if m.endpoints = m.planEndpointUpdate(in, r); m.endpoints != nil {
-		m.attempt, m.endpointsTried = Attempt{Template: m.template, Objects: m.endpoints.objects}, true
+		m.attempt, m.endpointsTried = Attempt{Template: m.template, Objects: m.endpoints.objects, Changes: m.endpoints.changes}, true
 		return m.attempt, true
 	}
 	if m.round == nil {
@@ -103,6 +105,8 @@ func (m *Machine) Next(in Inputs) (attempt Attempt, ok bool) {
 	m.endpointsTried, m.attempt = false, Attempt{
 		Template:       r.source.Template,
 		Objects:        r.source.Objects.With(held),
+		Changes:        r.attemptChanges(),
+		FirstOfTerm:    r.cold,
 		Searching:      r.searching() && r.phase != confirm,
 		MustKeepRoutes: r.phase == confirm && m.versions == nil && len(held) > 0 && !r.override,
 	}
@@ -116,15 +120,18 @@ func (m *Machine) Observe(result Result) Decision {
 		if failure != nil {
 			return TryNext // the round finds the object that is at fault
 		}
-		m.accepted = update.objects
-		m.scheduleRetries(update.changes)
-		if m.round != nil {
-			maps.Copy(m.round.newerEndpoints, update.resources)
-		}
+		m.acceptEndpoints(update)
 		return Deploy
 	}
 
 	r := m.round
+	if r.repeating = failure == nil && r.deploysIfValid() && r.staleEndpoints; r.repeating {
+		r.adoptNewerEndpoints()
+		return TryNext
+	}
+	if failure == nil {
+		r.search.nearlyFull = result.NearlyFull
+	}
 	switch r.observe(failure); r.phase {
 	case succeeded:
 		m.accept(r)
@@ -147,12 +154,12 @@ func (m *Machine) Observe(result Result) Decision {
 }
 
 // WouldAccept reports whether Observe would accept the template and objects of the last attempt,
-// given this result. It is false for an attempt that only updates endpoints.
+// given this result. It is false for an attempt that only updates endpoints or must be repeated.
 func (m *Machine) WouldAccept(result Result) bool {
 	if m.endpoints != nil || result.Failure != nil || m.newlyUnusable(result.Unusable) != nil {
 		return false
 	}
-	return m.round.phase == allChanges || m.round.phase == withQuarantined || m.round.phase == confirm
+	return m.round.deploysIfValid() && !m.round.staleEndpoints
 }
 
 // ChangesObjects reports whether the last attempt also changes objects other than endpoints. Call it
@@ -242,7 +249,7 @@ func (m *Machine) planRound(in Inputs) *round {
 	r.wasBlocked, r.cold = m.blocked != nil, !m.deployed
 
 	// Sort the changes into those of quarantined objects and all others.
-	var due []*entry
+	var due, refused []*entry
 	for key, change := range r.changes {
 		e := m.quarantined[key]
 		if e == nil || e.UID != change.New.GetUID() {
@@ -254,23 +261,30 @@ func (m *Machine) planRound(in Inputs) *round {
 			e.raise(soon)
 		}
 		r.stillQuarantined++
-		if e.isDue(m.now) {
+		if e.Reason == ReasonCapacityExceeded {
+			refused = append(refused, e)
+		} else if e.isDue(m.now) {
 			due = append(due, e)
 		}
+	}
+
+	// Objects that wait for room are retried together, so that the oldest gets it.
+	if !slices.ContainsFunc(refused, func(e *entry) bool { return e.isDue(m.now) }) {
+		refused = nil
 	}
 
 	// New changes are tried before quarantined objects are retried, but they postpone a retry by
 	// at most one round.
 	urgent := !m.deployed || r.newTemplate || r.wasBlocked
 	if urgent || !r.onlyEndpoints && !m.retriesSkipped {
-		r.retriesSkipped, due = len(due) > 0, nil
+		r.retriesSkipped, due, refused = len(due)+len(refused) > 0, nil, nil
 	}
 	slices.SortFunc(due, func(a, b *entry) int {
 		aAt, _ := a.dueAt()
 		bAt, _ := b.dueAt()
 		return cmp.Or(cmp.Compare(r.unchangedSince(a), r.unchangedSince(b)), aAt.Compare(bAt), a.Key.Compare(b.Key))
 	})
-	for _, e := range due[:min(len(due), maxRetriesPerRound)] {
+	for _, e := range slices.Concat(due[:min(len(due), maxRetriesPerRound)], refused) {
 		r.suspects, r.onlyEndpoints = append(r.suspects, e.Key), false
 	}
 	released := r.stillQuarantined < len(m.quarantined)
@@ -328,21 +342,21 @@ func (m *Machine) accept(r *round) {
 		}
 	}
 	m.template, m.accepted, m.quarantined = r.source.Template, m.attempt.Objects, quarantined
-	m.versions = highestVersions(r.source.Objects)
+	m.versions, m.versioned = highestVersions(r.source.Objects, m.versioned, m.versions), r.source.Objects
 	m.deployed, m.blocked, m.round = true, nil, nil
 }
 
 // scheduleRetries notes accepted changes that may have fixed quarantined objects.
 func (m *Machine) scheduleRetries(changes []render.Change) {
-	namespaces := map[string]bool{}
+	namespaces, deletion := map[string]bool{}, false
 	for _, change := range changes {
 		if !isEndpointChange(change) {
-			namespaces[change.Key.Namespace] = true
+			namespaces[change.Key.Namespace], deletion = true, deletion || change.New == nil
 		}
 	}
 	for key, e := range m.quarantined {
 		// Cluster-scoped objects and HTTP resources have no namespace and can affect all.
-		if namespaces[key.Namespace] || namespaces[""] {
+		if namespaces[key.Namespace] || namespaces[""] || deletion && e.Reason == ReasonCapacityExceeded {
 			e.raise(soon)
 		} else if len(changes) > 0 {
 			e.raise(eventually)

@@ -18,6 +18,10 @@ const ConditionHTTPResources = "HTTPResourcesCurrent"
 // rendering or HAProxy rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
+// ConditionCapacityAvailable is True if the fleet has room for the new routes of every
+// namespace. Its message has the usage.
+const ConditionCapacityAvailable = "CapacityAvailable"
+
 // ConditionWatchesCurrent is True if all watched resources can be listed and watched. A
 // resource that cannot is rendered from its cached objects.
 const ConditionWatchesCurrent = "WatchesCurrent"
@@ -341,7 +345,7 @@ type LeaderElectionSettings struct {
 // ConfigPublishingSettings configures how outputs are stored in the cluster.
 type ConfigPublishingSettings struct {
 	// compressionThreshold is the size in bytes above which content is stored compressed. 0
-	// disables compression. Defaults to 1048576 (1 MiB).
+	// disables compression. Defaults to 4096 (4 KiB).
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	CompressionThreshold *int64 `json:"compressionThreshold,omitempty"`
