@@ -74,7 +74,7 @@ type canaryChecker struct {
 	w      *world
 	intent fencing.Intent
 	// template is that of the intended output, or zero if it is unknown. An output that was neither
-	// checked nor applied has the template of its predecessor.
+	// checked nor applied has the template of its predecessor, or that of the canary that it ends.
 	template inputs
 	// passed holds, by process, the templates whose canary a pod has committed.
 	passed map[string][]inputs
@@ -103,10 +103,14 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 		}
 		return
 	}
+	passed := c.passed[p.name]
+	if recorded == nil && len(passed) > 0 && before.Canary != nil && before.Canary.Template == next.Inputs.Template {
+		c.template = passed[len(passed)-1]
+	}
 	if next.PlanID == before.PlanID || recorded == nil || previous == recorded.template || c.w.restored {
 		return
 	}
-	if !slices.Contains(c.passed[p.name], recorded.template) && !p.sawStrictMode && !p.sawNothingServed && !slices.Contains(c.w.overridden, recorded.template) {
+	if !slices.Contains(passed, recorded.template) && !p.sawStrictMode && !p.sawNothingServed && !slices.Contains(c.w.overridden, recorded.template) {
 		c.w.violate(invariantCanary, "%s recorded %v, whose template has not passed a canary", p.name, recorded)
 	}
 }
