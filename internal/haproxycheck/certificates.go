@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list by
@@ -25,14 +26,14 @@ var (
 	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
 	// couplingSetting matches the lines outside backends with which one certificate can depend on
 	// another or on a map, or with which HAProxy opens files that the configuration does not name.
-	couplingSetting = regexp.MustCompile(`ocsp|generate-certificates|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*maps/`)
+	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
 )
 
 // backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
 var backendKeywords = []string{
-	"acl", "balance", "compression", "cookie", "default-server", "description", "hash-type", "http-after-response", "http-check",
-	"http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on", "server", "stick",
-	"stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
+	"acl", "balance", "compression", "cookie", "default-server", "description", "dynamic-cookie-key", "hash-type",
+	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on",
+	"server", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
 }
 
 // entryKey is a hash of everything that decides whether HAProxy accepts one crt-list line.
@@ -122,6 +123,7 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 		}
 		switch {
 		case len(words) == 0:
+			continue
 		case words[0] == "backend":
 			inBackend = true
 		case inBackend && slices.Contains(backendKeywords, words[0]):
@@ -135,7 +137,7 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 			hashFields(settings, []byte(line))
 			inBackend = false
 		}
-		for i := 1; i < len(words); i++ {
+		for i := len(words) - len(plan.FileArguments(words)); i < len(words); i++ {
 			if words[0] == "bind" && words[i-1] == "crt-list" {
 				listPaths[words[i]] = true
 				continue

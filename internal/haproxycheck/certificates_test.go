@@ -85,6 +85,9 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 			add("maps/hosts.map", "d d\n").add(config, "backend d\n  timeout server 2s\n  server s 127.0.0.1:2 ssl verify none\n"), want: "a d"},
 		{name: "another default certificate", after: base.replace(crtList, "ssl/a.pem a.example\n", "").add(crtList, "ssl/a.pem a.example\n"), want: "b"},
 		{name: "comment before the default certificate", after: base.with(crtList, "# list\n\n"+base[crtList]), want: "a"},
+		{name: "names that a tenant chooses", want: "a", after: base.add(config, "backend ocsp_list.txt\n  cookie b.pem insert attr Path=/"+crtList+
+			"\n  dynamic-cookie-key k\n  server list.txt 127.0.0.1:2\n  server ocsp 127.0.0.1:3\n")},
+		{name: "host that resembles a setting", before: base.replace(config, "backend b\n", "  acl h hdr(host) ocsp.example\nbackend b\n"), want: "a"},
 		{name: "certificate that a server uses", before: base.add(config, "  server t 127.0.0.1:2 ssl crt ./ssl/b.pem\n"), want: "a b"},
 		{name: "certificate that a converter uses", before: base.add(config, `  acl ok str(x),jwt_verify(alg,"ssl/c.pem") 1`+"\n"), want: "a c"},
 
@@ -107,6 +110,7 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 		{name: "crt-list as patterns", after: base.add(config, "  acl x path -m reg -f "+crtList+"\n"), want: all},
 		{name: "base directory", before: base.global("crt-base files"), want: all},
 		{name: "OCSP updates", before: base.global("ocsp-update.mode on"), want: all},
+		{name: "generated certificates", before: base.bind("generate-certificates"), want: all},
 		{name: "map as TLS setting", before: base.global("ssl-dh-param-file maps/hosts.map"), want: all},
 	}
 	for _, tc := range tests {

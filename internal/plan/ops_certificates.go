@@ -79,6 +79,9 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 	for name := range lists {
 		strict, exclusive := true, true
 		for words := range linesContaining(config, name) {
+			if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
+				continue
+			}
 			exclusive = exclusive && onlyCRTList(words) == name
 			strict = strict && slices.Contains(words, "strict-sni") && !slices.Contains(words, "no-strict-sni")
 		}
@@ -87,6 +90,19 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 		}
 	}
 	return lists
+}
+
+// FileArguments returns the words of a configuration line that may refer to a file. It omits the
+// keyword, and the names and cookie attributes that tenants choose. Those can look like any path.
+// words must not be empty.
+func FileArguments(words []string) []string {
+	switch words[0] {
+	case "backend", "cookie", "description", "dynamic-cookie-key":
+		return nil
+	case "server": // server NAME ADDRESS OPTIONS
+		return words[min(3, len(words)):]
+	}
+	return words[1:]
 }
 
 // onlyCRTList returns the crt-list of a bind line that has no other certificates, or "".
