@@ -231,8 +231,9 @@ func (d *decision) tlsHosts(c *ingressInfo, i int) (out []string) {
 const maxFilterBytes = 10000
 
 // defaultFilter is the only filter of the default certificate's first line. That line must not
-// change with the certificate's hosts, because HAProxy cannot replace it without a reload.
-const defaultFilter = "default.invalid"
+// change with the certificate's hosts, because HAProxy cannot replace it without a reload. No
+// Ingress can claim the name, because a host cannot contain an underscore.
+const defaultFilter = "default_certificate.invalid"
 
 // addFilter appends an SNI filter to the last crt-list line if it fits, because HAProxy keeps a
 // copy of the certificate for each line.

@@ -63,7 +63,7 @@ func TestDecide_CertificateSelection(t *testing.T) {
 			secrets: []*Secret{selfSigned(secretOf(t, "a/self", 2036, "x.example")), secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
 		{name: "the default certificate if the Secret is missing", ingresses: "1 a/one x.example tls:gone:x.example",
 			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
-			want: "certificate _default.pem for default.invalid,x.example; SecretNotFound a/one"},
+			want: "certificate _default.pem for default_certificate.invalid,x.example; SecretNotFound a/one"},
 		{name: "a certificate for other hosts is not used", ingresses: "1 a/one x.example tls:s:x.example",
 			secrets: []*Secret{secretOf(t, "a/s", 2027, "y.example")}, want: "CertificateInvalid a/one"},
 		{name: "a certificate without DNS names matches by common name", ingresses: "1 a/one x/ tls:s:x",
@@ -76,10 +76,10 @@ func TestDecide_CertificateSelection(t *testing.T) {
 			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}, want: "certificate a_s.pem for x.example; HostMissing a/one"},
 		{name: "the default certificate if secretName is empty", ingresses: "1 a/one x.example tls::x.example",
 			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
-			want: "certificate _default.pem for default.invalid,x.example"},
+			want: "certificate _default.pem for default_certificate.invalid,x.example"},
 		{name: "a referenced certificate wins over the default certificate", ingresses: "1 a/one x.example tls:s:x.example; 2 a/two x.example tls::x.example",
 			secrets: []*Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
-			want: "certificate _default.pem for default.invalid; certificate a_s.pem for x.example"},
+			want: "certificate _default.pem for default_certificate.invalid; certificate a_s.pem for x.example"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -89,6 +89,25 @@ func TestDecide_CertificateSelection(t *testing.T) {
 				t.Errorf("Decide() (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+// A filter that two certificates share would make every certificate change need a reload.
+func TestDecide_CertificatesShareNoFilter(t *testing.T) {
+	hosts := []string{defaultFilter, "x.example", "*.w.example", "a.w.example"}
+	in := inputOf(t, "1 a/one "+defaultFilter+" tls:s; 2 a/two x.example a.w.example tls:s; 3 b/three X.example. *.w.example tls:s; 4 b/four *.W.example tls:t")
+	in.Secrets = []*Secret{secretOf(t, "edge/d", 2027, hosts...), secretOf(t, "a/s", 2027, hosts...), secretOf(t, "b/s", 2027, hosts...), secretOf(t, "b/t", 2027, hosts...)}
+	files := map[string]string{}
+	for _, c := range decide(t, in, Options{DefaultCertificate: Object{"Secret", "edge", "d"}}).Certificates {
+		for filter := range strings.FieldsSeq(strings.ToLower(strings.Join(c.Filters, " "))) {
+			if other, taken := files[filter]; taken {
+				t.Errorf("%s and %s both have the filter %s", other, c.File, filter)
+			}
+			files[filter] = c.File
+		}
+	}
+	if files["x.example"] != "a_s.pem" {
+		t.Errorf("certificates by filter = %v, want a_s.pem for x.example", files)
 	}
 }
 
