@@ -135,12 +135,14 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	if a.isStopping() {
 		return nil, errStopping
 	}
+	// An in-place update trusts unchanged files, so it must not follow a failed comparison.
+	outOfSync := (same || fileOnly) && !inSync
 	fileOnly = fileOnly && inSync
 	staged := &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
 	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
 	if fileOnly {
 		staged.inherit(a.current, a.observed)
-	} else if a.canUpdateInPlace(m) {
+	} else if !outOfSync && a.canUpdateInPlace(m) {
 		result, err := a.updateInPlace(ctx, act, up)
 		if result != nil || err != nil {
 			return result, err

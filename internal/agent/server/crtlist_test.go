@@ -132,7 +132,7 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 			p.logs = klog.NewContext(context.Background(), funcr.New(func(_, args string) { _, _ = io.WriteString(logs, args+"\n") }, funcr.Options{Verbosity: 10}))
 			p.startHAProxy()
 			p.startAgent()
-			const first = "first default.invalid"
+			const first = "first default_certificate.invalid"
 			current := p.sniOutput(bindOptions, first, "b b.example")
 			p.mustLoad(current)
 			for _, step := range steps {
@@ -282,6 +282,21 @@ func TestScheduledReload_DoesNotRouteHostBeforeItsCertificate(t *testing.T) {
 	p.applyOps(mapOutput(t, p, "", "new").with(sniList, "two"), plan.Operation{Kind: plan.OpCRTListUpdate, Path: sniList}, setRow("new"))
 	if got := p.served(); got != "old" {
 		t.Errorf("serves %q before the reload, want the previous row", got)
+	}
+}
+
+func TestEarlyOps_KeepRemovedBackends(t *testing.T) {
+	endpoint := plan.Operation{Kind: plan.OpServerDelete, Backend: "kept", Server: "s"}
+	for _, waiting := range [][]plan.Operation{
+		{{Kind: plan.OpCRTListUpdate, Path: sniList}, setRow("new")},
+		{{Kind: plan.OpMapReplace, Path: "m.map"}},
+		nil, // The map changed in an earlier scheduled output.
+	} {
+		got := earlyOps(append(waiting, endpoint,
+			plan.Operation{Kind: plan.OpServerDelete, Backend: "old", Server: "s"}, plan.Operation{Kind: plan.OpBackendDelete, Backend: "old"}))
+		if len(got) != 1 || got[0] != endpoint {
+			t.Errorf("with %+v waiting, earlyOps() = %+v, want only %+v", waiting, got, endpoint)
+		}
 	}
 }
 

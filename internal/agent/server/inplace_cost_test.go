@@ -175,6 +175,21 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 	}
 }
 
+// An apply that finds a modified file must not take that file from a reused slot.
+func TestFileOnly_DoesNotReuseModifiedFile(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	o, _ := p.manyHostsOutput(2)
+	o, _ = p.fillSlots(o)
+	modify := func() { writeFile(t, filepath.Join(p.layout.current(), "ssl/h1.pem"), p.newPEM()) }
+	if result := p.applyOpsAfter(modify, o.with("notes.txt", "a")); result.Mode != api.OutcomeReload {
+		t.Errorf("outcome %s, want a reload", result.Mode)
+	}
+	if got := p.state(true).InvariantViolation; got != "" {
+		t.Errorf("unexpected invariant violation %s", got)
+	}
+}
+
 // A reload must not load a modified or foreign file from a reused slot, and a slot must not keep
 // the key of a certificate that no verified set has.
 func TestReload_VerifiesReusedSlot(t *testing.T) {

@@ -81,13 +81,27 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 	return result, nil
 }
 
-// applyOpsEarly runs the server, backend and map row operations of an output that replaced a
-// scheduled one, without waiting for the reload. Failures are harmless because the reload loads
-// the whole output. Until then, the worker matches neither set and is not compared.
+// earlyOps returns the server, backend and map row operations that can run before a scheduled
+// reload. Map rows must not route a host whose certificate waits for the reload. A removed backend
+// stays with its servers, because the change to the map that routes to it may be waiting too.
+func earlyOps(ops []plan.Operation) []plan.Operation {
+	skipRows, removed := false, map[string]bool{}
+	for _, op := range ops {
+		skipRows = skipRows || op.Kind == plan.OpCRTListUpdate
+		if op.Kind == plan.OpBackendDelete {
+			removed[op.Backend] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool {
+		return removed[op.Backend] || op.Backend == "" && (op.Key == "" || skipRows)
+	})
+}
+
+// applyOpsEarly runs the earlyOps of an output that replaced a scheduled one, without waiting for
+// the reload. Failures are harmless because the reload loads the whole output. Until then, the
+// worker matches neither set and is not compared.
 func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.Operation) {
-	// Map rows must not route a host whose certificate waits for the reload.
-	skipRows := slices.ContainsFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpCRTListUpdate })
-	ops = slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" && (op.Key == "" || skipRows) })
+	ops = earlyOps(ops)
 	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {
 		return
 	}
