@@ -117,6 +117,8 @@ func (r *batchReader) hold(file inventory.File, stored storedText) {
 // readLists holds the wanted files of the lists. A failed list is only logged, because read
 // fetches the files that it did not deliver.
 func (r *batchReader) readLists(ctx context.Context, lists []fileList) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
 	for _, list := range lists {
 		if err := r.feed.recordOutcome("list", r.readList(ctx, list)); err != nil {
 			klog.FromContext(ctx).V(2).Info("Listing files failed, fetching them one by one", "kind", list.kind, "namespace", r.namespace, "err", err)

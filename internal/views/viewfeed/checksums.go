@@ -35,6 +35,7 @@ func (f *Feed) computeNextBatch(ctx context.Context, namespace string) {
 	for _, name := range names {
 		if err := failed[name]; err != nil {
 			f.retry(ctx, checksumTask(namespace, name), err)
+			continue // the cause may be another checkpoint, so only its own task counts as an attempt
 		}
 		f.markAttempted(checksumTask(namespace, name))
 	}

@@ -201,6 +201,33 @@ func TestChecksums_FetchesFilesIfTheListFails(t *testing.T) {
 	})
 }
 
+func TestChecksums_FetchesFilesIfTheListHangs(t *testing.T) {
+	fleet, secrets := newFleet(t, "one", 20)
+	withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
+		storeFleet(fleet, secrets, nil)(c, f, config)
+		c.hangPages = true
+	}, func(p *pipeline) {
+		time.Sleep(listTimeout)
+		synctest.Wait()
+		p.expect(recoverableStatus)
+	})
+}
+
+func TestChecksums_FailedBatchDoesNotFinishInitialVerification(t *testing.T) {
+	withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
+		storeAll([]*fixture{distinctFixture(t, 1, 0), distinctFixture(t, 2, 0)})(c, f, config)
+		c.hold = make(chan struct{})
+	}, func(p *pipeline) {
+		for _, attempt := range []string{"batch", "retry"} {
+			time.Sleep(readTimeout + time.Second)
+			synctest.Wait()
+			if err := p.feed.CheckVerified(namespace); (err == nil) != (attempt == "retry") {
+				t.Errorf("CheckVerified = %v after the %s timed out", err, attempt)
+			}
+		}
+	})
+}
+
 // The replacement has the same name, labels and checksum annotation.
 func TestChecksums_RejectsSecretThatIsReplacedWithoutAnEvent(t *testing.T) {
 	fleet, secrets := newFleet(t, "one", 20)

@@ -51,6 +51,8 @@ type fakeCluster struct {
 	beforePage   func() error
 	pages, items int
 	gets         int
+	// hangPages blocks each list that reads file content until it is canceled.
+	hangPages bool
 	// lists counts requests by kind.
 	lists map[string]int
 }
@@ -173,11 +175,15 @@ func (c *fakeCluster) selected(kind, namespace string, opts metav1.ListOptions) 
 }
 
 // List returns a page of the matching objects. The continue token is the key of the last object.
-func (c *fakeCluster) List(_ context.Context, kind, namespace string, opts metav1.ListOptions) (runtime.Object, error) {
+func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts metav1.ListOptions) (runtime.Object, error) {
 	readsContent := opts.Limit > 1 && opts.ResourceVersion == ""
 	c.mu.Lock()
-	before := c.beforePage
+	before, hang := c.beforePage, c.hangPages
 	c.mu.Unlock()
+	if readsContent && hang {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	if readsContent && before != nil {
 		if err := before(); err != nil {
 			return nil, err

@@ -21,6 +21,8 @@ const (
 	liveReadWorkers = 4
 	// readTimeout limits one task, including all files that it reads.
 	readTimeout = 2 * time.Minute
+	// listTimeout limits all lists of one task, so that time remains to fetch the files instead.
+	listTimeout = readTimeout / 4
 	// recheckInterval is how often a referenced object that is not in any stream is fetched again.
 	recheckInterval = 30 * time.Second
 	// retryMin and retryMax bound the exponential backoff after a failed read.
