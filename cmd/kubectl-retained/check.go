@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -45,26 +46,7 @@ func newCheckCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			waitCtx, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			for printed := ""; ; {
-				problems, err := cluster.Check(ctx)
-				if err != nil {
-					return err
-				}
-				text := "the aggregated API is installed, reachable, permitted and current"
-				if *o.exitCode = min(len(problems), 1); *o.exitCode > 0 {
-					text = strings.Join(problems, "\n")
-				}
-				if text != printed {
-					if _, err := io.WriteString(o.Out, text+"\n"); err != nil {
-						return err
-					}
-				}
-				if printed = text; *o.exitCode == 0 || !waitForNextPoll(waitCtx) {
-					return nil
-				}
-			}
+			return o.runChecks(ctx, cluster.Check, timeout)
 		},
 	}
 	flags := cmd.Flags()
@@ -74,4 +56,31 @@ func newCheckCommand(o *options) *cobra.Command {
 	o.config.AddFlags(flags)
 	logflags.Add(flags, "v")
 	return cmd
+}
+
+// runChecks repeats check until it finds no problem or the timeout expires, and prints each new
+// result. An error is retried too, and is returned only if the last attempt fails with it.
+func (o *options) runChecks(ctx context.Context, check func(context.Context) ([]string, error), timeout time.Duration) error {
+	waitCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for printed := ""; ; {
+		problems, checkErr := check(ctx)
+		out, text := o.Out, "the aggregated API is installed, reachable, permitted and current"
+		switch *o.exitCode = min(len(problems), 1); {
+		case checkErr != nil && waitCtx.Err() != nil:
+			return checkErr
+		case checkErr != nil:
+			out, text = o.ErrOut, fmt.Sprintf("Warning: %v; retrying", checkErr)
+		case len(problems) > 0:
+			text = strings.Join(problems, "\n")
+		}
+		if text != printed {
+			if _, err := io.WriteString(out, text+"\n"); err != nil {
+				return err
+			}
+		}
+		if printed = text; checkErr == nil && len(problems) == 0 || !waitForNextPoll(waitCtx) {
+			return checkErr
+		}
+	}
 }
