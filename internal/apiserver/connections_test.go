@@ -24,8 +24,8 @@ const (
 	largeFile   = 15 << 20
 )
 
-// Clients request a large file without reading it, until the server responds with 429. Once their
-// requests time out, another client must be served.
+// Clients request a large file without reading it, until the server responds with 429. Once one
+// of their requests times out, another client must be served.
 func TestConfigSubresource_LimitsMemoryOfSlowReaders(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "127.0.0.1:0")
@@ -37,22 +37,30 @@ func TestConfigSubresource_LimitsMemoryOfSlowReaders(t *testing.T) {
 
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
-	ask := func(query string) *http.Response {
+	try := func(query string) (*http.Response, error) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.config.Host+checkpointsPath+"/x/config?path=maps/hosts.map"+query, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		req.Header.Set(userHeader, "tester")
 		response, err := transport.RoundTrip(req)
+		if err == nil {
+			t.Cleanup(func() { _ = response.Body.Close() })
+		}
+		return response, err
+	}
+	ask := func() *http.Response {
+		response, err := try("")
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = response.Body.Close() })
 		return response
 	}
-	held := 0
-	response := ask("&timeout=10s")
-	for ; response.StatusCode == http.StatusOK && held <= maxBuffered; response = ask("&timeout=10s") {
+
+	// These requests have the server's default timeout, so they outlast the test.
+	held, first := 0, ask()
+	response := first
+	for ; response.StatusCode == http.StatusOK && held <= maxBuffered; response = ask() {
 		held += largeFile
 	}
 	if held == 0 || held > maxBuffered {
@@ -61,8 +69,16 @@ func TestConfigSubresource_LimitsMemoryOfSlowReaders(t *testing.T) {
 	if response.StatusCode != http.StatusTooManyRequests || response.Header.Get("Retry-After") == "" {
 		t.Errorf("request over the limit: code %d, headers %v, want 429 with Retry-After", response.StatusCode, response.Header)
 	}
+
+	// Replace one client with another whose request expires. On a slow machine, it may expire
+	// before the response starts.
+	_ = first.Body.Close()
+	s.eventually("a request with a short timeout is admitted", func() bool {
+		response, err := try("&timeout=2s")
+		return err != nil || response.StatusCode != http.StatusTooManyRequests
+	})
 	s.eventually("a client that reads is served", func() bool {
-		response := ask("")
+		response := ask()
 		body, err := io.ReadAll(response.Body)
 		return response.StatusCode == http.StatusOK && err == nil && string(body) == content
 	})

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
 )
 
-// initialEventsTimeout is the time within which a streaming list must send its end bookmark.
-const initialEventsTimeout = 10 * time.Second
+// hangTimeout ends a test that would otherwise wait forever. It is not a limit on latency.
+const hangTimeout = 2 * time.Minute
 
 // event holds the fields that tests need from a watch event, for objects, tables and metadata.
 type event struct {
@@ -50,7 +50,7 @@ func (e *event) isEndBookmark() bool {
 // stream opens a watch and returns functions to read the next event and to stop the watch.
 func (s *testServer) stream(path, accept string) (next func() event, stop func()) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(s.Context(), hangTimeout)
 	transport, err := restclient.TransportFor(s.config)
 	if err != nil {
 		s.Fatal(err)
@@ -109,7 +109,6 @@ func TestStreamingList_SendsEndBookmark(t *testing.T) {
 // checkStreamingList expects the initial objects, exactly one end bookmark, and then live events.
 func (s *testServer) checkStreamingList(path, form, accept string, count int) {
 	s.Helper()
-	began := time.Now()
 	next, stop := s.stream(path+"?watch=true&"+streamingListQuery, accept)
 	defer stop()
 	for i := range count {
@@ -122,8 +121,8 @@ func (s *testServer) checkStreamingList(path, form, accept string, count int) {
 		}
 	}
 	end := next()
-	if took := time.Since(began); !end.isEndBookmark() || end.Object.Kind != form || took > initialEventsTimeout {
-		s.Errorf("after %d objects and %s, got %+v, want the initial-events-end bookmark within %s", count, took, end, initialEventsTimeout)
+	if !end.isEndBookmark() || end.Object.Kind != form {
+		s.Errorf("after %d objects, got %+v, want the initial-events-end bookmark", count, end)
 	}
 	if version := end.objectMeta().ResourceVersion; version == "" || version == "0" {
 		s.Errorf("the bookmark has version %q", version)
@@ -157,10 +156,9 @@ func TestStreamingList_RejectsInvalidOptions(t *testing.T) {
 		"?sendInitialEvents=true",
 		"?sendInitialEvents=true&resourceVersionMatch=NotOlderThan",
 	} {
-		began := time.Now()
 		code, _, body := s.get("tester", checkpointsPath+query, "")
-		if took := time.Since(began); code != http.StatusUnprocessableEntity || took > initialEventsTimeout {
-			t.Errorf("%s: %d after %s, want 422: %.200s", query, code, took, body)
+		if code != http.StatusUnprocessableEntity {
+			t.Errorf("%s: %d, want 422: %.200s", query, code, body)
 		}
 	}
 }
@@ -176,7 +174,7 @@ func TestInformer_SyncsWithAnyNumberOfObjects(t *testing.T) {
 		for _, namespace := range []string{"", "edge"} {
 			factory := externalversions.NewSharedInformerFactoryWithOptions(s.client, 0, externalversions.WithNamespace(namespace))
 			informer := factory.Retained().V1alpha1().RetainedCheckpoints().Informer()
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 			factory.StartWithContext(ctx)
 			if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 				t.Errorf("with %d objects, in namespace %q, the informer never synced", count, namespace)

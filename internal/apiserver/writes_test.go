@@ -240,8 +240,11 @@ func TestServer_SingleReplicaWritesNothing(t *testing.T) {
 	at, stop := r.serve(t, "")
 	awaitReady(t, at)
 	stop()
-	if diff := cmp.Diff(map[string]int{}, r.written()); diff != "" || r.reads == 0 {
-		t.Errorf("after %d reads, writes (-want +got):\n%s", r.reads, diff)
+	r.mu.Lock()
+	reads := r.reads
+	r.mu.Unlock()
+	if diff := cmp.Diff(map[string]int{}, r.written()); diff != "" || reads == 0 {
+		t.Errorf("after %d reads, writes (-want +got):\n%s", reads, diff)
 	}
 }
 
