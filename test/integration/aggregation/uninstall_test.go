@@ -23,7 +23,7 @@ func runDocumented(t *testing.T, line string) {
 	t.Helper()
 	args, isKubectl := strings.CutPrefix(line, "kubectl ")
 	if !isKubectl {
-		t.Fatalf("docs/install.md has a command other than kubectl: %s", line)
+		t.Fatalf("the documentation has a command other than kubectl: %s", line)
 	}
 	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), strings.Fields(args)...)
 	cmd.Dir = "../../.."
@@ -58,6 +58,8 @@ func emptyCluster(t *testing.T) {
 	t.Helper()
 	const crds = "../../../manifests/base/crd"
 	kube(t, "delete", "--ignore-not-found", "apiservice", apiService)
+	// Other tests apply these files, and Helm refuses to install over their cluster-wide objects.
+	kube(t, "delete", "--ignore-not-found", "-f", "../../../manifests/base/apiserver/rbac.yaml", "-f", "../../../manifests/base/apiserver/registration.yaml")
 	kube(t, "delete", "--ignore-not-found", "namespace", system, edge)
 	kube(t, "delete", "--ignore-not-found", "-k", crds)
 	applyForTest(t, "apiVersion: v1\nkind: Namespace\nmetadata: {name: haptic}\n")
@@ -77,10 +79,12 @@ func emptyCluster(t *testing.T) {
 // listAllObjects returns the names of all objects in the cluster except events.
 func listAllObjects(t *testing.T) []string {
 	t.Helper()
-	names, err := tryListAllObjects(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	var names []string
+	// Discovery lists deleted CRDs and APIServices for a moment longer.
+	eventually(t, "all objects can be listed", settleTimeout, func(ctx context.Context) (err error) {
+		names, err = tryListAllObjects(ctx)
+		return err
+	})
 	return names
 }
 
@@ -117,7 +121,7 @@ func checkNamespaceDeletion(t *testing.T) time.Duration {
 }
 
 // TestUninstall_DocumentedCommandsLeaveNothing interrupts the installation at several points, and
-// then installs and uninstalls with the commands in docs/install.md. Every command must succeed,
+// then installs and uninstalls with the documented commands. Every command must succeed,
 // the APIService must be deleted first, and no object may be left behind.
 //
 // See kubernetes/kubernetes#60807.
@@ -127,12 +131,12 @@ func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
 	for writes := 1; killAtWrite(t, writes, "kubectl", "apply", "--server-side", "-k", overlay); writes += 3 {
 		checkNoDeadAPIService(t)
 	}
-	for _, command := range docs.Find(t, docs.UnderHeading("install.md", "Beside HAPTIC: look, touch nothing")) {
+	for _, command := range docs.Find(t, docs.UnderHeading("audit-haptic.md", "Install audit mode with kustomize")) {
 		runDocumented(t, command.Line)
 	}
-	commands := docs.Find(t, docs.UnderHeading("install.md", "Uninstall"))
+	commands := docs.Find(t, docs.UnderHeading("uninstall.md", "Uninstall audit mode"))
 	if !strings.HasPrefix(commands[0].Line, "kubectl delete apiservice "+apiService) {
-		t.Errorf("docs/install.md does not delete the APIService first: %q", commands)
+		t.Errorf("docs/tasks/uninstall.md does not delete the APIService first: %q", commands)
 	}
 	for _, command := range commands {
 		runDocumented(t, command.Line)
