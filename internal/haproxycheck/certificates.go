@@ -11,9 +11,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list by
-// itself, so a line that it has accepted stays valid while the line, its certificate and the TLS
-// settings are unchanged. This file finds those lines, so that a check can leave them out.
+// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list independently of the
+// others, so a line that it has accepted stays valid while the line, its certificate and the TLS settings are
+// unchanged. This file finds those lines, so that a check can leave them out.
 
 // certificateDir is the directory of an output's certificates.
 const certificateDir = "ssl"
@@ -23,8 +23,9 @@ var (
 	// conflict with those of other lines, and the filter "*" selects a default certificate. The suffix
 	// rules out files that HAProxy loads along with another certificate, such as a.pem.key.
 	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
-	// couplingSetting matches the lines outside backends with which one certificate can depend on
-	// another or on a map, or with which HAProxy opens files that the configuration does not name.
+	// couplingSetting matches the settings outside backends that make it unsafe to skip certificates. They let a
+	// certificate depend on another certificate or on a map, or make HAProxy open files that the configuration does
+	// not name.
 	couplingSetting = regexp.MustCompile(`ocsp|generate-certificates|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*maps/`)
 )
 
@@ -128,7 +129,8 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 		case couplingSetting.MatchString(strings.Join(words, " ")):
 			return nil, nil, false
 		default:
-			// The line may still belong to the backend, in which HAProxy would ignore a bind line.
+			// This line may start a new section or still belong to the backend. Record in the hash that it follows a
+			// backend, because HAProxy would ignore a bind line inside a backend.
 			if inBackend {
 				hashFields(settings, []byte("backend"))
 			}
@@ -155,9 +157,9 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 // arguments of a converter.
 func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
 
-// without returns the output without the accepted lines and the certificates that only they use,
-// and the number of those lines. It keeps the first certificate of each crt-list, which is the
-// default certificate, and all line numbers.
+// without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
+// lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
+// is the default certificate. Line numbers do not change.
 func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Output, skipped int) {
 	contents, needed := map[string][]byte{}, map[string]bool{}
 	for list, entries := range l.entries {

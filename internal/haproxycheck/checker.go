@@ -151,8 +151,9 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 	return c.runCached(ctx, version, output)
 }
 
-// checkChangedCertificates validates an output without the crt-list lines that HAProxy has accepted
-// before. Only the whole output can be refused, so that leaving out a file never rejects an input.
+// checkChangedCertificates validates an output without the crt-list lines that HAProxy has accepted before. A Refused
+// verdict always comes from a check of the complete output, so that omitting a file never causes an input to be
+// rejected.
 func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
 	reduced, skipped := lists.without(func(key entryKey) bool {
 		_, found := c.accepted.Get(acceptedEntry{version, key})

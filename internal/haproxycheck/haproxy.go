@@ -57,9 +57,9 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output) (verdict V
 	if err := writeOutput(dir.Name(), output); err != nil {
 		return verdict, fmt.Errorf("writing the output to the temporary directory: %w", withoutPath(err))
 	}
-	// The working directory is not the output directory, because it is not in the proxy pods either.
-	// Otherwise a relative path that HAProxy resolves after parsing would pass the check but fail in
-	// the pods. It is empty, so that such a path cannot reach any other file.
+	// Run HAProxy outside the output directory, as the proxy pods do. Otherwise a relative path that HAProxy resolves
+	// after parsing would pass the check but fail in the pods. The working directory is empty, so that such a path
+	// cannot reach any other file.
 	workDir, err := os.MkdirTemp(dir.Name(), "empty")
 	if err != nil {
 		return verdict, fmt.Errorf("creating a working directory: %w", withoutPath(err))

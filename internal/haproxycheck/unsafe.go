@@ -19,8 +19,9 @@ const AllowUnsafeFlag = "allow-unsafe-directives"
 const systemCAs = "/etc/ssl/certs"
 
 var (
-	// codeDirective matches the lines that make "haproxy -c" run a script, a shared library or a
-	// command. The environment selects OpenSSL's modules, and can hide keywords from this scan.
+	// codeDirective matches the lines that make "haproxy -c" run a script, a shared library or a command. It also
+	// matches lines that change environment variables, because those select OpenSSL's modules and can hide keywords
+	// from this scan.
 	codeDirective = regexp.MustCompile(`^(?:(?:no|default) )?(lua-[a-z-]+|ssl-engine|ssl-provider(?:-path)?|ssl-passphrase-cmd|` +
 		`module-(?:load|path)|(?:|pre|re|un)setenv|filter (?:opentracing|opentelemetry|otel))(?: |$)`)
 	// fileKeyword matches the words that are followed by the path of a file or directory.

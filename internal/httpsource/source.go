@@ -45,8 +45,8 @@ type fetchState struct {
 	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier
 	// leader term. It is the baseline for maxLossPercent.
 	acceptedSize int64
-	// hasAccepted is false on a replica that has never led. It validates nothing, so its baseline
-	// follows the fetched content.
+	// hasAccepted is false on a replica that has never led. Such a replica validates no output, so it uses the size of
+	// the last fetched content as acceptedSize.
 	hasAccepted bool
 	// restored is true while latest is the content that a previous leader stored.
 	restored bool
@@ -131,7 +131,8 @@ func (s *source) restore(stored *Content) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.acceptedSize, s.hasAccepted = int64(len(stored.Text)), true
-	// Content whose refresh is failing may be older than the stored content.
+	// Keep already fetched content only if the last fetch succeeded. While fetches fail, that content may be older
+	// than the stored content.
 	if s.latest != nil && s.lastErr == nil {
 		if s.lastErr = s.checkLoss(s.spec, s.latest, time.Now()); s.lastErr == nil {
 			return

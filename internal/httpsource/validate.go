@@ -50,7 +50,7 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	if err := validateURL(r.URL); err != nil {
 		return r, err
 	}
-	r.Retain = nil // it does not affect fetching
+	r.Retain = nil // Retain does not affect fetching
 	r.Interval = cmp.Or(r.Interval, &metav1.Duration{Duration: DefaultInterval})
 	r.Timeout = cmp.Or(r.Timeout, &metav1.Duration{Duration: DefaultTimeout})
 	r.MinBytes, r.MaxBytes = cmp.Or(r.MinBytes, new(int64)), cmp.Or(r.MaxBytes, ptr.To[int64](DefaultMaxBytes))

@@ -52,7 +52,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 // closes reports whether all requests must be denied.
 func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
 
-// protects reports whether some or all requests must be denied.
+// protects reports whether the annotations deny some or all requests, by closing the routes or through access rules.
 func (a *annotations) protects() bool { return a.closes() || a.hasAccessRules() }
 
 // changesAccess reports whether a revision adds or changes an access rule, compared with an
@@ -61,8 +61,8 @@ func (a *annotations) changesAccess(earlier *annotations) bool {
 	return a.closes() || a.hasAccessRules() && (!slices.Equal(a.allow, earlier.allow) || !slices.Equal(a.deny, earlier.deny))
 }
 
-// problems explains the annotations of source to the owner of subject. It quotes no values,
-// because snippets and URLs can contain credentials.
+// problems returns the problems with the annotations of the object source, to be reported on the object subject. It
+// quotes no values, because snippets and URLs can contain credentials.
 func (a *annotations) problems(subject, source Object) (out []Problem) {
 	add := func(reason Reason, format string, args ...any) {
 		out = append(out, Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)})
@@ -115,8 +115,8 @@ func ClosingProblems(in *Input, class string) []Problem {
 	return slices.DeleteFunc(d.result.Problems, func(p Problem) bool { return p.Reason == ReasonAnnotationIgnored })
 }
 
-// serviceCloses reports whether the annotations of a Service close the routes to it, and explains
-// them to the owner of subject.
+// serviceCloses reports whether the annotations of a Service close the routes to it, and reports the resulting
+// problems on subject.
 func (d *decision) serviceCloses(subject, name Object) bool {
 	closes := func(s *corev1.Service) bool {
 		if s == nil {

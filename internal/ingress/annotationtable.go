@@ -11,7 +11,7 @@ import (
 // are treated as absent.
 const AnnotationWaiver = haptic + "ignore-annotations"
 
-// Annotation prefixes that the table refers to.
+// Annotation prefixes that annotationTable refers to.
 const (
 	ingressNginx   = "nginx.ingress.kubernetes.io/"
 	nginx          = "nginx.org/"

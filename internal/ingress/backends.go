@@ -19,9 +19,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// resolveBackend returns the backend for a Service in the namespace of subject, on which it
-// reports problems. A backend whose Service is missing has no servers, so its requests fail instead
-// of reaching another backend. The name is empty for a reference that can never be valid.
+// resolveBackend returns the backend for a Service in the namespace of subject, and reports any problems on subject. A
+// backend whose Service is missing has no servers, so its requests fail instead of reaching another backend. The name
+// is empty for a reference that can never be valid.
 func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend, s *settings) Backend {
 	if b.Service == nil {
 		d.report(subject, ReasonBackendUnsupported, "resource backends are not supported; use a Service")
@@ -50,7 +50,8 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 		backend.ServerOptions = protocolOptions[cmp.Or(s.protocol, protocolOf(backend.port))]
 	}
 	name := subject.Namespace + "_" + b.Service.Name + "_" + portName(b)
-	// Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
+	// Derive the cookie key from the Service's UID. Clients do not know the UID, so they cannot compute the address of
+	// a pod from its cookie.
 	backend.Options = s.backendOptions(d.options.trustedProxies, func() string { return digest(name, uid) })
 	if len(backend.Options) > 0 || s.protocol != "" {
 		// Routes share a backend only if their settings are equal.
@@ -99,9 +100,9 @@ func (d *decision) updateServers() {
 	}
 }
 
-// hasValidNames reports whether the Service and port names are safe to print in a configuration.
-// The API server rejects invalid names too, but one that is already stored would block the changes
-// of all tenants.
+// hasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
+// rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
+// the changes of all tenants.
 func hasValidNames(s *networkingv1.IngressServiceBackend) bool {
 	return len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
 }

@@ -265,7 +265,7 @@ func (d *decision) groupByCertificate(chosen map[string]*Secret, fallback *Secre
 	bySecret := map[*Secret]*Certificate{}
 	if fallback != nil {
 		bySecret[fallback] = &Certificate{File: defaultFile, Secret: fallback.Object, KeyPair: fallback.pair}
-		// Without a filter, HAProxy would serve it for all names in the certificate.
+		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
 		bySecret[fallback].addFilter(defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {

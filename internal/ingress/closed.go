@@ -16,9 +16,9 @@ import (
 // if a route needs it.
 const Forbidden = "closed_route"
 
-// maxRejectedBytes bounds the routes that the rejected Ingresses of one namespace may close. They
-// may have been rejected for their size, and must not make the output too large again, so the
-// limit is less than the space that a full fleet keeps in reserve.
+// maxRejectedBytes bounds the total size of the closed routes that are added for the quarantined Ingresses of one
+// namespace. These Ingresses may have been quarantined for their size, and their closed routes must not make the
+// output too large again. The limit is therefore below the space that a full fleet keeps in reserve.
 const maxRejectedBytes = 32 << 10
 
 // maxNamespaceNetworks bounds the source lists of one namespace. A list is repeated in the backend
@@ -72,8 +72,8 @@ func backendsOf(i *networkingv1.Ingress) (out []*networkingv1.IngressBackend) {
 	return out
 }
 
-// closeBypasses closes the requests that an Ingress protects but that its routes do not match, so
-// that a shorter prefix or a default backend does not serve them without the protection.
+// closeBypasses adds closed routes for requests that an Ingress restricts access to, but that its own routes do not
+// match. Otherwise a shorter prefix or a default backend would serve those requests without the restriction.
 func (d *decision) closeBypasses(c *ingressInfo) {
 	if !c.heldBack {
 		d.closeRevision(c.Ingress, &c.parsed, c.closed || c.parsed.protects(), false)
@@ -88,8 +88,8 @@ func (d *decision) closeBypasses(c *ingressInfo) {
 	}
 }
 
-// closeRevision implements closeBypasses for one revision. Unless the revision itself is
-// protected, it handles only the paths whose Service is.
+// closeRevision implements closeBypasses for one revision. If protected is false, it handles only the paths whose
+// Service has annotations that close its routes.
 func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protected, rejected bool) {
 	subject := Object{"Ingress", i.Namespace, i.Name}
 	if protected {
@@ -117,7 +117,8 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 		if hostWide {
 			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
 				d.addShadow(host, shadow{subject, "/", math.MaxInt})
-				// Only the owner of a host can have a default backend on it.
+				// Close the whole host only if the namespace owns it, because only the owner can have a default
+				// backend there.
 				if host != AnyHost && d.owners.ownerOf(host) == i.Namespace {
 					closePath(host, "/", false)
 				}
@@ -173,8 +174,9 @@ func respelledPrefixes(path string) (out []string) {
 	return out
 }
 
-// shadow describes the routes of other Ingresses in the same namespace that an Ingress protects:
-// those below prefix whose path is shorter than length. ingress-nginx tries longer paths first.
+// shadow selects routes to close because the Ingress named in it restricts access to them with a regular expression or
+// a host-wide annotation. It matches the routes of other Ingresses in the same namespace whose path starts with prefix
+// and has at most length bytes. Longer paths stay open, because ingress-nginx tries them first.
 type shadow struct {
 	ingress Object
 	prefix  string
@@ -184,7 +186,8 @@ type shadow struct {
 // namespaceHost identifies the routes of one namespace on one host.
 type namespaceHost struct{ namespace, host string }
 
-// maxShadows bounds the shadows that are tested against a route. The last one covers the host.
+// maxShadows bounds the shadows that are tested against a route. At the limit, the last shadow is widened to cover the
+// whole host.
 const maxShadows = 64
 
 func (d *decision) addShadow(host string, s shadow) {
@@ -198,8 +201,8 @@ func (d *decision) addShadow(host string, s shadow) {
 	d.shadows[key] = append(d.shadows[key], s)
 }
 
-// closeShadowed returns the routes with the shadowed ones closed. It does not modify the list,
-// which earlier results share. ACME challenges stay open, so that certificates are renewed.
+// closeShadowed returns the routes, with those that a shadow matches closed. It does not modify the list, which
+// earlier results share. ACME challenges stay open, so that certificates are renewed.
 func (d *decision) closeShadowed(routes []Route) []Route {
 	if len(d.shadows) == 0 {
 		return routes

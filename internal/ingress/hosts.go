@@ -91,9 +91,9 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 	}
 }
 
-// These limits bound the names of the hosts that are in the result only for held-back Ingresses. Such
-// Ingresses may have been refused because the fleet is full, and must not fill it further. A host
-// beyond the limits keeps its owner, but its requests are routed as if no Ingress named it.
+// These limits bound the total length of the host names that only held-back Ingresses use. Such Ingresses may have
+// been refused because the fleet is full, and must not fill it further. A host beyond the limits keeps its owner, but
+// its requests are routed as if no Ingress named it.
 const (
 	maxHeldHostBytes          = 16 << 10
 	maxNamespaceHeldHostBytes = 4 << 10

@@ -19,14 +19,15 @@ import (
 type Input struct {
 	Classes   []*networkingv1.IngressClass
 	Ingresses []*networkingv1.Ingress
-	// HeldBack are Ingresses that must not be served. They still own their hosts, and the paths
-	// that they protect are closed.
+	// HeldBack are Ingresses that must not be served. They still own their hosts, and the paths that they restrict
+	// access to are closed.
 	HeldBack []*networkingv1.Ingress
-	// RejectedIngresses and RejectedServices are the quarantined newest revisions of objects that
-	// Ingresses and Services have an earlier revision of. They can only close routes.
+	// RejectedIngresses and RejectedServices are the newest revisions of quarantined objects. The last accepted
+	// revisions of these objects are in Ingresses and Services. A rejected revision can close routes, but never serves
+	// one.
 	RejectedIngresses []*networkingv1.Ingress
 	RejectedServices  []*corev1.Service
-	// Namespaces needs to have only the namespaces that are being deleted.
+	// Namespaces may omit all namespaces except those that are being deleted.
 	Namespaces     []*corev1.Namespace
 	Services       []*corev1.Service
 	EndpointSlices []*discoveryv1.EndpointSlice

@@ -59,8 +59,8 @@ func clientAddressRules(trustedProxies []netip.Prefix) []string {
 	}
 	if len(trustedProxies) > 0 {
 		acls, isProxy := matchClient("proxy", trustedProxies)
-		// HAProxy does not split a header at quoted commas. With a quote, a client could hide the
-		// address that a proxy appends.
+		// HAProxy does not split a header at quoted commas. Deny a header that contains a quotation mark, because a
+		// client could use one to hide the address that a proxy appends.
 		lines = append(append(lines, acls...), `http-request deny if { req.fhdr(X-Forwarded-For) -m sub '"' }`)
 		for hop := 1; hop <= maxProxyHops; hop++ {
 			// If the header has no such entry, the variable keeps its value.

@@ -44,8 +44,8 @@ type cookie struct {
 	secure               bool
 }
 
-// hasAccessRules reports whether any client is denied. cert-manager allows all addresses on the
-// Ingresses of its challenges.
+// hasAccessRules reports whether any client is denied. An allow list that covers all addresses does not count.
+// cert-manager sets such a list on the Ingresses for its ACME challenges.
 func (s *settings) hasAccessRules() bool {
 	allows := func(network string) bool { return slices.Contains(s.allow, netip.MustParsePrefix(network)) }
 	return len(s.deny) > 0 || len(s.allow) > 0 && !(allows("0.0.0.0/0") && allows("::/0"))
@@ -55,7 +55,7 @@ func (s *settings) hasAccessRules() bool {
 // Ingress asks for TLS on the path's host.
 func (s *settings) forRoute(path string, hasTLS bool) *settings {
 	route := *s
-	// A host needs plain HTTP to obtain its first certificate.
+	// Never redirect ACME challenges to HTTPS, because a host needs plain HTTP to obtain its first certificate.
 	route.redirect = (s.redirect || s.redirectTLSHosts && hasTLS) && !strings.HasPrefix(path, acmePath+"/")
 	if path = strings.TrimSuffix(path, "/"); s.affinity && s.cookie.path == "" && cookiePathPattern.MatchString(path) {
 		route.cookie.path = path
@@ -187,8 +187,8 @@ func parseCookiePath(s *settings, value string) error {
 	return nil
 }
 
-// parseCookieMaxAge overwrites session-cookie-expires with session-cookie-max-age, because keys
-// are parsed in sorted order.
+// parseCookieMaxAge parses session-cookie-expires and session-cookie-max-age. If both are set, session-cookie-max-age
+// wins, because annotations are parsed in sorted order.
 func parseCookieMaxAge(s *settings, value string) (err error) {
 	if s.cookie.maxAgeSeconds, err = strconv.ParseUint(value, 10, 32); err != nil {
 		return errors.New("expected a number of seconds")

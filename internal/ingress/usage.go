@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	// routeBytes and routeNetworks are the length of a host and path, and the number of source list
-	// entries, that count as one more route. Without them, a limit on routes would not limit size.
+	// Every routeBytes bytes of a host and path, and every routeNetworks entries of a source list, count as one extra
+	// route. Otherwise a limit on routes would not limit the size of the output.
 	routeBytes    = 256
 	routeNetworks = 32
 )
 
 // Limits bound what one namespace may use. Zero means no limit.
 type Limits struct {
-	// Routes bounds the sum of CountRoutes. Decide only reports it, because refusing growth
-	// requires knowing what is being served.
+	// Routes bounds the sum of CountRoutes. Decide reports this limit but does not enforce it, because only the caller
+	// knows which routes are already being served.
 	Routes int `json:"routes"`
 	// Endpoints bounds the servers of the namespace's backends. Each backend keeps at least one.
 	Endpoints int `json:"endpoints"`
 }
 
-// Usage is what a Result contains, in total and by namespace.
+// Usage counts the routes, certificates and servers of a Result, in total and by namespace.
 type Usage struct {
 	Routes, Certificates, Servers int
 	// OmittedServers counts the endpoints that get no traffic because of a limit.
 	OmittedServers int
-	// AtMaxServers is true if Decider.MaxServers is one of those limits.
+	// AtMaxServers is true if endpoints were omitted because of Decider.MaxServers.
 	AtMaxServers bool
 	Namespaces   map[string]NamespaceUsage
 }
@@ -160,8 +160,8 @@ func (u *Usage) addServers(namespace string, count int) int {
 	return n.Servers
 }
 
-// omitServers takes servers from the namespaces that have the most, and within a namespace from the
-// backends that have the most. Every backend keeps its first server, so only the others are shared.
+// omitServers removes servers from the namespaces that have the most, and within a namespace from the backends that
+// have the most. Every backend keeps its first server, so the limits are divided among the remaining servers only.
 func (d *decision) omitServers(r *Result, maxServers int) {
 	r.Backends, r.Problems = slices.Clone(r.Backends), slices.Clone(r.Problems)
 	byNamespace, backends := map[string][]*Backend{}, 0
@@ -172,7 +172,7 @@ func (d *decision) omitServers(r *Result, maxServers int) {
 		}
 	}
 
-	// 1. Apply the limit of each namespace, and then the fleet's.
+	// 1. Apply the limit of each namespace, and then the limit of the whole fleet.
 	namespaces := slices.Sorted(maps.Keys(byNamespace))
 	allowed := make([]int, len(namespaces))
 	for i, namespace := range namespaces {
@@ -212,7 +212,7 @@ func (d *decision) omitServers(r *Result, maxServers int) {
 	r.Problems = slices.Compact(r.Problems)
 }
 
-// fairShares divides total among demands. No demand is reduced while a larger one gets more than it.
+// fairShares divides total among demands. It reduces the largest demands first (max-min fairness).
 func fairShares(demands []int, total int) []int {
 	sumUpTo := func(level int) (sum int) {
 		for _, demand := range demands {

@@ -40,8 +40,8 @@ func sameExceptForServers(a, b Backend) bool {
 	return a.CommentsDigest == b.CommentsDigest && onlyServersDiffer(a, b) && hasCounterparts(a.Servers, b.Servers) && hasCounterparts(b.Servers, a.Servers)
 }
 
-// hasCounterparts reports whether others has the fixed settings of every server. If others has a
-// server of the same name, that one must have them.
+// hasCounterparts reports whether, for each of servers, others contains a server with the same fixedSettings. If
+// others has a server of the same name, only that server is considered.
 func hasCounterparts(servers, others []Server) bool {
 	named := byName(others)
 	for _, s := range servers {

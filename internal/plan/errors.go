@@ -16,8 +16,8 @@ const (
 	MaxValues = 1_300_000
 	// maxAgentPlanBytes is the size of the largest plan that an agent accepts.
 	maxAgentPlanBytes = 8 << 20
-	// maxFieldNameBytes limits field names in documents larger than maxAgentPlanBytes. It also
-	// limits the reported path of an unknown field.
+	// maxFieldNameBytes limits the length of field names in documents larger than maxAgentPlanBytes. It also limits
+	// the reported path of an unknown field.
 	maxFieldNameBytes = 256
 	// maxDepth is the maximum nesting depth of JSON.
 	maxDepth = 10000

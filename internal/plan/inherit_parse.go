@@ -71,8 +71,8 @@ type parsedBackend struct {
 // parsedServer is a server line without its address and weight.
 type parsedServer struct{ name, keywords string }
 
-// reusableKeywords start lines that neither refer to a server nor have to be unique. Any other
-// line is assumed to do so.
+// reusableKeywords start lines that neither refer to a server nor have to be unique. A line with any other keyword is
+// treated as specific to its backend.
 var reusableKeywords = []string{
 	"acl", "balance", "compression", "cookie", "default-server", "description", "errorfile", "errorfiles", "errorloc",
 	"errorloc302", "errorloc303", "fullconn", "hash-balance-factor", "hash-type", "http-after-response", "http-check",

@@ -123,9 +123,9 @@ func (d *differ) diffServers(before, after Backend) bool {
 	return d.add(adds...) && d.add(changes...) && d.add(deletes...)
 }
 
-// hasDynamicServers reports whether servers can be added to and deleted from a backend at runtime.
-// The shape alone does not tell: it is structural for any default-server line, and that cannot
-// change, because the shape is part of the stored format.
+// hasDynamicServers reports whether servers can be added to and deleted from a backend at runtime. Backend.Shape is
+// not enough, because it is "structural" for every backend with a default-server line. That rule cannot be relaxed,
+// because the shape is part of the stored format.
 func hasDynamicServers(b Backend) bool {
 	if len(b.DefaultServer) == 0 {
 		return b.Shape == ShapeDynamic

@@ -82,7 +82,8 @@ func (r *Renderer) decideRoutes(s Snapshot) (_ *ingress.Result, err error) {
 			for _, o := range objects {
 				value, ok := r.typedObjects[o]
 				if !ok {
-					// An object may have been rejected because it cannot be converted.
+					// Skip a quarantined object that cannot be converted. That may be the reason why it was
+					// quarantined.
 					if value, err = toTyped(o); err != nil && to != &in {
 						continue
 					} else if err != nil {

@@ -18,7 +18,8 @@ type Kind struct {
 	// HeldBack are objects that exist but are not rendered, because they were rejected and have no
 	// earlier accepted revision.
 	HeldBack []*unstructured.Unstructured
-	// Rejected are the newest revisions of the objects that are rendered with an earlier one.
+	// Rejected are the newest revisions of the objects that are quarantined. Objects contains their last accepted
+	// revisions.
 	Rejected []*unstructured.Unstructured
 }
 

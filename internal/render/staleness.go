@@ -60,7 +60,7 @@ func (w *watch) recordResult(namespace string, err error) {
 	w.mu.Unlock()
 	if fmt.Sprint(before.current()) != fmt.Sprint(after.current()) {
 		w.config.Changed()
-		// Notify again when the report is due to be raised or cleared.
+		// Call Changed again after staleAfter, when the result of Problems is due to change.
 		time.AfterFunc(staleAfter, w.config.Changed)
 	}
 }

@@ -294,7 +294,7 @@ func (w *watch) checkStillServed(ctx context.Context) error {
 	case err == nil && !slices.Contains(found.Verbs, "create"):
 		return errors.New("the resource's CRD is being deleted")
 	}
-	// Any other discovery error is no evidence that the CRD is being deleted.
+	// Any other discovery error does not show that the CRD is being deleted, so keep using the cache.
 	return nil
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
-// addresses returns the current endpoints, or nil if the template watches no EndpointSlices or
-// they cannot be read. It reads no other input, so it works while those block rendering.
+// addresses returns the current endpoints, or nil if the template watches no EndpointSlices or they cannot be read. It
+// reads no other input, so it works even while another input blocks rendering.
 func (in *inputs) addresses(ctx context.Context) *fleet.Addresses {
 	in.mu.Lock()
 	spec := in.lastGood // the revision that the served output was rendered from

@@ -33,9 +33,9 @@ type candidate struct {
 	startFailure string
 }
 
-// runElections runs one candidate after another until ctx ends. It waits while the template
-// does not exist. The process is ready from here on, unless a HAPTIC controller holds the
-// template's Lease.
+// runElections runs one candidate after another until ctx ends. It waits while the template does not exist. The
+// process reports itself as ready once runElections has started, unless a HAPTIC controller holds the template's
+// Lease.
 func (c *Controller) runElections(ctx context.Context) error {
 	for ctx.Err() == nil {
 		template := c.templates.current()

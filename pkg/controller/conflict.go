@@ -29,9 +29,9 @@ const (
 	conflictInterval = 15 * time.Second
 )
 
-// allowExistingFleet returns nil instead of a *RefusalError if a Holdfast controller wrote the
-// template's intent. HAPTIC was then installed later, and refusing to start would leave a running
-// fleet without a controller. The leader reports the conflict instead.
+// allowExistingFleet returns nil instead of a *RefusalError if a Holdfast controller wrote the template's intent. In
+// that case HAPTIC was installed after Holdfast, and refusing to start would leave a running fleet without a
+// controller. The leader reports the conflict instead.
 func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	refusal, refused := errors.AsType[*RefusalError](err)
 	if !refused {
@@ -52,7 +52,7 @@ type conflictMonitor struct {
 	controller *Controller
 	reporter   *reporter
 
-	// schemaURL identifies the OpenAPI document that was last checked, and crds is the result.
+	// schemaURL identifies the OpenAPI document that was last checked, and crds is the result of that check.
 	schemaURL string
 	crds      *RefusalError
 	// reported is the message of the last event.

@@ -89,7 +89,7 @@ func (o *Options) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Controller is the controller process. It holds what outlives leadership terms.
+// Controller is the controller process. It holds the clients and watches that outlive leadership terms.
 type Controller struct {
 	options  Options
 	identity string
@@ -129,8 +129,7 @@ type Checker interface {
 	Check(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
 }
 
-// Parts are a controller's connections to the outside. New creates them from the flags, and
-// tests replace them.
+// Parts are a controller's external dependencies. New creates them from the flags, and tests replace them.
 type Parts struct {
 	// Config connects to the Kubernetes API server.
 	Config  *rest.Config

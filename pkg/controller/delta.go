@@ -31,10 +31,10 @@ func (in deltaInputs) equal(other deltaInputs) bool {
 // recoverySource says how a successor would restore an output.
 type recoverySource struct {
 	output checkpoint.OutputID
-	// base is the checkpoint that the output is restored from. If none fits, it is the last one
-	// that did, because the inputs may change back. It may be nil.
+	// base is the checkpoint that the output is restored from. If no checkpoint can restore the output, it is the last
+	// base that was usable, because the inputs may change back. It may be nil.
 	base *checkpoint.Base
-	// delta is nil if base holds the output itself, or if no checkpoint fits.
+	// delta is nil if base holds the output itself, or if no checkpoint can restore the output.
 	delta *checkpoint.ServerDelta
 }
 

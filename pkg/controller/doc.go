@@ -1,8 +1,8 @@
 // Package controller runs the controller process for one HAProxyTemplateConfig.
 //
-// Controller owns what outlives leadership: the clients, the watches and the HTTP fetches.
-// A candidate takes part in leader election and creates a leaderTerm for each term that it
-// wins. The term's reconciler does the work, in one function:
+// Controller owns the state that outlives a leadership term: the clients, the watches and the HTTP fetches. A
+// candidate takes part in leader election and creates a leaderTerm for each term that it wins. The term's reconciler
+// does the work, in one function:
 //
 //  1. Restore the previous leader's last known good inputs (package lastgood).
 //  2. Read the inputs and choose which ones to try (package quarantine).

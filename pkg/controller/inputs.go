@@ -19,8 +19,8 @@ import (
 // before they count as a failure.
 const syncGrace = 10 * time.Second
 
-// inputs runs the watches and HTTP fetches of the newest template and, on the leader, of
-// the last known good template. It outlives terms, so a new leader has its HTTP resources.
+// inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the last known good template.
+// It outlives terms, so a replica has already fetched the HTTP resources when it becomes the leader.
 type inputs struct {
 	watches   *render.Inputs
 	documents *httpsource.Sources
@@ -29,12 +29,12 @@ type inputs struct {
 	newest, lastGood v1alpha1.HAProxyTemplateConfigSpec
 }
 
-// setNewest follows the inputs of the newest template. spec is nil if there is none.
+// setNewest watches and fetches the inputs of the newest template. spec is nil if there is none.
 func (in *inputs) setNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.set(ctx, &in.newest, spec)
 }
 
-// setLastGood follows the inputs of the last known good template. spec may be nil.
+// setLastGood watches and fetches the inputs of the last known good template. spec may be nil.
 func (in *inputs) setLastGood(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.set(ctx, &in.lastGood, spec)
 }
@@ -62,7 +62,7 @@ type revision struct {
 	// renderer is nil if err is set.
 	renderer *render.Renderer
 	err      error
-	// firstSeen starts the syncGrace of the revision.
+	// firstSeen is when the revision was compiled. Its syncGrace starts at that time.
 	firstSeen time.Time
 	// validated is the revision's last output that HAProxy accepted, or nil. During a canary, renders
 	// alternate between two revisions.
@@ -126,8 +126,8 @@ func documentObject(d httpsource.Document) *quarantine.Object {
 	return o
 }
 
-// mayRetain reports whether the newest spec allows storing and restoring the body of an
-// HTTP resource of any template revision.
+// mayRetain reports whether the body of an HTTP resource may be stored and restored. The newest spec decides, even if
+// the resource belongs to an earlier revision of the template.
 func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) bool {
 	for otherName, other := range newest.HTTPResources {
 		if (otherName == name || other.URL == url) && other.Retain != nil && !*other.Retain {

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
 
-// versionsInterval is the minimum time between two intent writes that change only the
-// resourceVersions. Objects that do not affect the output must not cause a write each.
+// versionsInterval is the minimum time between two intent writes that change only the resourceVersions. Without it,
+// every change to an object would cause a write, even if the output stays the same.
 const versionsInterval = 5 * time.Second
 
 // intentWriter records outputs as the intent and then hands them to the fleet.
@@ -29,8 +29,8 @@ type intentWriter struct {
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
-	// inputs are the references in the last confirmed intent, and writtenAt is the time of
-	// that write. Until this term's first write they are the predecessor's.
+	// inputs are the references to the stored last known good inputs in the last confirmed intent, and writtenAt is
+	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
 	writtenAt time.Time
 	// source is the recovery source of the last confirmed intent, and sourceInputs is what it was
@@ -74,7 +74,8 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepar
 	w.inputs, w.canary, w.writtenAt = inputs, canary, time.Now()
 	w.confirmSource(source, sourceInputs)
 	if newOutput {
-		// The publisher must know the output before its first receipt, to see that it can wait.
+		// Tell the publisher about the output before any pod can return a receipt for it. The publisher needs the
+		// output to decide whether that receipt's checkpoint can be deferred.
 		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 		w.fleet.Deploy(output)
 		w.current, w.checked = output, false
@@ -115,7 +116,8 @@ func (w *intentWriter) confirmSource(source recoverySource, in deltaInputs) {
 	w.publisher.ConfirmBase(source.base, source.delta)
 }
 
-// inputsChanged reports whether the references need a write of their own.
+// inputsChanged reports whether inputs differs enough from the recorded references to require an intent write without
+// a new output.
 func (w *intentWriter) inputsChanged(inputs fencing.Inputs) bool {
 	if time.Since(w.writtenAt) < versionsInterval && (inputs.ResourceVersions == nil) == (w.inputs.ResourceVersions == nil) {
 		inputs.ResourceVersions = w.inputs.ResourceVersions
@@ -132,7 +134,8 @@ func (w *intentWriter) hasVersions(versions map[string]uint64) bool {
 func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, delta *checkpoint.ServerDelta) fencing.Output {
 	o := fencing.Output{
 		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs, Delta: delta, Backends: int32(len(output.Plan.Backends)),
-		// Pods receive Term.Epoch, which is behind the Lease's epoch while a raise is incomplete.
+		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
+		// epoch is being raised.
 		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},
 		Inherits: !w.checked, Time: time.Now(), Outcomes: w.publisher.Outcomes(),
 	}
@@ -149,8 +152,8 @@ func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, d
 	return o
 }
 
-// withFallbacks returns inputs with the given fallbacks. An input that was already a
-// fallback keeps its time, also across leaders.
+// withFallbacks returns inputs with the given fallbacks. An input that was already a fallback keeps the time at which
+// it became one, even if an earlier leader recorded it.
 func (w *intentWriter) withFallbacks(inputs fencing.Inputs, fallbacks []fencing.Fallback) fencing.Inputs {
 	listed := min(len(fallbacks), fencing.MaxFallbacks)
 	inputs.MoreFallbacks = len(fallbacks) - listed

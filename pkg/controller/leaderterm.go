@@ -19,11 +19,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
-// flushReserve is the part of a drain that is reserved for publishing receipts, so that one
-// hung pod cannot cost the receipts of the others.
+// flushReserve is the part of a drain that is reserved for publishing receipts, so that one hung pod cannot prevent
+// the receipts of the other pods from being published.
 const flushReserve = 4 * time.Second
 
-// leaderTerm owns everything that exists only during one term.
+// leaderTerm owns the components that exist only during one leadership term.
 type leaderTerm struct {
 	fleet      *fleet.Fleet
 	publisher  *publish.Publisher

@@ -99,8 +99,8 @@ func (o *observer) OnCheckpointRepaired(stored *v1alpha1.HAProxyCfg, note string
 // OnCheckpointResult reports a failed checkpoint write. A nil error clears it.
 func (o *observer) OnCheckpointResult(err error) { o.reporter.reportRetention(errorText(err)) }
 
-// OnStoredOutputChecked reports whether a rehearsal could restore the intended output. It keeps the
-// Retained condition current while the publisher verifies nothing.
+// OnStoredOutputChecked reports whether a rehearsal could restore the intended output. It updates the Retained
+// condition only while the publisher is inactive, because an active publisher reports that itself.
 func (o *observer) OnStoredOutputChecked(problem string) {
 	if !o.publisher.IsActive() {
 		o.reporter.reportRetention(problem)

@@ -29,9 +29,8 @@ var requiredResources = []string{
 	"haproxycfgs", "haproxycrtlistfiles", "haproxygeneralfiles", "haproxymapfiles", "haproxytemplateconfigs",
 }
 
-// maxSchemaAttempts is how often the controller tries to read the CRDs' schemas before it starts
-// without them. That takes half a minute. A fleet must not lose its controller because OpenAPI is
-// unavailable.
+// maxSchemaAttempts is how many times the controller tries to read the CRDs' schemas before it starts without them.
+// That takes half a minute. A fleet must not lose its controller because OpenAPI is unavailable.
 const maxSchemaAttempts = 6
 
 // preflight waits until the CRDs are installed and verifies that they are Holdfast's. It returns a

@@ -210,7 +210,7 @@ func (r *reconciler) deployAndReport(ctx, renderCtx context.Context, in *quarant
 	if status.Blocked != nil {
 		r.report(renderCtx, status) // a drain can cause failures, which are not reported
 	} else if err == nil {
-		r.report(ctx, status) // a drain needs the publisher to be unblocked
+		r.report(ctx, status) // report during a drain too, because the drain needs an unblocked publisher
 	}
 	if err != nil {
 		return r.retry(), false
@@ -231,8 +231,8 @@ func (r *reconciler) deployAndReport(ctx, renderCtx context.Context, in *quarant
 	return next, status.Blocked == nil
 }
 
-// deployEndpointsUntil deploys endpoint changes until done is closed, so that they do not wait for
-// a running check. It paces them like run.
+// deployEndpointsUntil deploys endpoint changes until done is closed, so that they do not wait for a running `haproxy
+// -c`. It debounces them in the same way as run.
 func (r *reconciler) deployEndpointsUntil(ctx, renderCtx context.Context, done <-chan struct{}) {
 	var due <-chan time.Time
 	var restUntil time.Time
@@ -256,8 +256,8 @@ func (r *reconciler) deployEndpointsUntil(ctx, renderCtx context.Context, done <
 	}
 }
 
-// deployEndpoints deploys the accepted inputs with the newest endpoints, if that needs no check.
-// Otherwise a later attempt picks them up.
+// deployEndpoints deploys the accepted inputs with the newest endpoints, if the output is known to be valid without
+// running `haproxy -c`. Otherwise a later attempt deploys the endpoints.
 func (r *reconciler) deployEndpoints(ctx, renderCtx context.Context) {
 	started, in := time.Now(), r.readInputs(renderCtx)
 	var output *validOutput
@@ -273,7 +273,8 @@ func (r *reconciler) deployEndpoints(ctx, renderCtx context.Context) {
 	r.deployAndReport(ctx, renderCtx, &in) // the reconcile that waits for the check schedules any retry
 }
 
-// isSettled is false for a source whose state can change without a notification.
+// isSettled reports whether a source is neither pending nor failing transiently. Those states can end without a change
+// notification.
 func isSettled(s *quarantine.Source) bool {
 	return !s.Pending && (s.Failure == nil || !s.Failure.Transient)
 }
@@ -390,7 +391,8 @@ func (r *reconciler) accept(ctx context.Context, rev *revision, attempt quaranti
 	if rev != r.lastGood {
 		r.lastGood = rev
 		r.inputs.setLastGood(ctx, rev.spec)
-		// Other outputs may have been recorded between the revision's check and the end of its canary.
+		// Restore the flag that says that `haproxy -c` has run. Recording another output while the revision's canary
+		// was running resets it.
 		r.intent.checked = r.intent.checked || rev.checked
 	}
 	r.desired = output
@@ -432,15 +434,15 @@ func (r *reconciler) deploy(ctx, renderCtx context.Context, status quarantine.St
 		klog.FromContext(ctx).Error(err, "Could not delete unused input Secrets; the next verification will retry")
 	}
 
-	// The controller's own writes to Ingress status raise resourceVersions without a
-	// notification. Until they are recorded, a successor would suspect those Ingresses.
+	// The controller's own writes to Ingress status raise resourceVersions without triggering a reconcile. Requeue to
+	// record them, or the next leader would treat those Ingresses as changed and not yet validated.
 	if at := r.intent.writtenAt.Add(versionsInterval); at.After(time.Now()) || !r.intent.hasVersions(inputs.ResourceVersions) {
 		next = next.before(at)
 	}
 	return next, nil
 }
 
-// fallbacks lists the inputs of which the desired output does not use the newest revision.
+// fallbacks lists the inputs whose newest revision the desired output does not use.
 func (r *reconciler) fallbacks(status quarantine.Status, record quarantine.Record) (list []fencing.Fallback) {
 	if failure := status.TemplateFailure; failure != nil && !r.template.Spec.Recovery.Strict {
 		list = append(list, fencing.Fallback{Input: fallbackTemplate, Reason: failure.Reason})

@@ -119,14 +119,15 @@ const (
 	maxListedInputs = 50
 )
 
-// reconcileState is what the reconciler knows after a decision.
+// reconcileState is the reconciler's state after a decision, which the reporter turns into conditions.
 type reconcileState struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	status   quarantine.Status
 	// newestAccepted is true if template is the last known good one.
 	newestAccepted bool
 	quarantined    []quarantine.Entry
-	// output and inputs are those of the intent. output is nil until the term has deployed.
+	// output is the intended output, and inputs are the intent's references to its stored inputs. output is nil until
+	// the term has deployed.
 	output *validOutput
 	inputs fencing.Inputs
 
@@ -142,9 +143,8 @@ type reporter struct {
 	metrics   *Metrics
 	ingresses *status.IngressWriter
 
-	// Only the reconciler's goroutine uses the next fields. lastEvent has the text of the last
-	// event about each condition, and notified the hash of each quarantined revision whose
-	// owner has had an event.
+	// Only the reconciler's goroutine uses the following fields. lastEvent has the text of the last event about each
+	// condition. notified has the hash of each quarantined revision for which an event was emitted.
 	lastEvent  map[string]string
 	notified   map[quarantine.Key]string
 	lastOutput *validOutput
@@ -196,7 +196,7 @@ func (r *reporter) report(ctx context.Context, s reconcileState) {
 		r.storeCondition(s),
 		{Type: v1alpha1.ConditionLeaderElected}, // removes the condition
 	}
-	// A newest template that has not been tried yet keeps the previous generation's condition.
+	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.status.TemplateFailure, s.status.Blocked); failure != nil || s.newestAccepted {
 		conditions = append(conditions, r.validatedCondition(ctx, s, failure))
 	}
@@ -239,7 +239,8 @@ func (r *reporter) validatedCondition(ctx context.Context, s reconcileState, fai
 	return newCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
 }
 
-// currentCondition describes watches or fetches that fail, so that cached data is used.
+// currentCondition returns the WatchesCurrent or HTTPResourcesCurrent condition. It is False if problems lists failing
+// watches or fetches, for which cached data is used.
 func (r *reporter) currentCondition(conditionType, eventReason string, problems []string) metav1.Condition {
 	text := strings.Join(problems, "; ")
 	if r.isNew(conditionType, text) && text != "" {
@@ -287,7 +288,8 @@ func (r *reporter) quarantineCondition(entries []quarantine.Entry) metav1.Condit
 	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeldBack, message)
 }
 
-// fallbackCondition names the inputs of which the intent uses an earlier revision.
+// fallbackCondition returns the UsingLastKnownGood condition, which names the inputs whose newest revision the intent
+// does not use.
 func (r *reporter) fallbackCondition(s reconcileState) metav1.Condition {
 	if s.output == nil {
 		return metav1.Condition{Type: v1alpha1.ConditionUsingLastKnownGood} // this term has not deployed anything
@@ -359,8 +361,8 @@ func (r *reporter) reportCanaryStart(ctx context.Context, record *fencing.Canary
 	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName)
 }
 
-// reportCanaryResult emits an event unless the canary will be tried again. The template's event about
-// a rejection is that of its Validated condition.
+// reportCanaryResult emits an event unless the canary will be tried again. A rejection is emitted only on the
+// DeploymentIntent, because the template already gets an event when its Validated condition changes.
 func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
 	r.metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
 	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)

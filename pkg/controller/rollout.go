@@ -17,8 +17,8 @@ import (
 
 // This file connects the reconciler to the canary machine.
 
-// withholdNewest takes the result of a running canary, and hides the newest revision from the
-// quarantine machine while it may not be used. That machine then renders the last known good one.
+// withholdNewest collects the result of a running canary, and hides the newest revision from the quarantine machine
+// while it may not be used. That machine then renders the last known good one.
 func (r *reconciler) withholdNewest(ctx context.Context, in *quarantine.Inputs) {
 	r.canary.SetRevision(canary.Revision{Hash: r.newest.hash, Strict: in.Strict, Override: in.Override})
 	if result, ended := r.fleet.CanaryResult(); ended && r.canary.Phase() == canary.Running {
@@ -48,15 +48,16 @@ func (r *reconciler) holdForCanary(ctx, renderCtx context.Context, output *valid
 	if r.canary.MayDeploy() || output.OutputID() == r.intent.source.output {
 		return false
 	}
-	// The probes must compare two templates, not two sets of objects. So let the last known good
-	// template, if it renders, deploy the current objects first.
+	// The canary must differ from the deployed output only in the template, or a changed object could fail its probes.
+	// If the last known good template renders, deploy the current objects with it first.
 	blocked := r.machine.Status().Blocked
 	if r.lastGood != nil && blocked == nil && (r.intent.current == nil || r.machine.ChangesObjects() && r.canary.MayWaitForObjects()) {
 		r.canary.Wait(time.Now())
 		return true
 	}
 	pod, err := r.fleet.ChooseCanaryPod(renderCtx)
-	// After a check that timed out, the last known good template may still give the pods an output.
+	// Skip the canary if no pod serves traffic and the last known good template cannot change that. If `haproxy -c`
+	// only timed out, that template may still produce an output, so keep waiting.
 	if errors.Is(err, fleet.ErrNothingServed) && (r.lastGood == nil || blocked != nil && blocked.Reason != reasonCheckUnknown) {
 		return false
 	}
@@ -99,7 +100,7 @@ func agentProbes(probes []v1alpha1.RolloutProbe) []api.Probe {
 func (r *reconciler) settleCanary(in *quarantine.Inputs) quarantine.Status {
 	status := r.machine.Status()
 	if r.lastGood == nil && in.Newest.Pending && r.canary.IsInProgress() {
-		status.Blocked = nil // the failure is that of an earlier attempt, and the newest revision is valid
+		status.Blocked = nil // the failure belongs to an earlier attempt; the newest revision is valid
 	}
 	accepted := r.newest == r.lastGood
 	r.canary.Settle(canary.Status{

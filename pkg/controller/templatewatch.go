@@ -21,7 +21,7 @@ type templateWatch struct {
 // current returns the template, or nil if it does not exist.
 func (w *templateWatch) current() *v1alpha1.HAProxyTemplateConfig { return w.template.Load() }
 
-// templateHandler keeps c.templates up to date, with the inputs that the template asks for.
+// templateHandler keeps c.templates up to date, and starts the watches and fetches that the template declares.
 func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHandler {
 	update := func(template *v1alpha1.HAProxyTemplateConfig) {
 		defer c.resyncTemplateStatus()

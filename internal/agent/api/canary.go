@@ -14,11 +14,10 @@ const FeatureCanary = "canary"
 // because HAProxy stopped, the stage is StageUnresolved.
 const StageProbe = "probe"
 
-// Canary makes an apply conditional. The agent runs the probes before and after it loads the output,
-// and commits the apply only if every probe that passed before also passes afterwards. Otherwise,
-// and if the agent restarts before the commit, it restores the previous file set with a reload.
-// A canary is never deferred: it reloads immediately, whatever the manifest's mode and operations
-// are, or fails with StageBusy before anything of it is loaded.
+// Canary makes an apply conditional. The agent runs the probes before and after it loads the output, and commits the
+// apply only if every probe that passed before also passes afterwards. Otherwise, and if the agent restarts before the
+// commit, it restores the previous file set with a reload. A canary is never deferred: it reloads immediately,
+// whatever the manifest's mode and operations are, or fails with StageBusy before any of its files is loaded.
 type Canary struct {
 	Probes []Probe `json:"probes"`
 }

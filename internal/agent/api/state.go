@@ -73,9 +73,9 @@ type FileState struct {
 	Size   int64  `json:"size"`
 }
 
-// Plans holds a pod's plans: the last accepted (applied), the one its worker loaded (running), the
-// one reached by runtime operations, and the last known good (LKG). Each ID comes with a proof,
-// because IDs can collide.
+// Plans holds a pod's plans: the last accepted (applied), the one its worker loaded (running), the one that runtime
+// operations updated the worker to, and the last known good (LKG). Each ID comes with a proof, because IDs can
+// collide.
 type Plans struct {
 	AppliedPlanID    string `json:"applied_plan_id"`
 	AppliedPlanProof string `json:"applied_plan_proof"`

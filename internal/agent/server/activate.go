@@ -72,9 +72,9 @@ func (a *agent) reload(ctx context.Context, nonce string) reloadResult {
 	return outcome
 }
 
-// finishApply persists the result of an apply and cleans up. If the journal cannot be written, the
-// watch loop retries. Should the agent restart first, the pending entry on disk leads it to the
-// same result, except that it rolls back a canary.
+// finishApply persists the result of an apply and cleans up. If the journal cannot be written, the watch loop retries.
+// If the agent restarts first, resolvePending derives the same result from the pending entry on disk, except that it
+// always rolls back a canary.
 func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 	logger := klog.FromContext(ctx)
 	if err := a.persistJournal(); err != nil {

@@ -35,7 +35,7 @@ type agent struct {
 	slots   *slotPool
 	haproxy *haproxy
 	metrics *metrics
-	// probeTimeout limits one attempt of a canary's probe. The canary's other waits scale with it.
+	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
 
 	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a

@@ -30,8 +30,8 @@ type upload struct {
 	// planSizeHint is the size of the pod's current plan, used to preallocate the buffer for the
 	// new one. Growing the buffer would cost more than decompressing the plan.
 	planSizeHint int
-	// local is the address on which the request arrived. It is the pod's own by construction, and
-	// unlike the loopback address it is the one that clients use, so probes are sent to its IP.
+	// local is the address on which the request arrived. Probes are sent to its IP, because that IP always belongs to
+	// this pod and, unlike the loopback address, is the one that clients connect to.
 	local netip.AddrPort
 }
 
@@ -171,8 +171,8 @@ func (a *agent) isInSync(ctx context.Context) bool {
 		a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
 }
 
-// completeSet completes a set that HAProxy may have to load. Every file of it has been hashed
-// during this apply.
+// completeSet adds the files that the request omitted to a set that HAProxy may have to load. When it succeeds, every
+// file of the set has been hashed during this apply.
 func (a *agent) completeSet(up *upload, staged *fileSet) error {
 	if err := up.staging.verifyLeftovers(); err != nil {
 		return err
@@ -239,7 +239,8 @@ func (a *agent) announce(ctx context.Context, template templateRef, epoch uint64
 	if c := checkEpoch(a.journal, epoch, term); c != nil {
 		return api.Floor{}, c
 	}
-	// A pod that an older controller configured may not get another apply for a long time.
+	// Learn the template's name from announcements too. Older controllers did not send it, and the next apply may not
+	// arrive for a long time.
 	a.learnTemplateName(template)
 	if epoch > a.journal.Fence.LeaderEpoch {
 		a.journal.Fence, a.journal.FencePlan, a.journal.FenceTerm = api.Token{LeaderEpoch: epoch}, planRef{}, term

@@ -15,15 +15,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
-// errCanaryNotStarted rejects a canary apply before its output is loaded.
+// errCanaryNotStarted returns the error for a canary apply that is rejected before its output is loaded.
 func errCanaryNotStarted(reason string) error {
 	return &requestError{http.StatusServiceUnavailable, api.StageBusy, errors.New("cannot start the canary: " + reason)}
 }
 
-// canary is the condition for committing a canary apply.
+// canary holds the probes that must pass before a canary apply is committed.
 type canary struct {
 	client probeClient
-	// probes are those that passed before the output was loaded.
+	// probes are the probes that passed before the output was loaded.
 	probes []api.Probe
 	// handoverTimeout limits the wait for the previous worker to close its listeners.
 	handoverTimeout time.Duration
@@ -66,8 +66,8 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		return result, nil
 	}
 
-	// 2. Load a scheduled set now. It is the pod's applied plan, so it is what the canary must be
-	// compared with and what a failure must restore.
+	// 2. If a reload is scheduled, run it now. The scheduled set is the pod's applied plan, so the canary must be
+	// compared with that set, and a failed canary must restore it.
 	if s := a.journal.Scheduled; s != nil {
 		a.runScheduledReload(ctx, s)
 		a.publishState()
@@ -88,7 +88,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, errCanaryNotStarted("HAProxy cannot be reloaded yet")
 	}
 
-	// 4. Find the probes that count, then load the set and repeat them.
+	// 4. Find the probes that pass with the current set, then load the new set and repeat those probes.
 	c, err := a.probeBaseline(ctx, probeClient{ip: up.local.Addr(), timeout: a.probeTimeout}, m.Canary.Probes)
 	if err != nil {
 		return nil, err
@@ -103,20 +103,22 @@ func (a *agent) isOwnPort(up *upload, port int32) bool {
 	return port == int32(up.local.Port()) || strconv.Itoa(int(port)) == health
 }
 
-// probeBaseline runs the probes against the current worker. A probe that fails here is ignored
-// later, so it returns an error if probes may have failed for another reason than the
-// configuration.
+// probeBaseline runs the probes against the current worker. A probe that fails here is ignored after the reload.
+// probeBaseline therefore returns an error if probes may have failed for a reason other than the configuration, such
+// as a stopping worker.
 func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.Probe) (*canary, error) {
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
 	}
 	if u := a.journal.RollbackWorker; u != nil && a.observed.worker() != *u {
-		// This may be the worker of a rejected canary, against which a repeated one would pass.
+		// The current worker may still run the output of a rejected canary. Probes that this output breaks would fail
+		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the previous configuration after a rollback yet")
 	}
 	began, before := time.Now(), a.observed
 	if n := len(before.Old); n > 0 {
-		// A reload may have just happened. An old worker that hangs must not block every canary.
+		// If HAProxy has just reloaded, let the previous worker close its listeners first. Continue after the timeout,
+		// so that a hung old worker does not block every canary.
 		a.haproxy.awaitHandover(ctx, before.Old[n-1].PID, p.timeout/2)
 	}
 	errs := p.run(ctx, probes)
@@ -127,8 +129,8 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	case err != nil || seen.worker() != before.worker() || seen.Info.Stopping != 0:
 		return nil, errCanaryNotStarted("the HAProxy worker stopped while it was probed")
 	}
-	// The handover gets the time that the baseline left over, so that the waits of one canary add
-	// up to five probe timeouts.
+	// Give the handover the time that the baseline did not use, so that one canary waits for at most five probe
+	// timeouts in total.
 	c := &canary{client: p, handoverTimeout: max(3*p.timeout-time.Since(began), p.timeout/2)}
 	for i, probe := range probes {
 		if errs[i] != nil {
@@ -146,7 +148,8 @@ func (a *agent) probeCanary(ctx context.Context, c *canary, loaded reloadResult)
 	if c == nil {
 		return nil
 	}
-	// The previous worker would answer on ports and paths that the new configuration dropped.
+	// Wait until the previous worker has closed its listeners. Otherwise it could respond to a probe of a port or path
+	// that the new configuration no longer serves, and the probe would pass by mistake.
 	if previous := loaded.Before.Info.PID; len(c.probes) > 0 && !a.haproxy.awaitHandover(ctx, previous, c.handoverTimeout) {
 		return &canaryFailure{err: fmt.Errorf("previous worker %d did not stop accepting connections", previous)}
 	}

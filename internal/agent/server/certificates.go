@@ -126,7 +126,8 @@ func (c *runtimeClient) addCertificate(ctx context.Context, file string) error {
 	if _, err := c.checkCertificate(ctx, file); err != nil {
 		return err
 	}
-	// HAProxy keeps a certificate directory as a crt-list. A reload would add the file to it.
+	// A listener that loads certificates from a directory would pick up the new file only after a reload. HAProxy
+	// lists such a directory as a crt-list, so fail if a listed name is not a file of the set.
 	response, err := c.query(ctx, "show ssl crt-list")
 	if err != nil {
 		return err

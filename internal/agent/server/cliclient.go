@@ -21,8 +21,8 @@ import (
 // with thousands of warnings.
 const maxResponseBytes = 4 << 20
 
-// commandTimeout limits one CLI command, which HAProxy serves from memory. Even when a state
-// request waits behind another one, twice this time is below the client's timeout.
+// commandTimeout limits one CLI command, which HAProxy serves from memory. A state request may have to wait for
+// another one, so twice this time must be below the client's timeout.
 const commandTimeout = 3 * time.Second
 
 // errNotSent means that connecting to the socket failed, so HAProxy never received the command.

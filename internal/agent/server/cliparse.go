@@ -129,8 +129,8 @@ type workerInfo struct {
 	Connections int64
 	// Stopping is nonzero once the worker has stopped accepting new connections.
 	Stopping int64
-	// Listeners counts the open listeners. UnstoppableJobs of them lead to the master and stay open
-	// in a stopping worker.
+	// Listeners counts the open listeners. UnstoppableJobs is the number of those that connect to the master, which
+	// stay open in a stopping worker.
 	Listeners, UnstoppableJobs int64
 }
 

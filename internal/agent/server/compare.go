@@ -85,8 +85,8 @@ func (a *agent) verifyLoadedMaps(ctx context.Context) {
 	a.driftAfterLoad = a.drift
 }
 
-// reloadMayFixDrift reports whether the worker has drift other than that found right after its
-// load.
+// reloadMayFixDrift reports whether the worker differs from its files in a way that a reload may fix. A difference
+// that already existed right after the worker loaded the files would reappear after a reload.
 func (a *agent) reloadMayFixDrift() bool {
 	return a.drift != nil && (a.driftAfterLoad == nil || *a.drift != *a.driftAfterLoad)
 }

@@ -54,9 +54,9 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 	return lines
 }
 
-// contestedCertificates returns the certificates that share a host with another one. HAProxy
-// prefers the certificate that it loaded first, so a change at runtime could pick another winner
-// than a reload.
+// contestedCertificates returns the certificates that share a host with another one. HAProxy prefers the certificate
+// that it loaded first, so a change at runtime could make it serve a different certificate than it would after a
+// reload.
 func contestedCertificates(lines []crtListLine) map[string]bool {
 	contested, owners := map[string]bool{}, make(map[string]string, len(lines))
 	for _, line := range lines {
@@ -127,7 +127,8 @@ func parseLoadedCRTList(response string) ([]loadedLine, bool) {
 	return loaded, true
 }
 
-// diff returns the lines that a worker lacks, and the references of those that it must not have.
+// diff compares a worker's loaded lines with the file. It returns the lines to add to the worker, and the references
+// of the lines to delete from it.
 func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []string) {
 	wanted := make(map[crtListLine]int, len(l.lines))
 	for _, line := range l.lines {
@@ -146,9 +147,9 @@ func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []str
 	return missing, surplus
 }
 
-// updateCRTList makes the worker's crt-list equal to its file, apart from the order of the lines.
-// HAProxy can only append lines, so the update fails if the order matters. Lines are added before
-// others are deleted, so that a host that changes its line always has a certificate.
+// updateCRTList makes the worker's crt-list equal to its file, apart from the order of the lines. HAProxy can only
+// append lines, so the update fails if the order matters. Lines are added before others are deleted, so that a host
+// that moves to another line always has a certificate.
 func (c *runtimeClient) updateCRTList(ctx context.Context, path string) error {
 	lists, err := c.crtLists()
 	if err != nil {

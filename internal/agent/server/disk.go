@@ -142,8 +142,8 @@ func (d *disk) symlink(target, path string) error {
 	})
 }
 
-// relink atomically points the symlink at path to target, by renaming the temporary symlink
-// prepared. It skips links that are already correct, so it works on a full disk.
+// relink atomically points the symlink at path to target, by creating a temporary symlink at the path prepared and
+// renaming it. It skips links that are already correct, so it works on a full disk.
 func (d *disk) relink(target, prepared, path string) error {
 	if now, _ := os.Readlink(path); now == target {
 		return nil

@@ -131,9 +131,9 @@ func (s *fileSet) inherit(from *fileSet, worker observation) {
 	s.NonceSetID = cmp.Or(from.NonceSetID, from.ID)
 }
 
-// nonceConfig returns the content of nonce.cfg, HAProxy's second configuration file. It also
-// declares the worker socket, so that templates do not have to. verifySetFiles compares the file
-// with this text, so changing the text disowns the sets that are already on disk.
+// nonceConfig returns the content of nonce.cfg, HAProxy's second configuration file. It also declares the worker
+// socket, so that templates do not have to. verifySetFiles compares the file with this text, so changing the text
+// makes the sets that are already on disk fail verification, which marks their pods as disowned.
 func nonceConfig(l layout, nonce string) string {
 	return fmt.Sprintf(`# Written by holdfast-agent for this set. No part of any output.
 global

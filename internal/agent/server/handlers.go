@@ -34,7 +34,7 @@ type requestError struct {
 func (e *requestError) Error() string { return fmt.Sprintf("%s: %v", e.stage, e.err) }
 func (e *requestError) Unwrap() error { return e.err }
 
-// invalidRequest returns an error that is reported with status 400.
+// badRequest returns an error that is reported with status 400.
 func badRequest(stage, format string, args ...any) error {
 	return &requestError{http.StatusBadRequest, stage, fmt.Errorf(format, args...)}
 }

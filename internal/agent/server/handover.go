@@ -18,9 +18,9 @@ const replacedVariable = "proc.replaced"
 // setReplacedTimeout limits how long a stalled worker delays a reload.
 const setReplacedTimeout = time.Second
 
-// setReplaced sets replacedVariable in the current worker, if its configuration declares it. It is
-// set before a reload, because an old worker can exit in the middle of a command. A failure is only
-// logged: the worker then serves its last requests itself.
+// setReplaced sets replacedVariable in the current worker, if its configuration declares it. The variable is set
+// before the reload, because afterwards the old worker can exit in the middle of the command. A failure is only
+// logged: the old worker then serves the requests of its remaining connections itself.
 func (s *haproxy) setReplaced(ctx context.Context, replaced bool) {
 	ctx, cancel := context.WithTimeout(ctx, setReplacedTimeout)
 	defer cancel()
@@ -33,8 +33,8 @@ func (s *haproxy) setReplaced(ctx context.Context, replaced bool) {
 	}
 }
 
-// handoverPoll is the delay before each check of a replaced worker. A worker without connections
-// usually exits within it and is then never queried.
+// handoverPoll is the delay before each check of a replaced worker. A worker without connections usually exits during
+// the first delay and is then never queried.
 const handoverPoll = 25 * time.Millisecond
 
 // handoverQueryTimeout limits the first query of a replaced worker, and doubles after each timeout.

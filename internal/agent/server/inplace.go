@@ -36,10 +36,9 @@ func (m *updatedWorker) is(seen observation) bool {
 	return m != nil && m.workerID == seen.worker()
 }
 
-// canUpdateInPlace reports whether the worker is known to run the plan that the operations start
-// from, and whether its HAProxy version supports all of them. The caller has already checked that
-// the committed plan is the one the sender expects, and manifest validation ensures that the
-// sender expects one.
+// canUpdateInPlace reports whether the worker is known to run the plan that the operations start from, and whether its
+// HAProxy version supports all of them. The caller has already checked that the committed plan is the one the sender
+// expects, and manifest validation ensures that a manifest with operations names such a plan.
 func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
 	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m) {
 		return false
@@ -191,8 +190,8 @@ func (a *agent) opsCoverChanges(m *api.Manifest) bool {
 	})
 }
 
-// changedPaths returns the paths in which a worker can differ from the manifest after its
-// operations: those of changed files, and those that an operation names.
+// changedPaths returns the paths to compare with the worker after the manifest's operations: the changed files, and
+// the files that an operation names.
 func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 	changed := map[string]bool{}
 	for was, now := range a.current.changes(m.Files) {

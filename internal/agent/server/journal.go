@@ -62,8 +62,8 @@ type pendingApply struct {
 	Set      string    `json:"set"`
 	Token    api.Token `json:"token"`
 	Manifest string    `json:"manifest"`
-	// NewTemplateUID is set if the apply comes from a recreated template. It replaces the pod's
-	// template UID when the apply is committed.
+	// NewTemplateUID is set if the apply comes from the controller of a template that was deleted and recreated. It
+	// replaces the pod's template UID when the apply is committed.
 	NewTemplateUID string `json:"new_template_uid,omitempty"`
 	// Previous is the target of the "current" symlink before the switch.
 	Previous string `json:"previous"`

@@ -93,7 +93,7 @@ func compareRows(file, worker io.Reader) error {
 	}
 }
 
-// driftError means that the worker was read successfully and does not match its files.
+// driftError means that the worker's state was read successfully and does not match its files.
 type driftError struct {
 	invariant string
 	detail    string

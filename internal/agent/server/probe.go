@@ -34,7 +34,7 @@ const (
 // that no name resolution, proxy or redirect can lead a probe elsewhere.
 type probeClient struct {
 	ip      netip.Addr
-	timeout time.Duration // of one attempt
+	timeout time.Duration // limits one attempt
 }
 
 // runTimeout is the longest time that run takes.

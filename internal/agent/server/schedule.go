@@ -85,7 +85,8 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 // scheduled one, without waiting for the reload. Failures are harmless because the reload loads
 // the whole output. Until then, the worker matches neither set and is not compared.
 func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.Operation) {
-	// Map rows must not route a host whose certificate waits for the reload.
+	// A crt-list update waits for the reload. Skip the map rows too in that case, so that a host is not routed before
+	// HAProxy has its certificate.
 	skipRows := slices.ContainsFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpCRTListUpdate })
 	ops = slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" && (op.Key == "" || skipRows) })
 	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {

@@ -32,7 +32,8 @@ type staging struct {
 	root *os.Root
 	// have holds the files that were written or linked, and hashed, for this set.
 	have map[string]bool
-	// leftovers holds the files that an earlier set left in the slot. They have not been hashed again.
+	// leftovers holds the files that an earlier set left in the slot. They have not been hashed since then, so they
+	// may have been modified.
 	leftovers map[string]api.File
 	// written lists the files that still need an fsync.
 	written []string

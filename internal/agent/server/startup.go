@@ -92,7 +92,7 @@ func (a *agent) resolvePending(ctx context.Context) error {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "set", interrupted.Set)
 	if interrupted.Canary {
 		logger.Info("Rolling back an interrupted canary")
-		interrupted.Worker = workerID{} // Its reload may still be in progress, so trust no worker.
+		interrupted.Worker = workerID{} // The canary's reload may still be in progress, so trust no worker.
 		return a.revertSwitch()
 	}
 	seen, err := a.awaitHAProxy(ctx, a.haproxy.reloadTimeout)

@@ -18,7 +18,8 @@ import (
 // startBackoff paces the attempts to start a canary, each of which costs a render.
 var startBackoff = backoff.Exponential{Initial: 250 * time.Millisecond, Max: 10 * time.Second}
 
-// maxObjectWaits bounds the waits for changed objects, which would never end under steady change.
+// maxObjectWaits bounds how often a canary is postponed so that changed objects are deployed first. Without a limit, a
+// canary would never start in a cluster whose objects keep changing.
 const maxObjectWaits = 4
 
 // Phase is the state of the newest revision.
@@ -27,11 +28,11 @@ type Phase int
 const (
 	// Untested means that the revision may be rendered, but an output needs a canary.
 	Untested Phase = iota
-	// Waiting means that the revision has a valid output, but no pod could take it yet.
+	// Waiting means that the revision has a valid output, but no pod could run its canary yet.
 	Waiting
 	// Running means that a pod is testing the revision.
 	Running
-	// Passed means that the revision may be used. The canary pod keeps its output until then.
+	// Passed means that the revision may be used. The canary pod keeps its output until the revision is deployed.
 	Passed
 	// Rejected means that the revision must not be used.
 	Rejected
@@ -51,11 +52,12 @@ type Revision struct {
 type Machine struct {
 	revision Revision
 	phase    Phase
-	// record is the canary that the intent must have. It can outlive its revision or come from an
-	// earlier term, because its pod may run the tested output until it receives another one.
+	// record is the canary to store in the intent. It can outlive its revision or come from an earlier term, because
+	// its pod may run the tested output until it receives another one.
 	record *fencing.Canary
 	detail string
-	// attempts counts the canaries of the revision that did not start. retryAt ends Waiting.
+	// attempts counts the canaries of the revision that did not start. retryAt is the earliest time of the next
+	// attempt in the Waiting phase.
 	attempts int
 	retryAt  time.Time
 }
@@ -76,7 +78,7 @@ func (m *Machine) Phase() Phase { return m.phase }
 // Record returns the canary to store in the intent, or nil. The caller must not modify it.
 func (m *Machine) Record() *fencing.Canary { return m.record }
 
-// Detail returns the message of the last result. It is empty if an earlier term saw that result.
+// Detail returns the message of the last result. It is empty if the result was inherited from an earlier term.
 func (m *Machine) Detail() string { return m.detail }
 
 // SetRevision tells the machine about the newest revision. Call it before every attempt.
@@ -111,7 +113,7 @@ func (m *Machine) Start(record fencing.Canary) {
 	m.phase, m.record, m.detail = Running, &record, ""
 }
 
-// Observe takes the result of the running canary. In any other phase it does nothing.
+// Observe records the result of the running canary. In any other phase it does nothing.
 func (m *Machine) Observe(result fencing.CanaryResult, now time.Time) {
 	if m.phase != Running {
 		return
@@ -144,7 +146,8 @@ func (m *Machine) Settle(status Status) {
 		return
 	}
 	if status.Accepted || status.Invalid {
-		// A revision that passed, and then became invalid because objects changed, is tested again.
+		// Reset the phase. If a revision passed its canary and then became invalid because objects changed, it needs a
+		// new canary.
 		*m = Machine{revision: m.revision, record: m.record}
 	}
 	if m.record != nil && status.HasOutput && (status.Accepted || status.Invalid || m.record.Template != m.revision.Hash) {

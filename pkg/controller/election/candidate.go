@@ -109,9 +109,9 @@ func (c *candidate) write(send func() (*coordinationv1.Lease, error)) error {
 	return c.reportError(err)
 }
 
-// awaitFirstRenewal lets the elector's first renewal go ahead of the term's first write if writes
-// are slow. Both start as soon as the Lease is acquired, and a renewal that waits for a whole slow
-// write misses its deadline. It returns early if either context ends.
+// awaitFirstRenewal waits for the elector's first renewal if Lease writes are slow. That renewal and the term's first
+// write both start as soon as the Lease is acquired, and the renewal would miss its deadline if it had to wait for a
+// slow write. It returns early if either context ends.
 func (c *candidate) awaitFirstRenewal(ctx, leading context.Context) {
 	if c.slow.Load() {
 		select {
@@ -182,7 +182,8 @@ func (c *candidate) mutateLease(ctx context.Context, mutate func(*coordinationv1
 		return err
 	}
 	defer c.unlock()
-	// The timeout excludes the wait for a renewal, which has its own deadline.
+	// Start the timeout only after acquiring the slot. The wait for the slot is already bounded by the deadline of the
+	// renewal that holds it.
 	ctx, cancel := context.WithTimeout(ctx, c.settings.requestTimeout())
 	defer cancel()
 	if err := c.get(ctx); err != nil && !apierrors.IsNotFound(err) {

@@ -22,8 +22,8 @@ import (
 // authorized it. It leaves a margin above slowWrite.
 func (s Settings) requestTimeout() time.Duration { return s.RenewDeadline * 3 / 4 }
 
-// slowWrite is the longest write with which a term is sure to start. A renewal may have to wait
-// for one other write, and both must finish within the renew deadline.
+// slowWrite is the longest duration of a Lease write that still guarantees that a term can start. A renewal may have
+// to wait for one other write, and both must finish within the renew deadline.
 func (s Settings) slowWrite() time.Duration { return s.RenewDeadline / 2 }
 
 // slowWriteError explains slow writes. Its text is constant, so that it causes only one event.

@@ -167,7 +167,7 @@ func (e *Election) announce(ctx context.Context, t *Term) error {
 			return err
 		})
 		if errors.Is(err, fencing.ErrEpochJump) {
-			return nil // every floor was too far ahead
+			return nil // every reported floor was too high to raise the epoch above it
 		}
 		if err != nil {
 			return err

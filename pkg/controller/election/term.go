@@ -112,8 +112,8 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 	return fmt.Errorf("recording intent for plan %s: %w", o.PlanID, err)
 }
 
-// SetCanary stores a canary beside the unchanged output, or removes it if canary is nil. It must
-// succeed before the canary is applied.
+// SetCanary stores a canary in the intent without changing the intended output, or removes it if canary is nil. It
+// must succeed before the canary is applied.
 func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
 	if err := t.amend(ctx, func(i *fencing.Intent) { i.SetCanary(canary) }); err != nil {
 		return fmt.Errorf("recording the canary in the intent: %w", err)

@@ -53,7 +53,7 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 	switch {
 	case st.TemplateUID != "" && st.TemplateUID != templateUID:
 		refusal := o.foreignRefusal(templateUID, st.TemplateUID)
-		if st.TemplateName != "" { // The agent answered, so the name is that of this template.
+		if st.TemplateName != "" { // The agent responded, so its template has the same name as this one.
 			refusal.Remedy = "Fix rendering. The template was recreated, and it takes over the pod with its first output"
 		}
 		return refusal
@@ -151,12 +151,12 @@ func (o *Prepared) checkMatches(pod Pod, s *api.State) *selection.Refusal {
 	return nil
 }
 
-// checkAgreement checks that every configured pod runs the target checkpoint. It returns the
-// bootstrap pods, which may be started, and a refusal for every pod that blocks recovery, sorted
-// by reason and then by pod name. Ignored pods do not block.
+// checkAgreement checks that every configured pod runs the target checkpoint. It returns the bootstrap pods, which may
+// be started, and a refusal for every pod that blocks recovery, sorted by reason and then by pod name. Ignored pods do
+// not block recovery.
 //
-// If there are no configured pods, the checkpoint's receipt takes the place of their agreement. If
-// target is nil, it only checks that the reported states are reliable.
+// If there are no configured pods, the checkpoint's receipt alone proves that it works. If target is nil, it only
+// checks that the reported states are reliable.
 func checkAgreement(fleet []observation, templateUID string, target *Prepared) (bootstrap []observation, refusals []*selection.Refusal) {
 	sorted := slices.SortedFunc(slices.Values(fleet), func(a, b observation) int { return cmp.Compare(a.pod.Name, b.pod.Name) })
 	for _, o := range sorted {

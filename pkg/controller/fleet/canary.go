@@ -20,8 +20,8 @@ const canaryStateTimeout = 3 * time.Second
 var (
 	// ErrNoCanaryPod means that no pod can test an output now. The caller should try again later.
 	ErrNoCanaryPod = errors.New("no proxy pod is available for a canary")
-	// ErrNothingServed means that no Ready pod has a configuration and that the term has none to
-	// give it. A canary would have nothing to compare with, and no traffic to protect.
+	// ErrNothingServed means that no Ready pod has a configuration and that the term has no output to deploy. A canary
+	// would have nothing to compare with, and no traffic to protect.
 	ErrNothingServed = errors.New("no proxy pod serves traffic")
 )
 
@@ -93,7 +93,8 @@ func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
 	slices.SortStableFunc(candidates, canaryCandidate.compare)
 	pods = nil
 	for _, c := range candidates {
-		// Few probes count on a pod that is not Ready, so wait for a Ready pod's first response.
+		// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
+		// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
 		if !c.pod.Status.NotReady || !awaited {
 			pods = append(pods, c.pod)
 		}
@@ -169,7 +170,7 @@ func (f *Fleet) EndCanary() {
 	f.endCanary()
 }
 
-// endCanary requires f.mu.
+// endCanary implements EndCanary. The caller must hold f.mu.
 func (f *Fleet) endCanary() {
 	if f.canary == nil {
 		return
@@ -181,7 +182,7 @@ func (f *Fleet) endCanary() {
 	f.canary = nil
 }
 
-// finishCanary requires f.mu.
+// finishCanary stores the result of a canary. The caller must hold f.mu.
 func (f *Fleet) finishCanary(run *canaryRun, result fencing.CanaryResult) {
 	run.result = &result
 	f.CanaryEnded.Raise()
@@ -194,8 +195,8 @@ func (f *Fleet) holdsCanary(pod Pod) bool {
 	return c != nil && c.Pod.UID == pod.UID && c.result != nil && c.result.Outcome == fencing.CanaryPassed
 }
 
-// takeCanary returns the canary that the pod's worker must run now, or nil. An earlier output goes
-// first, because the probes compare the canary with it. The caller must hold f.mu.
+// takeCanary returns the canary that the pod's worker must run now, or nil. A pending deployment of an earlier output
+// runs first, because that output is the baseline for the probes. The caller must hold f.mu.
 func (f *Fleet) takeCanary(m *member) *canaryRun {
 	run := m.pendingCanary
 	if run == nil {
@@ -251,7 +252,8 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) f
 		return notStarted(err)
 	}
 
-	// Only the pod's state can prove a result now. The agent commits a canary after its probes.
+	// The apply returned no result, so derive one from the pod's state. The agent commits a canary only after its
+	// probes have passed, so a pod that has committed the output has passed the canary.
 	readCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	after, readErr := f.deps.Agents.State(readCtx, target, verifiedState)
@@ -306,8 +308,8 @@ func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryRes
 	return result
 }
 
-// ignoreCanaryPod marks the pod that runs the output of the intent's canary. No later output has
-// reset it, and it says nothing about what the fleet should run.
+// ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output
+// was only a trial, so the pod must not block recovery by differing from the checkpoint.
 func ignoreCanaryPod(fleet []observation, templateUID string, record *fencing.Canary) {
 	for i := range fleet {
 		o := &fleet[i]

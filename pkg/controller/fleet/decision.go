@@ -75,7 +75,7 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 		intent.Delta = nil // ADR-0033 starts pods only from a checkpoint of the intended output
 	}
 	snapshot, err := f.readSnapshot(ctx, intent)
-	var keyErr error // it matters only if no checkpoint holds the intended output
+	var keyErr error // reported only if no checkpoint holds the intended output
 	if err == nil && intent.Delta != nil {
 		snapshot.DeltaKey, keyErr = f.readDeltaKey(ctx)
 	}
@@ -230,7 +230,7 @@ func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet 
 				o.notReadyFor += time.Since(began)
 			}
 			o.ignored = o.reasonWithoutTraffic()
-			return nil // the error is part of the observation
+			return nil // the error is stored in the observation
 		})
 	}
 	_ = group.Wait()

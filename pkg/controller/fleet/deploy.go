@@ -129,8 +129,8 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Du
 			a.acceptedEpoch, a.failures = epoch, 0
 			continue
 		}
-		// The floor may be this term's own new epoch, raised in the meantime because of another
-		// pod.
+		// The reported floor may be this term's own epoch, if another pod caused a raise in the meantime. The epoch
+		// need not be raised again in that case.
 		if floor == 0 || (floor == epoch || floor > f.deps.Term.Epoch()) && !f.raiseEpoch(ctx, floor) {
 			break
 		}

@@ -27,12 +27,12 @@ type Pod struct {
 	Created time.Time
 	// Terminating is true if the pod is being deleted.
 	Terminating bool
-	// Status decides whether the pod can block a recovery. A change of it never requires an apply.
+	// Status decides whether the pod can block a recovery. A change of Status never requires an apply.
 	Status PodStatus
 }
 
-// PodStatus is what Kubernetes reports about a pod's ability to serve. The zero value makes no
-// claim, so such a pod is assumed to receive traffic.
+// PodStatus is what Kubernetes reports about a pod's ability to serve. The zero value means that nothing is known, and
+// such a pod is assumed to receive traffic.
 type PodStatus struct {
 	// NotReady is true if the pod has a Ready condition that is not True. NotReadySince is the
 	// condition's transition time, which may be zero.

@@ -46,8 +46,8 @@ type Fleet struct {
 	progress Signal
 	// epochLock is held while the epoch is being raised and announced.
 	epochLock *semaphore.Weighted
-	// applies counts in-flight applies. Acquiring all of it waits for them to finish. They are
-	// never canceled for this purpose, because a canceled apply may still take effect.
+	// applies counts in-flight applies. Acquiring the semaphore's full weight waits for them to finish. They are
+	// awaited instead of canceled, because a canceled apply may still take effect.
 	applies *semaphore.Weighted
 	// drained is true once Drain has stopped waiting for deployments. No apply starts after that.
 	drained atomic.Bool
@@ -105,8 +105,8 @@ type member struct {
 	confirmed, scheduled bool
 	// responded is true if the agent processed the last attempt, even if it rejected the output.
 	responded bool
-	// pendingCanary is a canary that the pod's worker has not started yet. canariesNotStarted counts
-	// those that it could not send.
+	// pendingCanary is a canary that the pod's worker has not started yet. canariesNotStarted counts the canaries that
+	// the worker could not send.
 	pendingCanary      *canaryRun
 	canariesNotStarted int
 	// failures counts the failed attempts since the last receipt, across outputs. failedAt is the
@@ -131,8 +131,8 @@ type member struct {
 	repairAttempted bool
 	// minSequence is the lowest render sequence that the pod still accepts after a canary.
 	minSequence uint64
-	// needsApply forces an apply even if the pod runs the output. That raises the pod's token above
-	// that of an unanswered canary.
+	// needsApply forces an apply even if the pod runs the output. The apply raises the pod's token above that of a
+	// canary request that got no response, so the pod rejects that request if it arrives late.
 	needsApply bool
 }
 

@@ -47,15 +47,16 @@ func (f *Fleet) SetFrozen(frozen bool) {
 	}
 }
 
-// isFrozen is also true while a new leader searches for an invalid input.
+// isFrozen reports whether the proxies get no endpoint changes. In addition to SetFrozen, that is the case while a new
+// leader searches for an invalid input.
 func (f *Fleet) isFrozen() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.frozen.Load() || f.renderErr != nil
 }
 
-// countFrozenEndpoints compares the plans that the pods run with the current endpoints, and updates
-// the metric. It returns the zero value if rendering works or if either side is unknown.
+// countFrozenEndpoints compares the plans that the pods run with the current endpoints, and updates the metric. It
+// returns the zero value if rendering works or if the plans or the endpoints are unknown.
 func (f *Fleet) countFrozenEndpoints(ctx context.Context, fleet []observation) (counts fencing.FrozenEndpoints) {
 	if f.isFrozen() {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -90,8 +91,8 @@ func (f *Fleet) servedPlans(ctx context.Context, fleet []observation) (plans []*
 	return plans
 }
 
-// rehearsalRemedy returns the advice for a refused rehearsal. The remedy of a refusal assumes that
-// rendering fails. While it works, the leader resolves many refusals by itself.
+// rehearsalRemedy returns the advice for a refused rehearsal. The remedy of a refusal assumes that rendering fails.
+// While rendering works, the leader resolves many refusals by itself.
 func (f *Fleet) rehearsalRemedy(refusal *selection.Refusal) string {
 	if f.isFrozen() {
 		return refusal.Remedy

@@ -15,15 +15,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// This file decides which pods do not block a recovery although they do not agree with the
-// checkpoint. In strict mode there are none.
+// This file decides which pods do not block a recovery although they do not run the checkpoint. In strict mode no pod
+// is ignored.
 
 const (
 	// notReadyGrace is how long a pod must have been marked not Ready before it is assumed to
 	// receive no traffic.
 	notReadyGrace = 10 * time.Second
-	// notReadyTimeout limits the state request to a pod that is ignored if it does not respond.
-	// Every attempt waits that long for a pod on a lost node.
+	// notReadyTimeout limits the state request to a pod that is ignored if it does not respond. It is short, because a
+	// pod on a lost node delays every recovery attempt by this time.
 	notReadyTimeout = 3 * time.Second
 )
 
@@ -69,9 +69,9 @@ func (o observation) stateTimeout() time.Duration {
 	return callTimeout
 }
 
-// mayLag reports whether the pod reliably runs another plan than target, and received it before
-// the intent's output was recorded. A later token means that the store was restored, and that the
-// pod knows of an output that the intent does not.
+// mayLag reports whether the pod is known to run a plan other than target's, and received that plan before the
+// intent's output was recorded. A later token means that the intent was restored from a backup and that the pod runs a
+// newer output, so the pod must block recovery.
 func (o observation) mayLag(templateUID string, target *Prepared, recorded fencing.Position) bool {
 	if o.strict || o.validate(templateUID) != nil || !runsAppliedPlan(o.state) || o.state.AppliedPlanID == target.Plan.ID {
 		return false
@@ -88,13 +88,13 @@ func tokenAt(p fencing.Position) api.Token {
 func (o observation) differsOnlyInServers(target *Prepared) bool {
 	files := maps.Clone(o.state.Files)
 	if _, exists := files[api.ConfigPath]; exists {
-		files[api.ConfigPath] = target.states[api.ConfigPath] // the plans describe the difference
+		files[api.ConfigPath] = target.states[api.ConfigPath] // the configuration is compared through the plans instead
 	}
 	return plan.DifferOnlyInServers(o.plan, target.Plan) && target.fileDifference(files) == ""
 }
 
-// ignoreLaggingPods marks the pods in fleet that have only missed server changes. recorded is the
-// position of the intent that names target. A pod whose plan cannot be fetched keeps blocking.
+// ignoreLaggingPods marks the pods in fleet that have only missed server changes. recorded is the position of the
+// intent that names target. A pod whose plan cannot be fetched keeps blocking recovery.
 func (f *Fleet) ignoreLaggingPods(ctx context.Context, fleet []observation, target *Prepared, recorded fencing.Position) {
 	var group errgroup.Group
 	group.SetLimit(maxReads)

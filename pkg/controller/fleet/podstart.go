@@ -141,8 +141,8 @@ func (f *Fleet) startPod(ctx context.Context, observed observation, d *decision)
 	}
 }
 
-// resolveApply reads the pod's state to determine the result of an apply. If the result is not
-// known yet, it waits for resolveInterval and returns a client.UnansweredError.
+// resolveApply reads the pod's state to determine the result of an apply. If the result is not known yet, it waits for
+// resolveInterval and returns a client.NoResponseError.
 func (f *Fleet) resolveApply(ctx context.Context, observed observation, o *Prepared) (applyResult, error) {
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()

@@ -186,8 +186,8 @@ func (f *Fleet) resumeRecovery(ctx context.Context, fleet []observation, renderE
 // recoveredChecksum returns the checksum of a checkpoint that one of the recovered pods runs,
 // preferably the intended one. It returns "" if there is none.
 func recoveredChecksum(recovered []observation, intent fencing.Intent) string {
-	// A later render of the same output ends the recovery without an apply, so the pod keeps its
-	// token.
+	// If the intent was recorded after the pod was recovered, a later render produced the same output and ended the
+	// recovery. That needed no apply, so the pod still has its recovery token and must not count as recovered.
 	if slices.ContainsFunc(recovered, func(o observation) bool {
 		return o.state.AppliedPlanID == intent.PlanID && !o.state.AppliedToken.Before(tokenAt(intent.Recorded))
 	}) {
@@ -267,7 +267,8 @@ func (f *Fleet) reportRecoveryActive(ctx context.Context, c checkpointInUse, fle
 			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
 		}
 	}
-	// Another ignored pod justifies another event, unless that pod is merely starting.
+	// Include the ignored pods in the deduplication key, so that a newly ignored pod causes a new event. Leave out
+	// pods that are only starting.
 	lasting := slices.DeleteFunc(slices.Clone(fleet), func(o observation) bool {
 		return o.ignored == ignoredNeverStarted && o.pod.Status.MissingImage == ""
 	})

@@ -103,9 +103,9 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	return f.settings.DriftInterval
 }
 
-// untilOverdue returns for how much longer a deployment in progress can explain a refusal. That
-// ends when the last deployment has had its time to reach the pods and a checkpoint, or when
-// rehearsals have been refused for that long while deployments continued.
+// untilOverdue returns how much longer a refusal may be attributed to a deployment in progress instead of being
+// reported. That period ends when the last deployment should have reached the pods and been stored as a checkpoint. If
+// deployments keep arriving, it ends once rehearsals have been refused for the same length of time.
 func (f *Fleet) untilOverdue() time.Duration {
 	if f.refusedSince.IsZero() {
 		f.refusedSince = time.Now()
@@ -145,7 +145,7 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 	}
 	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
 	if delta := d.choice.Delta; delta != nil {
-		result.Checksum = delta.Base.Checksum // the result holds while only servers change
+		result.Checksum = delta.Base.Checksum // use the base's checksum, which stays the same while only servers change
 	}
 	caveat := ""
 	switch {

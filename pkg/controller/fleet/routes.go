@@ -24,8 +24,8 @@ import (
 // newest verified checkpoint have and next lacks. The names are sorted and safe to show in events
 // and conditions. It returns nothing for a first installation.
 //
-// It returns an error if a pod or the checkpoint cannot be read and no other source says what is
-// served. The caller should retry later. MissingRoutes changes nothing and does not depend on Run.
+// It returns an error if a pod or the checkpoint cannot be read and neither another pod nor the checkpoint shows which
+// routes are served. The caller should retry later. MissingRoutes changes nothing and does not depend on Run.
 func (f *Fleet) MissingRoutes(ctx context.Context, next *plan.Plan) (missing []string, err error) {
 	served, err := f.readServedPlans(ctx)
 	if err != nil {
@@ -118,8 +118,8 @@ func (f *Fleet) podPlan(ctx context.Context, pod Pod) (*plan.Plan, error) {
 // newestCheckpointPlan returns the plan of the newest checkpoint that passes verification, or nil
 // if there is no checkpoint.
 //
-// Checkpoints of a deleted template with the same name count too, because the plan is only
-// compared and never deployed. They are being garbage collected, so damage to them is no error.
+// Checkpoints of a deleted template with the same name count too, because the plan is only compared and never
+// deployed. They are being garbage collected, so a damaged one does not cause an error.
 func (f *Fleet) newestCheckpointPlan(ctx context.Context) (*plan.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()

@@ -86,8 +86,8 @@ func (l *loader) unmarshal(what string, content []byte, into any) bool {
 	return true
 }
 
-// quarantined reads the quarantine list with its revisions. It is all or nothing, because
-// an entry without its revision would remove the routes of that revision.
+// quarantined reads the quarantine list with its revisions. It fails if any part is missing, because an entry without
+// its revision would remove the routes of that revision.
 func (l *loader) quarantined(ctx context.Context, reference string) (entries []quarantine.Entry, ok bool) {
 	var list quarantineList
 	if reference != "" && !l.decode(ctx, "the quarantine list", reference, &list) {

@@ -21,7 +21,7 @@ const (
 	maxContentBytes = 64 << 20
 )
 
-// errDamaged means that a Secret does not hold the content that its name promises.
+// errDamaged means that a Secret holds content that does not match the checksum in its reference.
 var errDamaged = errors.New("content does not match its checksum")
 
 // secretName returns the name of the Secret for a reference. It depends on the template's

@@ -30,14 +30,14 @@ import (
 // a tenant cannot fill the fleet's namespace.
 const namespaceBudget = 512 << 10
 
-// State is everything that is stored.
+// State holds the last known good inputs that are stored.
 type State struct {
 	// Spec is the result of RenderSpec for the last accepted template. It is nil if that
 	// template is not available.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
 	// HTTPResources are the last accepted bodies, by URLHash.
 	HTTPResources map[string]string
-	// Quarantined and ResourceVersions are those of quarantine.Record.
+	// Quarantined and ResourceVersions are the fields of the same name in quarantine.Record.
 	Quarantined      []quarantine.Entry
 	ResourceVersions map[string]uint64
 }

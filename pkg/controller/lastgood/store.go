@@ -169,8 +169,9 @@ func (w *write) putQuarantined(ctx context.Context, entries []quarantine.Entry) 
 			len(overBudget), overBudget[0], namespaceBudget>>10))
 	}
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		// Without the list, a successor deploys nothing that would remove a served route.
-		// That is safer than a list that claims to have no revisions for this namespace.
+		// If a namespace's revisions cannot be stored, do not store the quarantine list either. Without a list, the
+		// next leader deploys nothing that would remove a served route. An incomplete list would make it drop the
+		// routes of this namespace's quarantined objects.
 		if list.Revisions[namespace] = w.put(ctx, describeRevisions(namespace), encode(byNamespace[namespace])); list.Revisions[namespace] == "" {
 			return ""
 		}
@@ -233,7 +234,7 @@ func (w *write) ensure(ctx context.Context, name, reference string, content []by
 func (w *write) createOrClaim(ctx context.Context, existing *corev1.Secret, reference string, content []byte) error {
 	secrets := w.store.secrets
 	if existing != nil && isIntact(existing, reference) {
-		// The new claim changes the resourceVersion, which defeats a pending deletion.
+		// The new claim changes the resourceVersion, so a previous leader's pending deletion fails its precondition.
 		claimed := existing.DeepCopy()
 		metav1.SetMetaDataLabel(&claimed.ObjectMeta, v1alpha1.LabelInputsFor, string(w.store.template.UID))
 		metav1.SetMetaDataAnnotation(&claimed.ObjectMeta, v1alpha1.AnnotationAuxiliaryClaim, string(uuid.NewUUID()))

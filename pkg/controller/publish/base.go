@@ -11,8 +11,8 @@ const (
 	// maxBaseAge is how long a checkpoint may serve as the base of server deltas while servers
 	// keep changing.
 	maxBaseAge = 5 * time.Minute
-	// rebaseBytes is the size of a delta at which a new checkpoint is written. The rest of the
-	// limit absorbs the changes until that checkpoint is promoted.
+	// rebaseBytes is the size of a delta at which a new checkpoint is written. The other half of the limit leaves room
+	// for further changes until that checkpoint is promoted.
 	rebaseBytes = checkpoint.MaxDeltaBytes / 2
 )
 
@@ -24,15 +24,15 @@ type baseState struct {
 	promotedAt time.Time
 	// newestSequence is the position of the newest checkpoint's output in render order.
 	newestSequence uint64
-	// pinned holds the checksums of the bases that the intent refers to, or may refer to once a
-	// write that is in flight has been stored. They keep their pointers.
+	// pinned holds the checksums of the bases that the intent refers to, or may refer to once a write that is in
+	// flight has been stored. Their checkpoints stay in the pointer list.
 	pinned map[string]bool
-	// base and delta are those of the last confirmed intent. Either may be nil.
+	// base and delta are the base checkpoint and the server delta of the last confirmed intent. Either may be nil.
 	base  *checkpoint.Base
 	delta *checkpoint.ServerDelta
-	// Receipts up to deferredSequence are not stored before deferredUntil. This also holds after an
-	// output without a delta was recorded, so that they do not use up the publish interval just
-	// before that output's receipt arrives.
+	// Receipts up to deferredSequence are not stored before deferredUntil. They keep waiting after an output without a
+	// delta was recorded. Otherwise storing them would start a new publish interval and delay the checkpoint of that
+	// output.
 	deferredSequence uint64
 	deferredUntil    time.Time
 }

@@ -118,7 +118,8 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 			cfg.Name != checkpoint.CheckpointName(p.settings.Template.Name, want.Spec.Checksum, cfg.Spec.RetainedPlan) {
 			continue
 		}
-		// An unreadable payload is not equal, so that checkpoint is left to garbage collection.
+		// An unreadable payload does not compare equal, so that checkpoint is not reused and is left to garbage
+		// collection.
 		if checkpoint.EqualPayload(cfg.Spec.RetainedPlan, want.Spec.RetainedPlan) {
 			want.Name, want.Spec.RetainedPlan = cfg.Name, cfg.Spec.RetainedPlan
 			return cfg, nil
@@ -131,8 +132,7 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 // in one status update.
 func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublication, want *v1alpha1.HAProxyCfg) error {
 	template, claim := p.settings.Template, rand.Text()
-	// Files of promoted checkpoints keep their claim token, because garbage collection cannot be
-	// deleting them.
+	// Files of promoted checkpoints keep their claim token, because garbage collection never deletes them.
 	committed := map[objectKey]bool{}
 	if len(r.pointers) > 0 {
 		stored, err := p.listCheckpoints(ctx)

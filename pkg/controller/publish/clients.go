@@ -100,7 +100,7 @@ func (k *kindClient) listMetadata(ctx context.Context, selector string) ([]metav
 	raw, _ := result.Raw() // It returns the error that was checked above.
 	var list metav1.PartialObjectMetadataList
 	if err := runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list); err != nil {
-		// Do not wrap err. If the server has returned whole Secrets, it could quote them.
+		// Do not wrap err. If the server returned whole Secrets, the decoding error could quote their content.
 		return nil, errors.New("the response is not a PartialObjectMetadataList")
 	}
 	return list.Items, nil

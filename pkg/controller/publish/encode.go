@@ -24,8 +24,8 @@ type encodedOutput struct {
 	files      []encodedFile
 	// fileIndex maps each descriptor to its index in files.
 	fileIndex map[checkpoint.Descriptor]int
-	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of
-	// bytes left for pod entries in the fullest object that carries them.
+	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of bytes left for pod
+	// entries in the largest object that has pod entries.
 	largestObjectBytes, podEntryBudget int
 	// checkpointBytes is the stored size of the checkpoint's HAProxyCfg.
 	checkpointBytes int
@@ -151,7 +151,7 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 		case !a.Family.IsSecret():
 			size += estimateGrowth(before, a.Content)
 		case len(a.Content)+len(a.Path) > maxSecretBytes:
-			return math.MaxInt // It can fit only if it is compressed.
+			return math.MaxInt // The file can fit only if it is compressed.
 		default:
 			size += digestBytesPerLine * growthPerByte // Other objects have only the digest of a Secret.
 		}

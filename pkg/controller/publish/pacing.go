@@ -15,16 +15,17 @@ const (
 	entryAgePerPod = 2 * time.Minute
 )
 
-// serverSeries is the latest series of consecutive accepted outputs that are known to differ only
-// in their servers. Server deltas provide that knowledge, so in strict mode every output starts a
-// series of its own, and nothing is paced.
+// serverSeries is the latest series of consecutive accepted outputs that are known to differ only in their servers.
+// That is known only from server deltas, which strict mode disables. In strict mode every output therefore starts a
+// new series, and no write is deferred.
 type serverSeries struct {
 	// first is the sequence of the first output. It is 0 before any output was accepted.
 	first uint64
 	// base is the checkpoint that differs from the last output at most in servers. It is zero if
 	// none is known.
 	base checkpoint.OutputID
-	// pausesAt is when the changes count as paused, unless another output is accepted.
+	// pausesAt is the time at which the series counts as paused and deferred writes become due. Each accepted output
+	// moves it forward.
 	pausesAt time.Time
 }
 
@@ -45,8 +46,9 @@ func (s *serverSeries) add(sequence uint64, key checkpoint.OutputID, bases *base
 
 func (s *serverSeries) contains(sequence uint64) bool { return s.first > 0 && sequence >= s.first }
 
-// deferUntil returns the time until which an object may keep showing the output with the sequence
-// shown, which it has done since shownAt. It is zero if more than servers may have changed since.
+// deferUntil returns the time until which an object may keep showing an outdated output. shown is the sequence of that
+// output, and shownAt is when it was written to the object. The result is zero if the newest output may differ from it
+// in more than servers.
 func (s *serverSeries) deferUntil(shown uint64, shownAt time.Time, maxAge time.Duration) time.Time {
 	if !s.contains(shown) {
 		return time.Time{}
@@ -60,7 +62,7 @@ func (s *serverSeries) deferUntil(shown uint64, shownAt time.Time, maxAge time.D
 // queuedEntry is a pod entry that the podStatusTracker has not taken yet.
 type queuedEntry struct {
 	status v1alpha1.PodDeploymentStatus
-	// sequence is that of the output which the entry acknowledges, or 0 if it is not a receipt.
+	// sequence is the render sequence of the output that the entry acknowledges, or 0 if the entry is not a receipt.
 	sequence uint64
 }
 
@@ -70,8 +72,8 @@ type takenEntry struct {
 	at time.Time
 }
 
-// deferEntryUntil returns the time until which next need not replace shown. It is zero unless both
-// are receipts of the same HAProxy worker for different outputs of the series.
+// deferEntryUntil returns the time until which writing the entry next, in place of the entry shown, may be deferred.
+// It is zero unless both are receipts of the same HAProxy worker for different outputs of the series.
 func (s *serverSeries) deferEntryUntil(shown *takenEntry, next *queuedEntry, pods int) time.Time {
 	if next.sequence <= shown.sequence || next.status.PodUID != shown.status.PodUID || next.status.PodRuntimeID != shown.status.PodRuntimeID {
 		return time.Time{}

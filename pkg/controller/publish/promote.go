@@ -112,8 +112,8 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 // the pointer list was deleted. Files that a checkpoint from HAPTIC 0.5 or 0.6 owns are left to
 // the Kubernetes garbage collector.
 //
-// found must have been listed before this call reads the references. A file that was created in
-// between is then not a candidate until the next collection.
+// found must have been listed before this call reads the references. A file that was created after that list is then
+// not considered for deletion until the next collection.
 func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Pointer, intended string, found []*storedObject) error {
 	stored, err := p.listCheckpoints(ctx)
 	if err != nil {

@@ -268,8 +268,8 @@ func (p *Publisher) Run(ctx context.Context) {
 // Defaults for Settings.Interval and Settings.CompressionThreshold.
 const (
 	defaultInterval = 10 * time.Second
-	// Every status update stores the whole object again, so all but small content is compressed.
-	// Small files save little, and stay readable with kubectl.
+	// Every status update stores the whole object again, so content is compressed unless it is small. Compressing
+	// small files would save little, and uncompressed they stay readable with kubectl.
 	defaultThreshold = 4 << 10
 )
 

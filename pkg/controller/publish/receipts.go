@@ -54,7 +54,8 @@ func (q *receiptQueue) add(r receipt) (dropped int) {
 			if existing.stored {
 				q.order[existing.name] = r.sequence
 			}
-			// The pointer must move to the front, unless it is already there.
+			// A later render of the same output was acknowledged. Unless its checkpoint is already first in the
+			// pointer list, publish it again to move the pointer there.
 			existing.stored = existing.stored && q.newest == r.key
 		}
 		return 0

@@ -92,7 +92,8 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 		if wait > 0 {
 			delay = wait
 		} else if accepted != nil && accepted.key != p.rejectedOutput {
-			// While only servers change, the published output stays and is only verified.
+			// While only servers change, keep the published output and only verify it, instead of publishing the
+			// newest one.
 			shown := accepted
 			if published := p.publishedOutput; published != nil && published != accepted {
 				if until := series.deferUntil(published.sequence, p.publishedAt, maxPacedAge); until.After(now) {
@@ -135,7 +136,7 @@ func (p *Publisher) runIfDue(now time.Time, s *throttle, fresh bool, verifyAfter
 	}
 	err := do()
 	if errors.Is(err, errRejected) {
-		err = nil // It will not be retried, so no backoff is needed.
+		err = nil // The publication will not be retried, so no backoff is needed.
 	}
 	s.record(time.Now(), err, p.settings.Interval)
 	if err == nil {

@@ -9,8 +9,8 @@ const MaxCheckpointBytes = maxObjectBytes
 // SubjectCheckpoint is SizeError.Subject for an output that exceeds MaxCheckpointBytes.
 const SubjectCheckpoint = "checkpoint object"
 
-// CheckpointBytes returns the stored size of the HAProxyCfg of an output's checkpoint, or the error of
-// CheckSize. A result of at most exactAbove may be an upper estimate, which is cheaper.
+// CheckpointBytes returns the stored size of the HAProxyCfg of an output's checkpoint, or the error of CheckSize. To
+// save CPU time, it may return an upper estimate instead if that estimate is at most exactAbove.
 func (p *Publisher) CheckpointBytes(o *checkpoint.Output, exactAbove int) (int, error) {
 	if last := p.lastEncoded.Load(); last != nil && last.output != o {
 		if estimate := last.estimateMaxSize(o); estimate <= exactAbove {

@@ -5,7 +5,7 @@
 // validates that attempt, and reports the Result. The machine answers with a Decision:
 // try again, deploy, or blocked. It never reads a clock, logs or calls an API.
 //
-// The principle is that only what changed can be at fault:
+// The principle is that only an input that changed can be at fault:
 //
 //  1. Try the newest template with all objects that are not quarantined.
 //  2. If that fails and the template is new, fall back to the last known good template.

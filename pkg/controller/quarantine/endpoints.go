@@ -39,10 +39,10 @@ func (m *Machine) planEndpointUpdate(in Inputs, r *round) *endpointUpdate {
 // UpdateEndpoints deploys endpoint changes while the caller waits for the result of an attempt. Call
 // it between Next and Observe, with the same templates as Next.
 //
-// If endpoints have changed, it calls validate with the accepted inputs plus the newest endpoints.
-// If validate returns true, so does UpdateEndpoints, and the caller must deploy that output. The
-// waiting attempt is then repeated with those endpoints before it is accepted. There are no updates
-// during the repeat, so that steady changes cannot postpone it forever.
+// If endpoints have changed, it calls validate with the accepted inputs plus the newest endpoints. If validate returns
+// true, UpdateEndpoints returns true and the caller must deploy that output. The waiting attempt is then repeated with
+// those endpoints before it is accepted. There are no updates during the repeat, so that steady changes cannot
+// postpone it forever.
 func (m *Machine) UpdateEndpoints(in Inputs, validate func(Attempt) bool) bool {
 	r := m.round
 	if m.endpoints != nil || r.repeating || r.newTemplate && !in.Newest.loaded() {
@@ -53,7 +53,7 @@ func (m *Machine) UpdateEndpoints(in Inputs, validate func(Attempt) bool) bool {
 		return false
 	}
 	if r.newTemplate {
-		update.resources = m.endpointResources(&in.Newest) // its watches may select other objects
+		update.resources = m.endpointResources(&in.Newest) // the newest template's watches may select other objects
 	}
 	m.acceptEndpoints(update)
 	return true

@@ -11,18 +11,18 @@ import (
 type urgency int
 
 const (
-	// never: nothing has changed, so a retry would fail in the same way.
+	// never means that nothing has changed, so a retry would fail in the same way.
 	never urgency = iota
-	// eventually: something unrelated has changed, usually endpoints.
+	// eventually means that an unrelated input has changed, usually endpoints.
 	eventually
-	// later: nothing has changed, but the failure was transient.
+	// later means that nothing has changed, but the failure was transient.
 	later
-	// soon: the failed input or something close to it has changed.
+	// soon means that the failed input or a related input has changed.
 	soon
 )
 
-// retryBackoff bounds the work that a persistent failure causes in a busy cluster. The
-// limit for soon bounds how long a fix waits, and how often a flapping object is tried.
+// retryBackoff bounds the work that a persistent failure causes in a busy cluster. The maximum delay of the urgency
+// soon bounds how long a corrected input waits, and how often a flapping object is tried.
 var retryBackoff = map[urgency]backoff.Exponential{
 	eventually: {Initial: time.Second, Max: 5 * time.Minute},
 	later:      {Initial: time.Second, Max: time.Minute},
@@ -62,11 +62,10 @@ type rejection struct {
 	seen render.Snapshot
 }
 
-// unloadable returns the rejection of a Source that could not be loaded. It is due as
-// soon as the source loads.
+// unloadable returns the rejection of a Source that could not be loaded. Its retry is due as soon as the source loads.
 func unloadable(failure *Failure) *rejection { return &rejection{retry: immediately, failure: failure} }
 
-// reject returns the rejection that follows previous, which may be nil.
+// reject returns the rejection for a new failure. previous is the source's last rejection, or nil.
 func reject(previous *rejection, failure *Failure, objects render.Snapshot, now time.Time) *rejection {
 	r := &rejection{failure: failure, seen: objects}
 	if previous != nil {

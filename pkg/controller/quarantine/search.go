@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// maxRefusalsPerNamespace is how many objects of a namespace a pass must have tried alone and
-// refused for lack of room, before it refuses the namespace's other growth in groups.
+// maxRefusalsPerNamespace is how many objects of a namespace must be refused individually for lack of capacity in one
+// pass. After that, the namespace's other growing objects are refused in groups, without an attempt each.
 const maxRefusalsPerNamespace = 3
 
-// candidate is a revision that a search tries to add to the base.
+// candidate is a revision that a search tries to add to the base, which is the set of inputs that is known to be
+// valid.
 type candidate struct {
 	key Key
 	// object is the newest revision.
@@ -20,7 +21,7 @@ type candidate struct {
 	replacement *Object
 }
 
-// apply adds candidates to a base. See round.held.
+// apply adds candidates to the base that held describes. See round.held.
 func apply(held map[Key]*Object, candidates []candidate) {
 	for _, c := range candidates {
 		if c.replacement != nil {
@@ -31,8 +32,8 @@ func apply(held map[Key]*Object, candidates []candidate) {
 	}
 }
 
-// compareCandidates puts accepted revisions first, because only what changed can be at
-// fault, and then older objects, because the newer of two conflicting objects is at fault.
+// compareCandidates puts accepted revisions first, because only a changed object can be at fault, and then older
+// objects, because the newer of two conflicting objects is at fault.
 func compareCandidates(a, b candidate) int {
 	if a.accepted != b.accepted {
 		if a.accepted {
@@ -55,18 +56,20 @@ type search struct {
 	// groups is a stack. The last group is tried next.
 	groups []group
 	passes int
-	// worthRepeating means that a candidate was accepted after another was rejected.
+	// worthRepeating means that a candidate was accepted after another was rejected, so the rejected candidate may be
+	// valid in another pass.
 	worthRepeating bool
 	// nearlyFull is Result.NearlyFull of the base.
 	nearlyFull bool
-	// refusals counts, by namespace, the candidates of this pass that had no room when tried alone.
+	// refusals counts, by namespace, the candidates of this pass that were tried alone and refused for lack of
+	// capacity.
 	refusals map[string]int
 }
 
 type group struct {
 	candidates []candidate
-	// splitAtSuspect means that the group came from a split at a named object. Its own
-	// split is a bisection, so that wrong hints cannot make the search linear.
+	// splitAtSuspect means that the group was created by splitting at an object that an error named. If it fails too,
+	// it is split in half, so that wrong hints cannot make the search linear.
 	splitAtSuspect bool
 }
 
@@ -93,8 +96,7 @@ func (s *search) hasNext(isHeld func(Key) bool) bool {
 
 func (s *search) next() []candidate { return s.groups[len(s.groups)-1].candidates }
 
-// observe takes the result of the group that next returned. It adds the error of a
-// rejected object to failures.
+// observe records the result of the group that next returned. It adds the error of a rejected object to failures.
 func (s *search) observe(failure *Failure, failures map[Key]*Failure) {
 	g := s.groups[len(s.groups)-1]
 	s.groups = s.groups[:len(s.groups)-1]
@@ -125,8 +127,8 @@ func (s *search) observe(failure *Failure, failures map[Key]*Failure) {
 	s.push(g.candidates[:half], false)
 }
 
-// refuseInBulk rejects the refused candidates that are not worth an attempt of their own, because older
-// ones have shown that the fleet or their namespace is full. It returns the other candidates.
+// refuseInBulk rejects the candidates in failure.Refused without trying each one alone, if earlier refusals have shown
+// that the fleet or their namespace is full. It returns the remaining candidates.
 func (s *search) refuseInBulk(candidates []candidate, failure *Failure, failures map[Key]*Failure) (rest []candidate) {
 	for _, c := range candidates {
 		full := s.nearlyFull && len(s.refusals) > 0 || s.refusals[c.key.Namespace] >= maxRefusalsPerNamespace

@@ -52,8 +52,8 @@ type Failure struct {
 	// Transient means that the same inputs may succeed later, for example after
 	// `haproxy -c` timed out. A transient failure never quarantines an object.
 	Transient bool
-	// Refused has a failure with ReasonCapacityExceeded for each of Attempt.Changes that grows in
-	// a namespace for which the output has no room.
+	// Refused has a failure with ReasonCapacityExceeded for each of Attempt.Changes that makes the output grow, if
+	// there is no capacity left for its namespace.
 	Refused map[Key]*Failure
 }
 
@@ -134,7 +134,7 @@ type Record struct {
 	HTTPResources []*Object
 }
 
-// Status is what the caller reports about the machine.
+// Status is the machine's state, which the caller reports in conditions and events.
 type Status struct {
 	// TemplateFailure is the error of the newest template, if it is not the last known
 	// good one.

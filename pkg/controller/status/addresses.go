@@ -17,23 +17,23 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
-// termCheckInterval is how long one check of the term allows addresses to be written. Each write
-// also has a resourceVersion precondition.
+// termCheckInterval is how long addresses may be written after checking that the term has not ended. Each write also
+// has a resourceVersion precondition.
 const termCheckInterval = time.Second
 
 type addressList = []networkingv1.IngressLoadBalancerIngress
 
-// ingressState says what the fleet does with an Ingress.
+// ingressState says whether the fleet serves an Ingress.
 type ingressState int
 
 const (
-	// stateServed Ingresses have exactly the fleet's addresses.
+	// stateServed means that the Ingress's status must have exactly the fleet's addresses.
 	stateServed ingressState = iota
-	// stateUnserved Ingresses have the served class but get no traffic. They lose the fleet's
-	// addresses.
+	// stateUnserved means that the Ingress has the served class but gets no traffic. The fleet's addresses are removed
+	// from its status.
 	stateUnserved
-	// stateReleased Ingresses have left the served class. They lose the fleet's addresses only
-	// once, because their new controller may publish the same ones.
+	// stateReleased means that the Ingress has moved to another class. The fleet's addresses are removed from its
+	// status only once, because its new controller may publish the same addresses.
 	stateReleased
 )
 
@@ -126,7 +126,7 @@ func desiredAddresses(t target, cached *networkingv1.Ingress, fleet addressList)
 	case cached.UID != t.rendered.UID:
 		return nil, false
 	case t.state != stateReleased && !ingress.SameClass(cached, t.rendered):
-		return nil, false // it may belong to another controller now, which the next report will show
+		return nil, false // the Ingress may belong to another controller now, which the next report will show
 	case t.state == stateServed:
 		return fleet, !reflect.DeepEqual(current, fleet)
 	}

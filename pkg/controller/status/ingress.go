@@ -24,7 +24,8 @@ type EventRecorder interface {
 
 // IngressConfig configures an IngressWriter.
 type IngressConfig struct {
-	// Template gets the events about objects that it names.
+	// Template is the object on which events are emitted for problems that do not belong to an Ingress, such as a
+	// missing default certificate.
 	Template *v1alpha1.HAProxyTemplateConfig
 	Events   EventRecorder
 	// Cached returns an Ingress from the watch cache, or nil.

@@ -58,7 +58,8 @@ func (o *problemReporter) update(r ingress.Report) {
 	}
 	problems, taken := make(map[problemKey]*problemState, len(r.Problems)), map[problemKey]bool{}
 	for _, p := range r.Problems {
-		// A problem that is not about an Ingress is about an object that the template names.
+		// Report a problem on its Ingress. Any other problem concerns an object that the template refers to, such as
+		// the default certificate, so report it on the template.
 		key, state := problemKey{o.template.UID, p}, &problemState{object: o.template, since: time.Now()}
 		if i := served[p.Object]; i != nil {
 			key.uid, state.object = i.UID, i

@@ -29,7 +29,7 @@ const (
 	retryBurst = 100
 )
 
-// newQueue starts a goroutine, which ends when runWorkers returns.
+// newQueue returns a rate-limited workqueue. The queue starts a goroutine, which ends when runWorkers returns.
 func newQueue[K comparable]() workqueue.TypedRateLimitingInterface[K] {
 	return workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedMaxOfRateLimiter(
 		workqueue.NewTypedItemExponentialFailureRateLimiter[K](minRetryDelay, maxRetryDelay),

@@ -29,13 +29,12 @@ type TemplateClient interface {
 // TemplateConfig configures a TemplateWriter.
 type TemplateConfig struct {
 	Client TemplateClient
-	// Template identifies the template. Another one of the same name is never written.
+	// Template identifies the template. A recreated template with the same name but another UID is never modified.
 	Template *v1alpha1.HAProxyTemplateConfig
 	// Cached returns the template from the informer's cache, or nil.
 	Cached func() *v1alpha1.HAProxyTemplateConfig
-	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not
-	// lead. Such a writer removes a condition only once, because another replica may have a
-	// reason to set it again.
+	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not lead. Such a replica's
+	// writer removes a condition only once, because another replica may have a reason to set it again.
 	CheckTerm func(ctx context.Context) error
 }
 
@@ -48,8 +47,8 @@ type TemplateWriter struct {
 
 	mu      sync.Mutex
 	desired []metav1.Condition
-	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in
-	// the API server's last response. Until then, a cached status that looks right proves nothing.
+	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in the API server's last
+	// response. Until then, the cached status may be outdated, so the template is read from the API server.
 	cacheBehind   bool
 	latestVersion string
 }
