@@ -131,7 +131,8 @@ func (s *scenario) killLeaders(count int, kill func() bool) {
 		rate, delay := churnRates[i%len(churnRates)], rand.N(*killWithin)
 		s.t.Logf("kill %d of %d: after %.1f s at %v endpoint changes per second", i+1, count, delay.Seconds(), rate)
 		s.churn.setRate(rate)
-		// Do not wait until the fleet is shown as recoverable. That would select favorable moments.
+		// Do not wait for the Recoverable condition. Killing the leader only while it is True would
+		// hide the periods in which recovery is unavailable.
 		s.awaitLiveEndpoints()
 		s.switchHTTPResource("off")
 		time.Sleep(delay)
