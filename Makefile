@@ -70,7 +70,7 @@ nightly-strict: build # The acceptance tests in strict mode.
 	$(ACCEPTANCE) -strict
 
 .PHONY: nightly-sim
-nightly-sim: # Other schedules every day, and the measurement of their determinism.
+nightly-sim: # Run different simulation schedules every day, and measure their determinism.
 	@$(MAKE) --no-print-directory sim SCHEDULES=20000 SEED=$$(date -u +%Y%m%d)00000
 	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestRepeats$$' ./test/simulation -repeats 50
 
@@ -180,7 +180,7 @@ outages: $(if $(CONTEXT),,build) ## Cause outages under traffic and print one ro
 test-outages: build ## Run the outage scenarios that CI runs.
 	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|TemplateErrorAndRollout|DefaultCertificate|BadObjectsAmongMany|RejectedRenewal|RequiredConfigMap|TemplateRecreated|HTTPResource|InputSecretsDamaged|RenderBlockedAfterCrash)'
 
-# Without CONTEXT, these two create their own nodes, of Kubernetes version K8S.
+# Without CONTEXT, e2e and e2e-smoke create their own nodes, of Kubernetes version K8S.
 .PHONY: e2e
 e2e: helm ## Test the chart and the images under real kubelets: make e2e [K8S=1.34.3] [RUN=regexp] [CONTEXT=name REGISTRY=host/path].
 	@hack/e2e.sh '$(RUN)'

@@ -40,7 +40,8 @@ run_tests() {
 # nodes, the tests install the chart with imageRegistry=localhost.
 load_images() {
 	local node image layout=$out/release/images/layout
-	# containerd must never see a name without a prefix. It would expand it and then not find the image.
+	# Prefix the image names with localhost/ before the import. containerd would expand a name that
+	# has no registry, and then not find the image.
 	sed 's|\(image\.ref\.name": *"\)|\1localhost/|' "$layout/index.json" >"$out/index.json"
 	for node in $("$nodes" run kubectl get nodes -o jsonpath='{.items[*].metadata.name}'); do
 		tar -c -C "$out" index.json -C "$layout" oci-layout blobs | "$nodes" on "$node" ctr -n k8s.io images import --no-unpack - >/dev/null

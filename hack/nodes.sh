@@ -15,7 +15,8 @@ set -euo pipefail
 
 self=$(realpath "$0")
 readonly self net=172.30.0 nodes=(n1 n2 n3) controllers=(cpu cpuacct cpuset memory devices freezer blkio pids systemd)
-# Each clone has its own state. It is not in the clone, which may be in /var, where a node mounts its disk.
+# Each clone has its own state directory. It is outside the clone, because the clone may be below
+# /var, which each node hides by mounting its own disk there.
 state=/tmp/holdfast-nodes-$(sha256sum <<<"$self" | cut -c-12)
 readonly state packages=${HOLDFAST_NODE_PACKAGES:-$HOME/.cache/holdfast/nodes} version=${K8S:-1.34.3}
 export PATH=$packages/$version/bin:$packages/deb/usr/bin:$packages/deb/usr/sbin:$PATH:/usr/sbin KUBECONFIG=$state/admin.conf
@@ -118,8 +119,8 @@ isolate_mounts() {
 	mount -t sysfs -o ro none /sys
 	mount -t tmpfs none /sys/fs/cgroup
 	for name in "${controllers[@]}"; do mount -m -t cgroup -o "${name/systemd/none,name=systemd}" none "/sys/fs/cgroup/$name"; done
-	# Only the sysctls of this network stay writable. The kubelet finds the values that it requires
-	# in private files.
+	# Make /proc/sys read-only, except for the sysctls of this network namespace. The kubelet
+	# requires certain values for some host-wide sysctls, so mount files with those values over them.
 	mount --bind /proc/sys/net /proc/sys/net
 	mount --rbind /proc/sys /proc/sys
 	mount -o remount,bind,ro /proc/sys

@@ -12,9 +12,10 @@ import (
 const (
 	// aggregatorUser is the user name of kube-apiserver's availability check.
 	aggregatorUser = "system:kube-aggregator"
-	// checkDelay delays the responses to that check, which sends five requests and dials five
-	// connections at once. kube-apiserver discards the spare connections only while the first one
-	// is usable. If the first were closed too early, it would keep a spare one for the next check.
+	// checkDelay delays the responses to the availability check. The check sends five requests and
+	// dials five connections at once, and kube-apiserver discards the spare connections only while
+	// the first connection is usable. If this server closed the first connection too early,
+	// kube-apiserver would reuse a spare connection for the next check.
 	checkDelay = 500 * time.Millisecond
 )
 
@@ -41,7 +42,7 @@ func preventConnectionReuse(config *genericapiserver.Config) {
 				}
 			})
 			defer beforeHeader()
-			if req.Header.Get("X-Remote-User") == aggregatorUser { // a client that lies only delays itself
+			if req.Header.Get("X-Remote-User") == aggregatorUser { // a client that forges this header only delays itself
 				time.Sleep(checkDelay)
 			}
 			handler.ServeHTTP(responsewriter.WrapForHTTP1Or2(&headerHookWriter{w, beforeHeader}), req)

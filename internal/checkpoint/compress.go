@@ -98,12 +98,13 @@ func pack(content []byte) string {
 	return base64.StdEncoding.EncodeToString(encoder().EncodeAll(content, nil))
 }
 
-// minBase64Bytes is the size below which packBase64 would save too little to be worth its own encoder.
+// minBase64Bytes is the size below which packBase64 calls pack instead, because the saving would
+// not justify creating an encoder.
 const minBase64Bytes = 4 << 10
 
-// packBase64 is like pack, for content that is mostly base64. By default, zstd stores a block without
-// repetitions as it is. That wastes a quarter of it, and makes the size jump whenever a few repetitions
-// come or go.
+// packBase64 is like pack, for content that is mostly base64. By default, zstd leaves a block
+// uncompressed if it has no repetitions, although entropy coding would shrink base64 by a quarter.
+// The stored size would then jump whenever a small change adds or removes a repetition.
 func packBase64(content []byte) string {
 	if len(content) < minBase64Bytes {
 		return pack(content)

@@ -133,7 +133,7 @@ func (b *Base) Apply(d *ServerDelta, target DeltaTarget) (*Output, *DeltaError) 
 	return rebuilt, nil
 }
 
-// evidence returns the evidence of an output that was rebuilt from the base.
+// evidence returns the evidence digest (see Evidence) of an output that was rebuilt from the base.
 func (b *Base) evidence(rebuilt *Output) string {
 	return Evidence(NewSum(rebuilt.Configuration), NewSum(rebuilt.PlanJSON), b.sums())
 }

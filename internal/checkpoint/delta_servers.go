@@ -20,7 +20,8 @@ const maxDeltaJSONBytes = 256 << 10
 
 // deltaDocument is the decoded form of ServerDelta.Servers.
 type deltaDocument struct {
-	// Base repeats ServerDelta.Base, so that a wrong pairing can be told from other damage.
+	// Base repeats ServerDelta.Base, so that a delta that names the wrong base can be distinguished
+	// from other damage.
 	Base OutputID `json:"base"`
 	// Backends has the new server list of every backend whose servers changed.
 	Backends map[string][]serverEdit `json:"backends"`

@@ -16,8 +16,9 @@ const (
 	ReasonChildSetMismatch Reason = "ChildSetMismatch"
 )
 
-// SetFormat identifies the rules that bind the children of an ordinary output to its committed
-// set (ADR-0031). Newer formats have higher values.
+// SetFormat identifies the rules that tie the file objects (children) of an ordinary output to its
+// committed set, the list of files in status.auxiliaryFiles (ADR-0031). Newer formats have higher
+// values.
 type SetFormat uint8
 
 const (
@@ -79,7 +80,7 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 		}
 	}
 	c.list = family.ReferenceList()
-	// A publication may append its own suffix after the digest.
+	// Search the whole name for the digest, because a publisher may append a suffix after it.
 	if digest := ContentSuffix(s.Kind, s.Path, checksum, family.IsCA()); c.modified == (Finding{}) && !strings.Contains(s.Name+"-", digest+"-") {
 		found := findings{object: objectName{s.Kind, s.Name}}
 		found.damaged(ReasonChildNameMismatch, "the digest in metadata.name does not match %s", source)
@@ -196,8 +197,8 @@ func (v *publishedVerifier) checkChild(ref Reference) {
 	}
 }
 
-// checkSetID runs the check of the older formats, in which a child asserts that it belongs to a
-// set.
+// checkSetID compares the child's set ID annotation with the expected set ID. In the older formats,
+// only this annotation ties a child to its set.
 func (v *publishedVerifier) checkSetID(child *PublishedChild) {
 	if v.first == nil {
 		v.first = child
@@ -208,14 +209,16 @@ func (v *publishedVerifier) checkSetID(child *PublishedChild) {
 	}
 	switch {
 	case child.setID == want:
-	case v.set.replacing: // these publishers update children in place before they commit
+	case v.set.replacing: // publishers of the older formats update children in place before they commit the set
 		v.unknown(ReasonUncommitted, "the object belongs to a set that is not committed yet")
 	default:
 		v.damagedUnlessPending(ReasonChildSetMismatch, "annotation auxiliary-set-id: expected "+quote(want)+", found "+quote(child.setID))
 	}
 }
 
-// damagedUnlessPending reports a state of a child that is normal after the next set was committed.
+// damagedUnlessPending reports a child that does not match the set as Damaged. It reports Unknown
+// instead if the reader may have seen the child and the set at different times, because the child
+// may then belong to a newer set.
 func (v *publishedVerifier) damagedUnlessPending(reason Reason, message string) {
 	if v.children.Absence(v.object.kind, v.object.name) == Pending {
 		v.unknown(ReasonVerifying, "%s", message)

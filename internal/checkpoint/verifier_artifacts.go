@@ -8,9 +8,9 @@ type artifactKey struct {
 	path  string
 }
 
-// validateArtifacts matches the declared artifacts with the referenced children and checks each pair.
-// Afterwards v.rows has one row per artifact in canonical order, followed by one row per child
-// that matches no artifact.
+// checkArtifacts matches the declared artifacts with the referenced children and checks each pair.
+// Afterwards v.rows has one row per artifact in canonical order, followed by one row per child that
+// matches no artifact.
 func (v *verifier) checkArtifacts() {
 	summary := v.Checkpoint
 	if len(summary.Descriptors) == 0 && !summary.planReadable {

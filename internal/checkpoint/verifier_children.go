@@ -17,7 +17,7 @@ type artifactRow struct {
 	// shared is true if the template owns the child or should own it. That applies to every child
 	// that is not marked as belonging to a single checkpoint.
 	shared bool
-	// findings name the child, or the checkpoint if there is no reference.
+	// The messages of these findings name the child, or the checkpoint if there is no reference.
 	findings
 }
 
@@ -41,7 +41,7 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 }
 
 // checkReferences validates the reference lists and looks up each child once. It adds a row for
-// each valid reference. validateArtifacts later matches the rows with artifacts.
+// each valid reference. checkArtifacts later matches the rows with artifacts.
 func (v *verifier) checkReferences() {
 	refs := v.Checkpoint.References
 	if refs == nil {

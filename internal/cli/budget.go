@@ -67,7 +67,7 @@ type chargedReader struct {
 func (r chargedReader) Read(p []byte) (int, error) {
 	count, err := r.Reader.Read(p)
 	if exceeded := r.allowance.charge(int64(count)); exceeded != nil {
-		r.allowance.used = r.allowance.limit // a caller that ignores the error must not read on
+		r.allowance.used = r.allowance.limit // further reads must fail even if the caller ignores the error
 		return 0, exceeded
 	}
 	return count, err

@@ -164,7 +164,7 @@ type exportedFiles struct {
 
 // readExport reads the export in the given directory of a file tree.
 func (in *Input) readExport(t *fileTree, directory string) error {
-	// Each export searches all names of the tree.
+	// Reading an export scans all file names of the tree, so charge the budget for each of them.
 	if err := errors.Join(in.budget.containers.charge(1), in.budget.entries.charge(int64(len(t.files)))); err != nil {
 		return err
 	}

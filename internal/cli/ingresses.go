@@ -13,8 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
-// ClosedIngresses lists the annotations that make requests for an Ingress get 403 in this release,
-// whichever release the cluster runs. An empty class selects all Ingresses.
+// ClosedIngresses lists the annotations that cause HAProxy to answer an Ingress's requests with
+// 403. It applies the rules of the plugin's own release, which may differ from the release in the
+// cluster. An empty class selects all Ingresses.
 func (c *Cluster) ClosedIngresses(ctx context.Context, class string) (_ []ingress.Problem, err error) {
 	var in ingress.Input
 	if in.Ingresses, err = listTyped[networkingv1.Ingress](ctx, c, networkingv1.SchemeGroupVersion, "ingresses"); err != nil {

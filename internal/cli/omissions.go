@@ -14,7 +14,7 @@ import (
 // reasonNotServed means that the aggregated API does not serve a requested namespace.
 const reasonNotServed checkpoint.Reason = "NotServed"
 
-// omission says what the output lacks if the user cannot read one kind.
+// omission describes what is missing from a command's output if the user cannot read one kind.
 type omission struct{ kind, consequence, advice string }
 
 const auditorGrantsIt = "The retained-auditor role grants it"

@@ -237,7 +237,7 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 		switch {
 		case c.State == views.CanaryRunning:
 			add(c.Since.Time, false, "Canary", "%s", c.Message)
-		case !slices.ContainsFunc(found, func(e timelineEntry) bool { return quotes(e.Text, c.Message) }): // the record outlives the condition and the Event
+		case !slices.ContainsFunc(found, func(e timelineEntry) bool { return quotes(e.Text, c.Message) }): // add the rejection unless a condition or Event already reports it
 			add(c.Since.Time, true, conditionTexts[reasonCanaryFailed].title, "%s", c.Message)
 		}
 	}

@@ -33,7 +33,7 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 		var current v1alpha1.HAProxyCfg
 		switch {
 		case apierrors.IsNotFound(err), apierrors.IsForbidden(err):
-			// Nothing confirms that the files are still referenced.
+			// The current references are unknown, so treat all absent files as replaced.
 		case err != nil:
 			return fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
 		default:
@@ -49,8 +49,8 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 	return nil
 }
 
-// notePublished adds a note for each ordinary output with an invalid set. Recovery does not use
-// that set, so it does not affect the result.
+// notePublished adds a note for each ordinary (non-checkpoint) HAProxyCfg whose set of files is
+// invalid. Recovery does not use those files, so the note does not affect the result.
 func (r *Report) notePublished() {
 	for _, intent := range r.Intents {
 		if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {

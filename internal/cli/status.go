@@ -102,8 +102,8 @@ type TemplateStatus struct {
 	Capacity *metav1.Condition `json:"capacity,omitempty"`
 	// LastKnownGood names the inputs of which an earlier revision is being rendered.
 	LastKnownGood string `json:"lastKnownGood,omitempty"`
-	// RecoveryEvent describes HAPTIC's event about a recovery, which is its only sign that rendering
-	// fails.
+	// RecoveryEvent describes HAPTIC's event about a recovery. HAPTIC reports a render failure in
+	// no other way.
 	RecoveryEvent string `json:"recoveryEvent,omitempty"`
 	// Canary is the waiting, running or rejected canary of the newest template.
 	Canary *views.Canary `json:"canary,omitempty"`
@@ -251,7 +251,7 @@ const reasonEndpointsLimited = "EndpointsLimited"
 func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *unstructured.Unstructured) {
 	conditions := inventory.StoredConditions(template)
 	if template == nil && !t.Active {
-		conditions = intent.Status.Conditions // it has UsingLastKnownGood too
+		conditions = intent.Status.Conditions // the DeploymentIntent also has the UsingLastKnownGood condition
 	}
 	validated, fallback := inventory.FindCondition(conditions, v1alpha1.ConditionValidated), inventory.FindCondition(conditions, v1alpha1.ConditionUsingLastKnownGood)
 	if validated.Reason == reasonWouldRemoveRoutes {
@@ -263,7 +263,7 @@ func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *
 		t.Source, t.LastKnownGood = SourceLastKnownGood, fallback.Message
 	case validated.Status == metav1.ConditionTrue:
 		t.Source = SourceFreshRender
-	case validated.Status == metav1.ConditionFalse && fallback.Status != "": // only a leader that has deployed sets this condition
+	case validated.Status == metav1.ConditionFalse && fallback.Status != "": // only a leader that has deployed sets UsingLastKnownGood
 		t.Source, t.Frozen = SourceLastOutput, true
 	case validated.Status == metav1.ConditionFalse, t.Active:
 		t.Source, t.Frozen = SourceCheckpoint, true
@@ -290,7 +290,8 @@ func failedConditions(template *unstructured.Unstructured) []metav1.Condition {
 		v1alpha1.ConditionLeaderElected, v1alpha1.ConditionConflictFree, v1alpha1.ConditionLastKnownGoodStored, v1alpha1.ConditionValidated, v1alpha1.ConditionRetained,
 		v1alpha1.ConditionInputsAccepted, v1alpha1.ConditionWatchesCurrent, v1alpha1.ConditionHTTPResources,
 	} {
-		// An unavailable input that blocks rendering is one cause, although two conditions report it.
+		// Skip a condition whose message is part of an earlier one. For example, two conditions
+		// report an unavailable input that blocks rendering.
 		c := inventory.FindCondition(conditions, kind)
 		if c.Status == metav1.ConditionFalse && !slices.ContainsFunc(found, func(other metav1.Condition) bool { return quotes(other.Message, c.Message) }) {
 			found = append(found, c)

@@ -59,7 +59,8 @@ func (t *TemplateStatus) addCanary(s *screen) {
 	}
 	message := c.Message
 	if validated := inventory.FindCondition(t.Blocked, v1alpha1.ConditionValidated); quotes(validated.Message, message) {
-		// The condition adds the error of the probe, and then advice that gets its own rows here.
+		// The Validated message also has the probe's error, so prefer it. Cut off its advice, which
+		// is printed in separate rows.
 		message, _, _ = strings.Cut(validated.Message, ". Fix the template")
 	}
 	s.add("canary", "%s %s", strings.ToUpper(string(c.State)), s.since(c.Since.Time))

@@ -16,8 +16,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// Reasons of HAPTIC's Validated condition. It describes loading the template. Unlike Holdfast's, it
-// does not report render failures.
+// Reasons of HAPTIC's Validated condition. That condition reports whether the template was loaded.
+// Unlike Holdfast's Validated condition, it does not report render failures.
 const (
 	hapticValidationSucceeded = "ValidationSucceeded"
 	// hapticConfigInvalid means that the running leader continues with the previous template.
@@ -48,8 +48,9 @@ func isManagedByHAPTIC(intent *views.DeploymentIntent, template *unstructured.Un
 		foreignCheckpoint && reasonOf(views.ConditionRehearsed) == checkpoint.ReasonNotRehearsed && reasonOf(views.ConditionUsingLastKnownGood) == ""
 }
 
-// currentRecoveryEvent returns HAPTIC's newest event about a recovery, or nil. HAPTIC emits no event
-// when rendering works again, so an event counts until a later checkpoint proves that it does.
+// currentRecoveryEvent returns HAPTIC's newest event about a recovery, or nil. HAPTIC emits no
+// event when rendering works again, so an event is considered current until a newer checkpoint
+// exists.
 func (in *Input) currentRecoveryEvent(intent *views.DeploymentIntent, checkpoints []*views.RetainedCheckpoint) (newest *corev1.Event) {
 	for _, e := range objectsOf[*corev1.Event](in, intent.Namespace) {
 		about := &e.InvolvedObject

@@ -99,8 +99,8 @@ func startProblem(pod *corev1.Pod) string {
 	return ""
 }
 
-// checkProxies lowers the result if proxy pods exist and none of them is Ready. A replacement would
-// probably share their problem, whatever is stored.
+// checkProxies downgrades the recoverability if proxy pods exist and none of them is Ready. A
+// replacement pod would probably have the same problem, even with a valid checkpoint.
 func (t *TemplateStatus) checkProxies() {
 	p, stuck := &t.Proxies, 0
 	for _, group := range p.Stuck {

@@ -90,8 +90,9 @@ func (t *TemplateStatus) causes() []Cause {
 	return append([]Cause{t.Cause}, t.OtherCauses...)
 }
 
-// addCause records an obstacle that the views do not know. A No always replaces a weaker result,
-// and an Unknown replaces only a Yes or Pending.
+// addCause records an obstacle to recovery that the views do not report. It becomes the main cause
+// if its result is worse than the current one: No replaces any other result, and Unknown replaces
+// Yes and Pending.
 func (t *TemplateStatus) addCause(result Recoverability, c Cause) {
 	switch {
 	case t.Starts == RecoverabilityYes, t.Starts == RecoverabilityPending:
@@ -150,8 +151,9 @@ func (t *TemplateStatus) isCheckpointPending(intent *views.DeploymentIntent, che
 		return false
 	}
 	if inventory.FindCondition(intent.Status.Conditions, views.ConditionRehearsed).Status == metav1.ConditionFalse {
-		// The leader has waited for a whole window. That is normal only if outputs keep changing
-		// and checkpoints keep following them.
+		// The rehearsal failed, so the leader has already waited a whole window for a checkpoint.
+		// That is normal only while outputs keep changing, so require a recently promoted
+		// checkpoint.
 		if !slices.ContainsFunc(checkpoints, func(c *views.RetainedCheckpoint) bool {
 			return c.Status.Position != views.PositionUnpromoted && now.Sub(c.CreationTimestamp.Time) <= window
 		}) {

@@ -40,7 +40,8 @@ func (r *Report) checkServerDelta(view *views.DeploymentIntent) {
 			checkpoint.OutputID{PlanID: c.Verdict.PlanID, Checksum: c.Verdict.Checksum} == delta.Base
 	})
 	if i < 0 {
-		// The base's own verdict and the intent's conditions say why.
+		// The base checkpoint is missing or not verified. Its verdict and the intent's conditions
+		// report the cause.
 		notice(checkpoint.Note, checkpoint.ReasonNotVerified, "the server delta matches its digest, but the intended output was not rebuilt, because that needs every file of its base")
 		return
 	}

@@ -78,7 +78,8 @@ func (c *Cluster) fallBackToStored(ctx context.Context, served *Report, apiErr e
 }
 
 // bothFailed combines the errors of the aggregated API and of reading the stored objects. Most
-// users are not meant to read the stored objects, so a denial is not presented as the problem.
+// users are not meant to read the stored objects, so a Forbidden error for them is not presented as
+// the cause.
 func bothFailed(apiErr, storedErr error) error {
 	if apierrors.IsForbidden(storedErr) {
 		return fmt.Errorf("%w (the stored objects cannot be used instead, because you have no permission to read them)", apiErr)
@@ -87,7 +88,8 @@ func bothFailed(apiErr, storedErr error) error {
 }
 
 // Status returns a report with everything that NewStatus needs. It reads the stored objects, Pods
-// and Events, and uses the aggregated API where the user's permissions leave the result open.
+// and Events. If the user lacks the permissions for a conclusive result, it also queries the
+// aggregated API.
 func (c *Cluster) Status(ctx context.Context) (*Report, error) {
 	report, err := c.verifyWithRetry(ctx, true, func(r *Report) bool { return NewStatus(r).Overall() == RecoverabilityYes || r.needsViews() })
 	switch {

@@ -26,8 +26,9 @@ type Intent struct {
 	// PlanID and Checksum identify the output. Either both are set or both are empty.
 	PlanID   string `json:"planID,omitempty"`
 	Checksum string `json:"checksum,omitempty"`
-	// Delta describes the output as a checkpoint plus changes of servers. It is nil if the output
-	// has a checkpoint of its own, if no checkpoint fits, and in strict mode.
+	// Delta describes the output as a checkpoint plus changes to its servers. It is nil if the
+	// output has a checkpoint of its own, if no checkpoint can serve as the base, and in strict
+	// mode.
 	Delta *checkpoint.ServerDelta `json:"delta,omitempty"`
 	// Holder is the identity of the leader process. It is optional, because HAPTIC 0.5 and 0.6 do
 	// not write it.
@@ -38,8 +39,9 @@ type Intent struct {
 	History History `json:"history,omitempty"`
 	// Inputs is empty in records written by HAPTIC or by earlier releases.
 	Inputs Inputs `json:"inputs,omitzero"`
-	// Recorded is where the output was last recorded. Unlike Epoch, it survives a claim. It is zero
-	// in records written by HAPTIC or by earlier releases.
+	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
+	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
+	// HAPTIC or by earlier releases.
 	Recorded Position `json:"recorded,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
 	Canary *Canary `json:"canary,omitempty"`
@@ -48,9 +50,9 @@ type Intent struct {
 	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
 }
 
-// Position orders recorded outputs in the same way as the tokens that pods receive with them. Every
-// output that is recorded later is applied with a token that is not below the position, so a pod
-// with a lower token has an earlier output.
+// Position is the epoch and render sequence of a recorded output. Positions are ordered like the
+// fencing tokens that pods receive. No later output is applied with a token below this position, so
+// a pod with a lower token runs an earlier output.
 type Position struct {
 	Epoch    uint64 `json:"epoch"`
 	Sequence uint64 `json:"sequence"`
@@ -77,7 +79,7 @@ func (i Intent) Output() checkpoint.OutputID {
 	return checkpoint.OutputID{PlanID: i.PlanID, Checksum: i.Checksum}
 }
 
-// DeltaTarget returns what the intent's delta must have been computed for.
+// DeltaTarget returns the values that tie a server delta to this intent.
 func (i Intent) DeltaTarget() checkpoint.DeltaTarget {
 	return checkpoint.DeltaTarget{TemplateUID: i.UID, Output: i.Output()}
 }

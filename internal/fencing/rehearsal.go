@@ -30,8 +30,8 @@ type Rehearsal struct {
 	Message string `json:"message,omitempty"`
 	// Pods names up to ten pods that the result is about, such as those that block recovery.
 	Pods []string `json:"pods,omitempty"`
-	// Ignored lists up to ten pods that do not block recovery although they do not agree with the
-	// checkpoint, as "name (reason)", followed by the number of further ones.
+	// Ignored lists up to ten pods that recovery ignores although they are not known to run the
+	// checkpoint, as "name (reason)". A last entry counts any further pods.
 	Ignored []string `json:"ignored,omitempty"`
 	// Since is the time at which Answer, Reason or Pods last changed.
 	Since time.Time `json:"since"`

@@ -28,8 +28,8 @@ import (
 //go:embed apiservice.yaml
 var apiServiceYAML []byte
 
-// APIServices are accessed through the dynamic client, because client-go has no typed client for
-// them.
+// apiServices is the APIService resource. The issuer uses the dynamic client for it, because
+// client-go has no typed client.
 var apiServices = schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"}
 
 const (
@@ -45,10 +45,12 @@ const (
 	// is stored in the object, so that it survives a restart of the issuer.
 	unconfirmedAnnotation = "retained.haproxy-haptic.org/unconfirmed"
 
-	// confirmTimeout is how long a new APIService may stay unavailable before it is withdrawn.
+	// confirmTimeout is how long a new APIService may stay unavailable before the issuer withdraws
+	// (deletes) it.
 	confirmTimeout = time.Minute
-	// minRetryDelay and maxRetryDelay bound the backoff between a withdrawal and the next attempt.
-	// The namespace controller retries at least once a minute, so it can finish in between.
+	// minRetryDelay and maxRetryDelay bound the backoff between deleting an unavailable APIService
+	// and creating it again. The namespace controller retries at least once a minute, so blocked
+	// namespace deletions can finish in between.
 	minRetryDelay = 90 * time.Second
 	maxRetryDelay = 5 * time.Minute
 )
@@ -163,7 +165,7 @@ func availability(service *unstructured.Unstructured) (available bool, cause str
 
 // withdraw deletes an APIService that never became Available, and plans the next attempt.
 func (r *registrar) withdraw(ctx context.Context, service *unstructured.Unstructured, cause string) error {
-	// Record the withdrawal first, because a request that fails may still have taken effect.
+	// Record the withdrawal first, because a delete request that fails may still have taken effect.
 	r.withdrawals++
 	delay := backoff.Exponential{Initial: minRetryDelay, Max: maxRetryDelay}.Delay(r.withdrawals)
 	r.retryAt = time.Now().Add(delay)
@@ -224,7 +226,8 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 		annotations[unconfirmedAnnotation] = "true"
 	}
 	service.SetAnnotations(annotations)
-	// An apply that omitted the field would keep the value that another field manager has set.
+	// Set the field explicitly. If it were omitted, server-side apply would keep a value that
+	// another field manager has set.
 	if err := unstructured.SetNestedField(service.Object, false, "spec", "insecureSkipTLSVerify"); err != nil {
 		return fmt.Errorf("setting APIService fields: %w", err)
 	}

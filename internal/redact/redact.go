@@ -27,8 +27,9 @@ const (
 	ellipsis         = "…"
 )
 
-// vocabulary holds words that messages need, and that reveal nothing if an input has them too. The
-// last line lists keywords that HAProxy has removed, which an old checkpoint may use.
+// vocabulary holds common words of error messages. They count as public, because they reveal
+// nothing even if a private input contains them. The last line lists keywords that HAProxy has
+// removed, which an old checkpoint may use.
 const vocabulary = `a an and are as at be because but by can cannot could did does during for from got has have if in is it its may
 maybe mean must no not of on one only or so t s than that the this to use was when while with would you
 address after alert already allow allowed argument before calling certificate character code configuration directive directives entry
@@ -119,7 +120,8 @@ func (f *Filter) Message(text string) string {
 			}
 			keep = f.keepsQuotation(text[start:end])
 		} else {
-			// A word that was cut off may be too short to be recognized.
+			// Redact a truncated word, because the part that remains may be too short to be
+			// recognized as private.
 			cutOff := strings.Contains(text[start:end], "...") || strings.HasPrefix(text[end:], " "+ellipsis)
 			end = start + len(strings.TrimRight(text[start:end], ".:?"))
 			word := text[start:end]
@@ -133,7 +135,8 @@ func (f *Filter) Message(text string) string {
 	return out.String() + text[done:]
 }
 
-// keepsQuotation also keeps the keywords that HAProxy suggests, which are not in the output.
+// keepsQuotation reports whether quoted text may stay in a message. It keeps public text. It also
+// keeps keywords that occur in no private data, such as those that HAProxy suggests for a typo.
 func (f *Filter) keepsQuotation(text string) bool {
 	return f.isPublic(text) || f.complete && keyword.MatchString(text) && !strings.Contains(f.private, text)
 }

@@ -50,8 +50,8 @@ func Choose(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, 
 	return choice, refusal
 }
 
-// rebuild restores the intended output from the intent's server delta and its base. The base's
-// receipt stands in for a receipt of the rebuilt output.
+// rebuild restores the intended output from the intent's server delta and its base checkpoint. Only
+// the base needs a receipt, because the rebuilt output has no checkpoint that could store one.
 func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, *Refusal) {
 	delta, target := intent.Delta, intent.DeltaTarget()
 	refuse := func(problem *checkpoint.DeltaError) (*Choice, *Refusal) {

@@ -111,8 +111,8 @@ func newSlice(n int, second string) *discoveryv1.EndpointSlice {
 // application.
 func (a *applications) createHost(ctx context.Context, n, backend int, withTLS bool) error {
 	ingress := newRoute(applicationHost(n), applicationName(backend))
-	// Traefik serves an IngressClass only if that names Traefik's controller, but it accepts any
-	// value of the annotation.
+	// Also set the class annotation. Traefik serves an IngressClass only if it names Traefik's
+	// controller, but accepts any class in the annotation.
 	ingress.Annotations = map[string]string{"kubernetes.io/ingress.class": *ingress.Spec.IngressClassName}
 	ingress.Spec.IngressClassName = nil
 	if withTLS {

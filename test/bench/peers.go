@@ -221,7 +221,8 @@ func (t *trial) measureChanges(ctx context.Context) error {
 	if _, err := t.cluster.scaleProxies(ctx, largeFleet); err != nil {
 		return err
 	}
-	// Settling is not awaited here, because ten proxies may never be that quiet.
+	// Do not wait for the product to settle, because ten proxies may never use less than
+	// quietPercent of a core.
 	if _, megabytes, err = t.churn(ctx); err == nil {
 		t.record(etcdWritesLargeFleet, megabytes)
 	}
@@ -230,7 +231,7 @@ func (t *trial) measureChanges(ctx context.Context) error {
 
 // measureLatencies measures the time from the last write of a change until a request shows it.
 func (t *trial) measureLatencies(ctx context.Context) error {
-	// Any two applications with TLS.
+	// These can be any two applications that use TLS.
 	const changed, other = plainRoutes, plainRoutes + 1
 	moveEndpoint := func() (expectation, error) {
 		endpoint, err := t.apps.moveEndpoint(ctx, changed)
@@ -327,6 +328,7 @@ func (t *trial) churn(ctx context.Context) (percent, megabytes float64, err erro
 		return 0, 0, err
 	}
 	megabytes = (after - before) / 1e6 / time.Since(began).Minutes()
-	// A product that has stopped applying changes would look cheap.
+	// Check that the last change is served. A product that had stopped applying changes would
+	// otherwise get a misleadingly low cost.
 	return percent, megabytes, last.await(ctx, net.JoinHostPort(t.ip, "8443"))
 }

@@ -21,8 +21,8 @@ const (
 	restartRounds = 3
 )
 
-// measureRestart measures how long a new API server needs for all verdicts, with many checkpoints
-// and with one checkpoint that has many certificates.
+// measureRestart measures how long a new API server takes to verify all checkpoints. It does so
+// with many checkpoints, and with one checkpoint that has many certificates.
 func measureRestart(ctx context.Context, c *cluster, s settings, r *report) error {
 	fleetShape := largeShape
 	fleetShape.extraCertificates = s.certificates - 1

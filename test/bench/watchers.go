@@ -26,7 +26,8 @@ const (
 	changesFloor = 0.95
 	// changesPerVictim is even, so that all files are intact in the end.
 	changesPerVictim = 4
-	// watchersBound is the maximum p99 delay of the views' events, as a multiple of the stored kind's.
+	// watchersBound is the maximum p99 delay of watch events for views, as a multiple of the p99
+	// delay for the stored objects.
 	watchersBound = 1
 	// watchersVictims is the number of checkpoints that are changed round-robin. It is large
 	// enough for every watcher to see a change before the same object changes again.
@@ -62,7 +63,7 @@ func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) err
 	if err != nil {
 		return err
 	}
-	cancel() // its watches are not needed
+	cancel() // stop the watches of the setup, which are no longer needed
 	files, err := c.watchChanges(ctx, c.stored.HapticV1alpha1().RESTClient(), "haproxymapfiles", victims, func(v *victim) string { return v.object })
 	if err != nil {
 		return err

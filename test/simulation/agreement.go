@@ -40,8 +40,9 @@ func (c *agreementChecker) onLoad(l load) {
 	}
 }
 
-// mayHaveLookedLost reports whether the process can have found the pod unreachable and not Ready
-// for long enough. Its cache may have missed that the pod became Ready again.
+// mayHaveLookedLost reports whether the controller process may have seen the pod as unreachable and
+// as not Ready for notReadyGrace. The process's cache may have missed that the pod became Ready
+// again.
 func (a *agent) mayHaveLookedLost(process string) bool {
 	return a.unanswered[process] && !a.firstNotReady.IsZero() && time.Since(a.firstNotReady) >= notReadyGrace
 }
@@ -65,8 +66,8 @@ func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
 	return podAt < intentAt
 }
 
-// checkUnreachablePods checks a settled rehearsal result against the pods that are cut off. Each of
-// them must block in strict mode. Otherwise only the Ready ones may.
+// checkUnreachablePods checks a settled rehearsal result against the unreachable pods. In strict
+// mode, every unreachable pod must block recovery. Otherwise only those that are Ready must.
 func (s *schedule) checkUnreachablePods(result *fencing.Rehearsal) {
 	var blocking []string
 	for _, a := range s.proxies() {

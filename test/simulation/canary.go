@@ -73,8 +73,8 @@ type canaryChecker struct {
 	noopChecker
 	w      *world
 	intent fencing.Intent
-	// template is that of the intended output, or zero if it is unknown. An output that was neither
-	// checked nor applied has the template of its predecessor.
+	// template is the template of the intended output, or zero if it is unknown. An output that was
+	// neither checked nor applied is assumed to have the template of its predecessor.
 	template inputs
 	// passed holds, by process, the templates whose canary a pod has committed.
 	passed map[string][]inputs
@@ -157,8 +157,8 @@ func (s *schedule) newestIsRejected() bool {
 	return record.IsRejected() && !s.overriding && s.output(record.PlanID).template == s.inputs
 }
 
-// editRejectedTemplate changes a harmless template that was rejected because of a fault, as its
-// author would. A rejection lasts until then.
+// editRejectedTemplate edits a harmless template whose canary failed because of an injected fault,
+// as the template's author would. The rejection stays in effect until the template changes.
 func (s *schedule) editRejectedTemplate() {
 	if s.inputs.state != inputsHarmful && s.newestIsRejected() && s.rejectionsEdited < maxRejectionsEdited {
 		s.rejectionsEdited++

@@ -62,7 +62,8 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	w.mu.Lock()
 	w.checks++
 	w.mu.Unlock()
-	// An endless search lets almost no virtual time pass, so no time limit would catch it.
+	// Limit the number of checks. An endless search for invalid inputs takes almost no virtual
+	// time, so a timeout would not catch it.
 	if h.checks.Add(1) > maxPerInstant {
 		w.violate(invariantSearch, "one process requested more than %d configuration checks", maxPerInstant)
 		<-ctx.Done()

@@ -53,7 +53,7 @@ const tenantsTemplate = `{{ range resources "tenants" }}{{ if ne .data.route "no
 {{- backend (dict "name" "app" "servers" (list $server)) }}
 {{ end }}`
 
-// routeError returns the template text that makes the routes fail for which breaks is true.
+// routeError returns template text that fails for every route for which i.breaks returns true.
 func (i inputs) routeError() string {
 	const typo = `{{ $options = append $options "` + misspelledOption + `" }}`
 	switch {
@@ -95,7 +95,8 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	case i.state == inputsBroken && i.version%2 == 0:
 		spec.HAProxyConfig = template(`{{ fail "broken" }}`)
 	case i.state == inputsBroken:
-		// The last known good template needs its watches although this one has none.
+		// This revision has no watchedResources. The controller must keep the watches that the last
+		// known good template needs.
 		spec.HAProxyConfig, spec.WatchedResources = template(`{{ if }}`), nil
 	}
 	return spec

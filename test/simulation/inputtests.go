@@ -66,8 +66,8 @@ func (s *schedule) changeSeveralInputs(rng *rand.Rand) {
 	}
 }
 
-// changeBetweenLeaders changes inputs while no controller runs. It has its own generator, because a
-// replay draws no decisions.
+// changeBetweenLeaders changes inputs while no controller runs. It uses its own random generator,
+// because a replay does not advance s.rng and must make the same changes.
 func (s *schedule) changeBetweenLeaders(string) error {
 	rng := rand.New(rand.NewPCG(s.trace.Seed, uint64(len(s.trace.Decisions))))
 	s.restartControllers(func() { s.changeSeveralInputs(rng) })
@@ -86,7 +86,8 @@ func (s *schedule) restartControllers(between func()) {
 }
 
 // rest waits until a running leader has been idle for restTime, and then until the system has
-// converged. A leader that may be blocked thus has the time to deploy something wrong.
+// converged. The first wait gives a leader that should be blocked the time to deploy a wrong
+// output, which the checkers would then detect.
 func (s *schedule) rest() bool {
 	s.settle(takeoverLimit, func() bool {
 		s.mu.Lock()
@@ -148,7 +149,7 @@ func (s *schedule) testStaleFollower() bool {
 	s.note("leader change to a follower with stale caches")
 	leader, stalled := s.process(s.leases.claimant), []string{"haproxytemplateconfigs", resourceTenants}[s.livenessRNG.IntN(2)]
 	if s.restored {
-		return true // The claimant is not known.
+		return true // After a restore, the leader is not known.
 	}
 	s.held = func(i *item) bool { return i.process != leader.name && strings.Contains(i.key, " event "+stalled) }
 	s.must(s.setRoute(tenantKeys[0], []string{routeV1, deleted}[s.livenessRNG.IntN(2)]))
@@ -232,8 +233,9 @@ func (s *schedule) testLocalDeletion() bool {
 	return s.rest()
 }
 
-// testSharedDeletion breaks a route by deleting an object in another namespace, while a neighbor of
-// that route becomes invalid or is deleted. That is no reason to remove the route.
+// testSharedDeletion breaks a route by deleting an object in another namespace, while a second
+// route in the first route's namespace becomes invalid or is deleted. The first route must still be
+// served.
 func (s *schedule) testSharedDeletion() bool {
 	s.must(s.setRoute("n0/t0", routeShared))
 	if !s.repair() {
@@ -254,8 +256,8 @@ func (s *schedule) testSharedDeletion() bool {
 // testSearch makes all tenants invalid at once. Endpoint changes must keep arriving while the leader
 // searches.
 func (s *schedule) testSearch() bool {
-	// A leader that has not deployed yet finishes its search first. The term may be new, so make it
-	// deploy.
+	// A leader that has not deployed yet delays endpoint changes until its search for invalid
+	// inputs ends. The term may be new, so make the leader deploy first.
 	s.must(s.changeEndpoint(""))
 	if !s.repair() {
 		return false

@@ -45,12 +45,13 @@ func (c *latchChecker) onChange(change fakeapi.Change) {
 	if validated == nil || validated.Status != "False" || validated.ObservedGeneration != template.Generation {
 		return
 	}
-	// A tenant can end an outage without a change of the template, unless the template fails
-	// whatever the tenants are.
+	// With tenants, a change to a tenant can unblock rendering while the template stays the same.
+	// Only check templates that fail regardless of the tenants.
 	if state := c.w.inputs.state; c.w.profile.tenants && state != inputsBroken && state != inputsRefused {
 		return
 	}
-	// An unavailable input can return without a change of the template.
+	// Skip InputUnavailable, because the input can become available again while the template stays
+	// the same.
 	if validated.Reason != string(render.ReasonInputUnavailable) && template.Spec.Recovery.Strict {
 		c.blocked[change.Client] = c.w.step
 	}

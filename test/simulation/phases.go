@@ -9,9 +9,9 @@ import (
 
 // runLivenessPhase stops injecting faults and waits for the system to converge.
 //
-// Some schedules first test the leader's rehearsal result, before the pods are healed. Some
-// then go through changes of the inputs, and some that did not begin with an outage go through one.
-// Finally, the processes are stopped gracefully, one at a time.
+// Some schedules first test the leader's rehearsal result, before the pods are healed. After
+// convergence, a schedule may test changes to the inputs and simulate an outage. Finally, the
+// processes are stopped gracefully, one at a time.
 func (s *schedule) runLivenessPhase() {
 	s.note("faults stop")
 	s.resumeAll()

@@ -11,11 +11,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// checkRetained waits until the intent is recoverable or the Retained condition admits that it is
-// not. It must be called without faults. It returns false if any invariant was violated.
+// checkRetained waits until the intent is recoverable or the Retained condition is no longer True.
+// It must be called without faults. It returns false if any invariant was violated.
 //
-// It does not check every instant, because a checkpoint follows its receipt, and the condition
-// follows the next verification.
+// The rule does not hold at every instant: a checkpoint is stored some time after its receipt, and
+// the condition is only updated by the next verification.
 func (s *schedule) checkRetained() bool {
 	if s.retainedProblem() != "" && !s.settle(livenessLimit, func() bool { return s.retainedProblem() == "" }) {
 		s.violate(invariantRetained, "%s after faults stopped, %s", livenessLimit, s.retainedProblem())
@@ -32,8 +32,9 @@ func (s *schedule) retainedProblem() string {
 	if slices.ContainsFunc(s.leases.intents, func(r recordedIntent) bool { return r.restored && r.intent.Claim == intent.Claim }) {
 		return ""
 	}
-	// ADR-0033 allows two causes: the term that had the output has ended, or strict mode blocks its
-	// publication. Pods have no faults now, so they acknowledge every other intent.
+	// ADR-0033 allows an intent without a checkpoint in two cases: the term that rendered the
+	// output has ended, or strict mode blocks its publication. In all other cases the pods, which
+	// have no faults now, acknowledge the output, so it must be stored.
 	if s.leases.author != "" && (!s.strict || !s.mayBeBlocked()) {
 		return fmt.Sprintf("%s has recorded plan %s, which no checkpoint can restore", s.leases.author, intent.PlanID)
 	}

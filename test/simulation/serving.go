@@ -86,7 +86,7 @@ func (c *servingChecker) mayRemove(key string, was revision, servedBy, omittedBy
 		if r.route == routeLocal && slices.ContainsFunc(w.objects[settingsKey(key)], isDeletion) {
 			return true
 		}
-		// The operator allowed it.
+		// The operator's override allowed the removal.
 		if slices.ContainsFunc(w.overridden, func(t inputs) bool { return c.canFail(t, r.route) }) {
 			return true
 		}
@@ -114,8 +114,9 @@ func (c *servingChecker) canFail(template inputs, route string) bool {
 	return route == routeBad || route == routeLeft || route == routeRight
 }
 
-// staleInput describes an input of which the plan should have a newer revision, or returns "". An
-// input may be left out or held back only if its newest revision is invalid with the others.
+// staleInput describes an input that is outdated in the plan, or returns "" if there is none. An
+// input may be left out or held back only if its newest revision is invalid in combination with the
+// other inputs.
 func (s *schedule) staleInput(plan string) string {
 	o := s.output(plan)
 	switch {
@@ -146,7 +147,7 @@ func (s *schedule) staleInput(plan string) string {
 func (s *schedule) mayBeBlocked() bool {
 	intent, routes := s.leases.intent(), s.objects.routes()
 	switch {
-	case s.newestIsRejected(): // It counts as an invalid template.
+	case s.newestIsRejected(): // A template whose canary failed counts as invalid.
 	case s.isValid(s.inputs, routes):
 		return false
 	case s.isValid(s.inputs, nil) && s.overriding:
@@ -163,8 +164,9 @@ func (s *schedule) mayBeBlocked() bool {
 	return slices.ContainsFunc(tenantKeys, s.brokeWithoutChange)
 }
 
-// brokeWithoutChange reports whether a revision that may have been accepted has become invalid for
-// a reason that allows no quarantine.
+// brokeWithoutChange reports whether a tenant's revision, which may have been accepted, became
+// invalid although the tenant did not change. The cause is an HAProxy upgrade or a deleted
+// dependency. The leader must not quarantine the tenant in that case.
 func (s *schedule) brokeWithoutChange(key string) bool {
 	brokenBy := func(dependency string, r revision) bool {
 		return !s.objects.exists(dependency) && r.serial < s.objects.current(dependency).serial

@@ -41,7 +41,7 @@ type storedInputsChecker struct {
 	// tampered holds the references of the Secrets that a fault has deleted.
 	tampered map[string]bool
 	intent   fencing.Intent
-	// complete is false if the current leader may have started without a complete record.
+	// complete is false if the current leader may have started without all of the stored inputs.
 	complete bool
 	// warmClaim is the claim of the last term that is known to have accepted an output.
 	warmClaim string

@@ -68,7 +68,8 @@ type world struct {
 	// serial is the serial number of the last input change, and upgraded that of the HAProxy
 	// upgrade, if any.
 	serial, upgraded int
-	// deletedUnder maps each deleted object to the term that is known to have seen it.
+	// deletedUnder maps each deleted object to the claim of the term that is known to have seen the
+	// deletion.
 	deletedUnder map[string]string
 	// outputs is keyed by plan ID.
 	outputs map[string]*output

@@ -1,7 +1,7 @@
 {{- if and (eq .Values.mode "full") .Values.apiserver.enabled }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 ---
-{{- /* The template's CRD comes first, so that it is established when the template is created. */}}
+{{- /* The HAProxyTemplateConfig CRD comes first, so that it is established before an object of that kind is created. */}}
 {{ include "holdfast.kept" (dict "root" $ "object" ($.Files.Get $path | fromYaml) "weight" (ternary 0 1 (contains "templateconfigs" $path))) }}
 {{- end }}
 ---

@@ -24,7 +24,7 @@
 {{- $installedIn := "" }}
 {{- with $binding }}{{ $installedIn = (first .subjects).namespace }}{{ end }}
 {{- if $apiserver.enabled }}
-{{- /* An installation that was applied with kubectl has no owner, and can be adopted in place. */}}
+{{- /* An installation that was applied with kubectl belongs to no Helm release, and can be adopted in place. */}}
 {{- $adoptable := has (include "holdfast.owner" $binding) (list "/" (printf "%s/%s" .Release.Namespace .Release.Name)) }}
 {{- if and $binding (or (ne $installedIn .Release.Namespace) (not $adoptable)) }}
 {{- fail (printf "Holdfast's API server is already installed in namespace %s, and a cluster can have only one; to add a fleet, set mode=full, apiserver.enabled=false, apiserver.existingNamespace=%s, and your own namespaces and ingress.className" $installedIn $installedIn) }}
@@ -43,7 +43,7 @@
 {{- fail "apiserver.enabled=false needs the CRDs of an existing installation with mode=full" }}
 {{- end }}
 {{- end }}
-{{- /* Only the first fleet's IngressClass has no suffix. A fleet whose class changes loses its routes. */}}
+{{- /* Reject a reordering of namespaces that would rename a fleet's IngressClass and so drop its routes. Only the first namespace's class has no suffix. */}}
 {{- if and .Values.ingress.enabled (not (include "holdfast.bootstrap" .)) (not (dig "ingress" "class" "" (.Values.ingress.extraContext | default dict))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $template := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" }}

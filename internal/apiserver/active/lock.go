@@ -57,8 +57,9 @@ type lock struct {
 	// last stored for it.
 	versions *viewcache.Versions
 	recorded int64
-	// releasedVersion is the resource version of a released Lease that this replica has not taken
-	// because it lacks verdicts. releasedAt is when it first saw that version.
+	// releasedVersion is the resource version of a released Lease that this replica has not
+	// acquired because it is still verifying checkpoints. releasedAt is when it first saw that
+	// version.
 	releasedVersion string
 	releasedAt      time.Time
 }
@@ -104,9 +105,9 @@ func (l *lock) Update(ctx context.Context, next resourcelock.LeaderElectionRecor
 	return l.write(ctx, l.lease.DeepCopy(), next)
 }
 
-// checkHandOver returns an error if this replica should leave a released Lease alone, because it
-// lacks verdicts and the previous holder still serves. That replica gives up after HandOverLimit,
-// so the wait ends early enough to take over before.
+// checkHandOver returns an error if this replica should not acquire a released Lease yet, because
+// it is still verifying checkpoints and the previous holder still serves. The previous holder stops
+// serving after HandOverLimit, so this replica stops waiting one lease duration earlier.
 func (l *lock) checkHandOver(ctx context.Context) error {
 	if l.leading || holder(l.lease) != "" {
 		return nil // a renewal, or the holder has failed

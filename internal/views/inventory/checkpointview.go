@@ -77,7 +77,7 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	}
 	notIntended := checkpoint.ReasonNotIntended
 	if in.isBase(in.Verdict.PlanID, in.Verdict.Checksum) {
-		notIntended = intended.reason // it says what is wrong with the server delta
+		notIntended = intended.reason // this reason describes the problem with the server delta
 	}
 	recoverable := combineRequirements([]requirement{
 		{in.templateExists(), checkpoint.ReasonTemplateMissing, "the checkpoint has no template"},

@@ -149,7 +149,7 @@ func Read(obj any) (*Object, error) {
 // storedSize estimates the size of an object that stores a file, in bytes.
 func storedSize(obj any, meta *metav1.ObjectMeta, stored *checkpoint.StoredChild) int {
 	if secret, ok := obj.(*corev1.Secret); ok {
-		return secret.Size() // it may have other keys than the file
+		return secret.Size() // a Secret can have other keys besides the file's content
 	}
 	return meta.Size() + len(stored.Text)
 }

@@ -11,8 +11,9 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// publication is what the inventory remembers about the ordinary output of one template. ADR-0031
-// requires this history. It affects only status.published and the Published condition.
+// publication is the state that the inventory keeps for the ordinary (non-checkpoint) HAProxyCfg of
+// one template. ADR-0031 requires readers to remember the last valid set of files. This state
+// affects only status.published and the Published condition.
 type publication struct {
 	templateUID string
 	// complete is the last set that passed verification, or nil.
@@ -34,9 +35,9 @@ func referencedFiles(set *checkpoint.PublishedSet) sets.Set[File] {
 	return files
 }
 
-// markPublishers marks the intents whose ordinary output references a file that changed. before or
-// after is nil if the file did not or does not exist. Changes of the pod entries in a file's status
-// are frequent, and mark nothing.
+// markPublishers marks a template as stale if its ordinary output references a file that changed.
+// before or after is nil if the file did not or does not exist. It ignores changes to the pod
+// entries in a file's status, which are frequent.
 func (n *Namespace) markPublishers(key File, before, after *storedFile) {
 	if before != nil && after != nil && before.modified.Equal(after.modified) && *before.asPublished() == *after.asPublished() {
 		return
@@ -79,7 +80,7 @@ func (n *Namespace) addPublished(t *Template, v *views.DeploymentIntent) {
 func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) conditionState {
 	name := checkpoint.OrdinaryName(t.Name)
 	output, presence := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
-	// Having no set is normal until the first publication is committed.
+	// It is normal to have no set of files until the first publication is committed.
 	switch {
 	case output == nil && presence != checkpoint.Missing:
 		return unknownFromPresence(presence, "HAProxyCfg/"+name, t.Created)
@@ -119,7 +120,8 @@ type publishedChildren struct {
 
 	// modified is the time of the last write to any file that was looked up.
 	modified time.Time
-	// awaited is the first file that is Pending. overdue is wasOverdue if that is still Pending.
+	// awaited is the first file that is Pending. overdue is set to wasOverdue if that file is still
+	// Pending.
 	awaited, overdue File
 }
 

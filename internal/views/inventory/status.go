@@ -21,7 +21,8 @@ func checkpointState(conditions []metav1.Condition) (state views.CheckpointState
 	case recoverable.Status == metav1.ConditionTrue:
 		return views.CheckpointRecoverable, ""
 	case acknowledged.Status == metav1.ConditionFalse && meta.IsStatusConditionTrue(conditions, views.ConditionPromoted):
-		// The receipt is written before the pointer, so it was lost. Superseded would hide that.
+		// The checkpoint has lost its receipt, because a receipt is always written before the
+		// pointer. The state Superseded would hide that damage.
 		return views.CheckpointUnrecoverable, acknowledged.Reason
 	case superseded && verified.Status == metav1.ConditionTrue:
 		return views.CheckpointSuperseded, ""

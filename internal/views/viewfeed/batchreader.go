@@ -24,8 +24,8 @@ const (
 	maxPageBytes, maxPageItems = 4 << 20, 500
 	// maxGets is the number of files of one kind up to which GET requests are always used.
 	maxGets = 8
-	// itemsPerGet is about how many list items cost as much as one GET request. It keeps a new
-	// checkpoint from listing the files of a thousand others.
+	// itemsPerGet is about how many list items cost as much as one GET request. It prevents listing
+	// the files of a thousand checkpoints in order to verify a single new one.
 	itemsPerGet = 20
 )
 
@@ -40,7 +40,8 @@ type fileList struct {
 func planLists(stored *inventory.Namespace, files []inventory.File) []fileList {
 	var lists []fileList
 	for _, resource := range inventory.Resources {
-		// Skip the files of ordinary outputs if the label allows it. They double the list.
+		// If all wanted files have the retained-for label, select by it. That excludes the files of
+		// ordinary outputs, which would double the size of the list.
 		wanted, onlyRetained := sets.Set[string]{}, true
 		for _, file := range files {
 			if file.Kind == resource.Kind && stored.IsListed(file) {
@@ -114,8 +115,8 @@ func (r *batchReader) hold(file inventory.File, stored storedText) {
 	}
 }
 
-// readLists holds the wanted files of the lists. A failed list is only logged, because read
-// fetches the files that it did not deliver.
+// readLists runs the list requests and keeps the wanted files in memory. A failed list is only
+// logged, because read fetches any file that is not in memory.
 func (r *batchReader) readLists(ctx context.Context, lists []fileList) {
 	for _, list := range lists {
 		if err := r.feed.recordOutcome("list", r.readList(ctx, list)); err != nil {

@@ -34,7 +34,7 @@ func (f *Feed) trackAwaitedFile(namespace, template string) {
 }
 
 // checkAwaitedFile reports the awaited file as missing once its deadline has passed. It keeps
-// waiting while a stream is failing, because that stream may owe the event.
+// waiting while a stream is failing, because that stream may still deliver the file.
 func (f *Feed) checkAwaitedFile(t task) {
 	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
 		awaited, found := f.awaited[t]

@@ -15,8 +15,9 @@ import (
 // current.
 const staleAfter = time.Minute
 
-// minRecovery is how long a watch must work to end a failure. kube-apiserver may accept every watch
-// and then fail it, after waiting up to three seconds for its cache.
+// minRecovery is how long a watch must stay open before its stream no longer counts as failing.
+// kube-apiserver may accept every watch and then fail it, after waiting up to three seconds for its
+// cache.
 const minRecovery = 5 * time.Second
 
 // markFailing records that changes to a source's objects may be missed from now on.

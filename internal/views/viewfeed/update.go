@@ -169,8 +169,9 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 	served, counts := f.config.Views.Checkpoints, f.config.Metrics.Checkpoints
 	name := checkpoint.ViewName(result.Name)
 	if before := served.Peek(namespace, name); before != nil {
-		// Matching a given view name is infeasible, but finding some pair of stored names with the
-		// same view name is not. Only a promoted checkpoint may replace the view of another one.
+		// Two stored names can hash to the same view name. An attacker cannot match an existing
+		// checkpoint's view name, but can search for a colliding pair. Only a promoted checkpoint
+		// may therefore replace the view of another checkpoint.
 		if before.Status.StoredName != result.Name && (result.View == nil || result.View.Status.Position == views.PositionUnpromoted) {
 			return result.View
 		}

@@ -155,7 +155,7 @@ func (s *scenario) deletePod(pod *corev1.Pod, grace *int64) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	// Later steps read the cache, where the pod would still count as Ready.
+	// Wait for the cache to show the deletion. Later steps would otherwise see the pod as Ready.
 	s.await("the cache shows the deletion of "+pod.Name, func(context.Context) error {
 		if cached, err := s.pods.lister.Get(pod.Name); err == nil && cached.UID == pod.UID && cached.DeletionTimestamp == nil {
 			return fmt.Errorf("pod %s is not terminating", pod.Name)

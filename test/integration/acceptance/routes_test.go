@@ -216,7 +216,7 @@ func (r *routingScenario) useIngressLibrary() {
 	// Bind to the pod IP, as manifests/overlays/demo does on the development cluster.
 	values := template.Spec.TemplatingSettings.ExtraContext
 	values.Raw = bytes.Replace(values.Raw, []byte(`["0.0.0.0","::"]`), []byte(`["${POD_IP}"]`), 1)
-	// IngressClasses and Namespaces are cluster-scoped.
+	// Do not watch IngressClasses and Namespaces, which cannot be restricted to one namespace.
 	delete(template.Spec.WatchedResources, "classes")
 	delete(template.Spec.WatchedResources, "terminating")
 	for kind, watched := range template.Spec.WatchedResources {

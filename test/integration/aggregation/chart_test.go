@@ -18,10 +18,12 @@ import (
 
 const (
 	chart = "../../../charts/holdfast"
-	// All pods of the development cluster share one network namespace.
+	// smallFleet runs one replica of each workload, because all pods of the development cluster
+	// share one network namespace.
 	smallFleet = `--set-json={"mode": "full", "controller": {"replicaCount": 1}, "apiserver": {"replicaCount": 1},
 		"proxy": {"replicaCount": 1, "preStopSleepSeconds": 1}, "ingress": {"extraContext": {"listenAddresses": ["${POD_IP}"]}}}`
-	// Loading the OpenAPI schemas is slow, and the first installation has validated the objects.
+	// noValidation skips loading the OpenAPI schemas, which is slow. The first installation has
+	// already validated the objects.
 	noValidation = "--disable-openapi-validation"
 )
 

@@ -54,7 +54,8 @@ func TestInformer_CatchesUpAfterServerKill(t *testing.T) {
 	tamper(t, file, "tampered")
 	s.start()
 	s.awaitServing()
-	// The informer's own backoff grows for as long as its requests fail.
+	// Add the downtime to the limit, because the informer's backoff grows for as long as its
+	// requests fail.
 	limit := resyncLimit + time.Since(killed)
 	if took := eventually(t, "the informer sees a damaged checkpoint", settleTimeout, hasVerified(metav1.ConditionFalse)); took > limit {
 		t.Errorf("the informer caught up %s after the restart, want at most %s", took, limit)

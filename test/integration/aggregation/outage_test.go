@@ -168,7 +168,8 @@ func TestFrozenServer_BecomesAvailableAgain(t *testing.T) {
 }
 
 // watchForStalls keeps requesting kube-apiserver's version, which does not involve our server. The
-// returned function stops that and returns the longest delay, which the machine is to blame for.
+// returned function stops the requests and returns the longest delay, which shows how long the
+// machine itself stalled.
 func watchForStalls(t *testing.T) (stop func() time.Duration) {
 	t.Helper()
 	c := aggregator(t, owncluster.Config(t))

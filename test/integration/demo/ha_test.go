@@ -187,7 +187,7 @@ func checkFailover(t *testing.T) {
 	// Change an object while no replica is active.
 	informer.tamper(t, artifact.Object.Name)
 	eventually(t, "the other replica has taken over", func(ctx context.Context) error {
-		_ = killAt(address) // keep it down, as on a failed node; the container would restart
+		_ = killAt(address) // kill it again if its container restarted, to simulate a failed node
 		now, err := activeAddress(ctx)
 		if err == nil && now == address {
 			err = errors.New("clients are sent to the killed replica")

@@ -26,7 +26,7 @@ func TestTutorials_DocumentedCommandsWork(t *testing.T) {
 	for _, c := range docs.Find(t, inTutorial) {
 		switch {
 		case strings.Contains(c.Line, "make "):
-			// TestMain starts and stops the demo.
+			// Skip make commands, because TestMain starts and stops the demo.
 		case strings.Contains(c.Line, "() {"):
 			functions += c.Line + "\n"
 		default:

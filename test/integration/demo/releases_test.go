@@ -37,7 +37,8 @@ var etcdPrefixes = map[string]string{
 // namespaceField matches the namespace field of objects and references, in YAML and JSON.
 var namespaceField = regexp.MustCompile(`(namespace"?:\s*"?)[a-z]+`)
 
-// secretFilesPatch adds the secretFilesPatch status field, which HAPTIC's CRD has had since 0.10.
+// secretFilesPatch adds the field status.auxiliaryFiles.secretFiles, which HAPTIC's CRD has had
+// since 0.10.
 const secretFilesPatch = `[{"op":"add","path":"/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/auxiliaryFiles/properties/secretFiles",` +
 	`"value":{"type":"array","items":{"type":"object","properties":{"kind":{"type":"string"},"name":{"type":"string"},"namespace":{"type":"string"}}}}}]`
 

@@ -190,8 +190,8 @@ func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
 	if !hasKey(kube(t, "-n", web, "get", "secret", "web-tls", "-o", "jsonpath={.data}")) {
 		t.Fatal("the search does not find the key in a Secret")
 	}
-	// The plan and the configuration are stored compressed, so the output of kubectl get would not
-	// reveal a key in them.
+	// Also search the decoded plans and configurations. They are stored compressed, so searching
+	// the output of kubectl get would not find a key in them.
 	var cfgs stored.HAProxyCfgList
 	if err := json.Unmarshal([]byte(kube(t, "-n", fleet, "get", "hpcfg", "-l", stored.LabelRetainedFor, "-o", "json")), &cfgs); err != nil || len(cfgs.Items) == 0 {
 		t.Fatalf("found %d checkpoints: %v", len(cfgs.Items), err)

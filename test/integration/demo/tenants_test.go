@@ -46,7 +46,8 @@ func TestTenantIsolation_FaultyCertificate(t *testing.T) {
 // TestTenantIsolation_ManyFaultsAtOnce creates ten faults of each of ten kinds at once.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	s := newTenants(t, "many")
-	// A new route waits for the running search, whose duration depends on the available CPU.
+	// Allow more time, because a new route waits until the search for faulty objects ends. The
+	// duration of that search depends on the available CPU.
 	s.routeLimit = manyFaultsLimit
 	defer s.cleanUp(t)
 	faults := map[string]fault{}

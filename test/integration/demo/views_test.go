@@ -106,7 +106,8 @@ func TestViews_WatchReportsTamperingAndRepair(t *testing.T) {
 func TestViews_DescribeShowsDamageAndRepair(t *testing.T) {
 	found := mustNewest(t)
 	patchEntries(t, artifactOf(t, found, "Map").Object.Name, "tampered 1\n")
-	// The leader verifies its checkpoint once a minute.
+	// Wait a minute longer than usual, because the leader verifies its checkpoint only once a
+	// minute.
 	owncluster.Eventually(t, "both views show the events", time.Minute+settleTimeout, func(ctx context.Context) error {
 		for _, object := range []string{"rckpt/" + found.Name, "dintent/" + template} {
 			out, err := tryKube(ctx, "-n", fleet, "describe", object)

@@ -48,7 +48,8 @@ type harmfulEdit struct {
 	breaks proxyRequest
 }
 
-// The kubelets would take every proxy out of service.
+// readinessPathRenamed renames the readiness path in the template. Without a canary, every proxy
+// would fail its readiness probe.
 func readinessPathRenamed(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	s.serve(shop)
@@ -59,7 +60,8 @@ func readinessPathRenamed(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// Every proxy would stay Ready and refuse HTTPS connections.
+// httpsPortMoved changes the HTTPS port in the template. Without a canary, every proxy would stay
+// Ready and refuse HTTPS connections.
 func httpsPortMoved(s *scenario) (repair func()) {
 	shop := s.newHTTPSSite(bystander, "shop")
 	s.put(ingresses, shop.manifest())
@@ -71,8 +73,8 @@ func httpsPortMoved(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// rejectByCanary makes a harmful edit. It checks that only the canary pod suffers from it, and that
-// the rejection outlasts the controllers.
+// rejectByCanary makes a harmful edit to the template. It checks that only the canary pod is
+// affected, and that the edit stays rejected after the controllers are replaced.
 func (s *scenario) rejectByCanary(shop *site, edit harmfulEdit) {
 	s.t.Helper()
 	inBackground(s.t, func(ctx context.Context) {

@@ -52,7 +52,8 @@ func (c *churn) next() (*application, time.Duration) {
 	return c.sites[c.changes%len(c.sites)].app, time.Duration(float64(time.Second) / c.rate)
 }
 
-// run calls change at the current rate until ctx is done. It makes up for slow calls.
+// run calls change at the current rate until ctx is done. After a slow call, it catches up to keep
+// the average rate.
 func (c *churn) run(ctx context.Context, change func(*application)) {
 	for due := time.Now(); ctx.Err() == nil; {
 		app, interval := c.next()

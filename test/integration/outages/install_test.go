@@ -108,7 +108,7 @@ func installation(s *scenario) (repair func()) {
 		}
 	}
 
-	// The nodes have no zone labels.
+	// The pods must be spread over the nodes although the nodes have no zone labels.
 	if *nodeScript != "" {
 		for _, w := range workloads {
 			if pods := s.awaitReplicas(w); pods[0].Spec.NodeName == pods[1].Spec.NodeName {

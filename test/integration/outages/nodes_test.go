@@ -304,8 +304,8 @@ func nodeDrained(s *scenario) (repair func()) {
 	return func() { s.rollOut(shop) }
 }
 
-// While the template is broken, one node takes the leader, a proxy, the active API server and an
-// application with it. The new leader renders with the last known good template.
+// While the template is broken, a node is lost that runs the leader, a proxy, the active API server
+// and an application. The new leader renders with the last known good template.
 func nodeLost(s *scenario) (repair func()) {
 	s.requireOwnNodes()
 	s.spread()
@@ -340,7 +340,8 @@ func nodeLost(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// The same loss leaves a new leader that cannot render, so the proxy starts from the checkpoint.
+// The leader's node is lost and the new leader cannot render, so the added proxy starts from the
+// checkpoint.
 func nodeLostWhileRenderBlocked(s *scenario) (repair func()) {
 	s.requireOwnNodes()
 	s.spread()
@@ -348,10 +349,11 @@ func nodeLostWhileRenderBlocked(s *scenario) (repair func()) {
 	s.editTemplate(s.unretainedHTTPResource, addTemplateError)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
 	s.switchHTTPResource("off")
-	s.replaceStandby() // it has the HTTP resource in memory
+	s.replaceStandby() // the old standby has the HTTP resource cached and could still render
 	leader, _ := s.leaderOf(controllerWorkload, leaderLease)
 
-	// Endpoints are frozen until the repair, which can take longer than a replaced endpoint lives.
+	// Keep the old endpoints responding. The proxies get no endpoint updates until the repair,
+	// which can take longer than churnGrace.
 	s.background.app.keepOldEndpoints(s.t)
 	lost, boot := s.loseNode(leader.Spec.NodeName)
 	s.addProxyAfterLoss(lost, checkpointLimit)

@@ -73,7 +73,7 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 			}
 		})
 	}
-	// A new route needs a new checkpoint, so this share has no target.
+	// A new route needs a new checkpoint, so no minimum percentage is required while routes change.
 	run("RecoverableWithNewRoutes", func(s *scenario) {
 		app, routes := s.newApplication(s.t, tenant, "app"), 0
 		stop := inBackground(s.t, func(ctx context.Context) {
@@ -131,7 +131,8 @@ func (s *scenario) killLeaders(count int, kill func() bool) {
 		rate, delay := churnRates[i%len(churnRates)], rand.N(*killWithin)
 		s.t.Logf("kill %d of %d: after %.1f s at %v endpoint changes per second", i+1, count, delay.Seconds(), rate)
 		s.churn.setRate(rate)
-		// Do not wait until the fleet is shown as recoverable. That would select favorable moments.
+		// Kill the leader without waiting for Recoverable=True. Waiting would test only the moments
+		// at which recovery is already known to work.
 		s.awaitLiveEndpoints()
 		s.switchHTTPResource("off")
 		time.Sleep(delay)

@@ -30,7 +30,8 @@ type namedScenario struct {
 	play func(*scenario) (repair func())
 }
 
-// scenarios also run in the development cluster.
+// scenarios lists the scenarios that need no real kubelets, and therefore also run in the
+// development cluster.
 var scenarios = []namedScenario{
 	{"TypoAndRestarts", typoAndRestarts},
 	{"TypoCorrectedAfterRollout", typoCorrectedAfterRollout},
@@ -95,7 +96,8 @@ func (s *scenario) makeTypoAndRestartTwice() {
 	}
 }
 
-// All routes stay, and the template is blamed instead of the objects.
+// All routes must still be served, and the error must be reported for the template, not for the
+// Ingresses.
 func typoAndRestarts(s *scenario) (repair func()) {
 	s.serve(s.newSite(bystander, "shop"), s.newSite(bystander, "blog"), s.newSite(tenant, "wiki"))
 	s.makeTypoAndRestartTwice()
@@ -301,7 +303,7 @@ func templateRecreated(s *scenario) (repair func()) {
 	}
 }
 
-// A new leader's search ends although the bad objects never stop changing.
+// A new leader's search for invalid objects ends although those objects never stop changing.
 func badObjectsKeepChanging(s *scenario) (repair func()) {
 	const count, interval = 20, 50 * time.Millisecond
 	app, valid := s.newApplication(s.t, tenant, "app"), s.newSite(bystander, "valid")
@@ -361,7 +363,8 @@ func inputSecretsMissing(s *scenario) (repair func()) {
 }
 
 func inputSecretsDamaged(s *scenario) (repair func()) {
-	// The Secrets are immutable, so damage means that they were recreated.
+	// The Secrets with the stored inputs are immutable, so this scenario damages them by recreating
+	// them.
 	return s.loseInputSecrets(func(deleted *corev1.Secret) {
 		for _, value := range deleted.Data {
 			value[len(value)/2] ^= 0xff

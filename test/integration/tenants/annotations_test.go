@@ -59,7 +59,7 @@ func (h hostile) annotations(limit int) map[string]string {
 		choice := annotationValues[h.IntN(len(annotationValues))]
 		value := h.oneOf(choice.values)
 		if h.IntN(6) == 0 {
-			// @ stands for the value.
+			// In these patterns, @ is a placeholder for the value.
 			value = strings.ReplaceAll(h.oneOf([]string{
 				"", " @\n", "@ " + injected, "@\nbackend " + injected, "@\r\n" + injected + ": x", "@ }" + injected, "@#" + injected, `@"` + injected,
 				`@\` + injected, "@${" + injected + "}", "@%[" + injected + "]", "@\x00" + injected,

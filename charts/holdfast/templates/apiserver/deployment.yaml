@@ -3,7 +3,7 @@
 {{- $args := list "--bind-address=$(POD_IP)" (printf "--secure-port=%d" (int $v.containerPort))
   "--tls-cert-file=/etc/holdfast/serving/tls.crt" "--tls-private-key-file=/etc/holdfast/serving/tls.key" }}
 {{- $fields := list "POD_IP" }}
-{{- /* A client's list and watch must reach the same process, so a single replica never overlaps. */}}
+{{- /* A client's list and watch must reach the same process, so with one replica the old pod stops before the new one starts. */}}
 {{- $strategy := dict "type" "Recreate" }}
 {{- if include "holdfast.standby" . }}
 {{- $args = concat $args (list "--active-lease=holdfast-apiserver" "--active-service=holdfast-apiserver" "--active-namespace=$(POD_NAMESPACE)") }}
