@@ -161,8 +161,8 @@ func (s *schedule) newestIsRejected() bool {
 	return record.IsRejected() && !s.overriding && s.output(record.PlanID).template == s.inputs
 }
 
-// editRejectedTemplate changes a harmless template that was rejected because of a fault, as its
-// author would. A rejection lasts until then.
+// editRejectedTemplate edits a harmless template whose canary failed because of an injected fault,
+// as the template's author would. The rejection stays in effect until the template changes.
 func (s *schedule) editRejectedTemplate() {
 	if s.inputs.state != inputsHarmful && s.newestIsRejected() && s.rejectionsEdited < maxRejectionsEdited {
 		s.rejectionsEdited++

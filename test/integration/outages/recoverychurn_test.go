@@ -73,7 +73,7 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 			}
 		})
 	}
-	// A new route needs a new checkpoint, so this share has no target.
+	// A new route needs a new checkpoint, so no minimum percentage is required while routes change.
 	run("RecoverableWithNewRoutes", func(s *scenario) {
 		app, routes := s.newApplication(s.t, tenant, "app"), 0
 		stop := inBackground(s.t, func(ctx context.Context) {
