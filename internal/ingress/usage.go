@@ -108,8 +108,8 @@ func Matches(i *networkingv1.Ingress) (matches []string) {
 }
 
 // AddsRoutes reports whether a revision of an Ingress has a host, a path or a TLS host that an earlier
-// one lacks, or counts as more routes. Replacing a path adds a route too, because the new path may
-// compress less well.
+// one lacks, counts as more routes, or refers to more backends or Secrets. Replacing a path adds a route
+// too, because the new path may compress less well.
 func AddsRoutes(before, after *networkingv1.Ingress) bool {
 	names := func(i *networkingv1.Ingress) sets.Set[string] {
 		all := sets.New(Matches(i)...)
@@ -123,7 +123,34 @@ func AddsRoutes(before, after *networkingv1.Ingress) bool {
 		}
 		return all
 	}
-	return CountRoutes(after) > CountRoutes(before) || !names(before).IsSuperset(names(after))
+	return CountRoutes(after) > CountRoutes(before) || !names(before).IsSuperset(names(after)) ||
+		countBackends(after) > countBackends(before) || countSecrets(after) > countSecrets(before)
+}
+
+// countBackends returns the number of distinct Service ports that an Ingress refers to.
+func countBackends(i *networkingv1.Ingress) int {
+	backends := sets.New[networkingv1.IngressServiceBackend]()
+	add := func(b *networkingv1.IngressBackend) {
+		if b != nil && b.Service != nil {
+			backends.Insert(*b.Service)
+		}
+	}
+	add(i.Spec.DefaultBackend)
+	for _, rule := range i.Spec.Rules {
+		for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
+			add(&rule.HTTP.Paths[at].Backend)
+		}
+	}
+	return len(backends)
+}
+
+// countSecrets returns the number of distinct TLS Secrets that an Ingress refers to.
+func countSecrets(i *networkingv1.Ingress) int {
+	secrets := sets.New[string]()
+	for _, tls := range i.Spec.TLS {
+		secrets.Insert(tls.SecretName)
+	}
+	return len(secrets.Delete(""))
 }
 
 // withinLimits returns the decision's result with its Usage, and without the servers that exceed

@@ -15,7 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -41,10 +44,11 @@ type capacityState struct {
 	reportedAt time.Time
 }
 
-// sizedOutput is the result of one render. output is nil if rendering failed. It cannot be
-// deployed if failure is set.
+// sizedOutput is the result of one render. output and plan are nil if the render could not be
+// measured. The output cannot be deployed if failure is set.
 type sizedOutput struct {
 	output  *validOutput
+	plan    *plan.Plan
 	failure *quarantine.Failure
 	size    capacity.Size
 }
@@ -61,7 +65,8 @@ func (r *reconciler) renderWithinCapacity(ctx context.Context, rev *revision, at
 		exactAbove = c.limit.LowestMark()
 	}
 	result := r.renderAndMeasure(ctx, rev, attempt, c.budget.MaxServers, exactAbove)
-	if result.output == nil {
+	unmeasured := result.output == nil
+	if unmeasured && result.failure.Reason != string(render.ReasonTooLarge) {
 		return nil, result.failure
 	}
 
@@ -71,13 +76,16 @@ func (r *reconciler) renderWithinCapacity(ctx context.Context, rev *revision, at
 	}
 
 	// 2. Omit servers if the admitted routes no longer fit, and restore them when there is room.
-	if c.budget.IsOutdated(c.limit, result.size) && (result.failure == nil || r.mayOmitServers(rev, attempt)) {
+	if (unmeasured || c.budget.IsOutdated(c.limit, result.size)) && (result.failure == nil || r.mayOmitServers(rev, attempt)) {
 		results := map[capacity.Size]sizedOutput{result.size: result}
 		result = results[c.limit.FitServers(result.size, func(maxServers int) capacity.Size {
 			next := r.renderAndMeasure(ctx, rev, attempt, maxServers, 0)
 			results[next.size] = next
 			return next.size
 		})]
+		if unmeasured && result.failure == nil {
+			result.failure = r.admitRoutes(ctx, attempt, result) // step 1 had no output
+		}
 		if result.failure == nil {
 			c.budget = capacity.BudgetFor(result.size)
 			klog.FromContext(ctx).Info("Changed the server budget to fit the size limit", "servers", result.size.Servers, "omitted", result.output.ingresses.Usage.OmittedServers)
@@ -90,7 +98,7 @@ func (r *reconciler) renderWithinCapacity(ctx context.Context, rev *revision, at
 	if !result.size.AtMaxServers {
 		c.budget = capacity.ServerBudget{}
 	}
-	result.output.nearlyFull = c.limit.IsNearlyFull(result.size.Bytes)
+	result.output.nearlyFull = c.limit.IsNearlyFull(c.usedBytes(result.size.Bytes, result.plan))
 	return result.output, nil
 }
 
@@ -106,23 +114,41 @@ func (r *reconciler) renderAndMeasure(ctx context.Context, rev *revision, attemp
 	}
 	result := sizedOutput{
 		output: &validOutput{ingresses: rendered.Report},
+		plan:   rendered.Plan,
 		size:   capacity.Size{Servers: rendered.Usage.Servers, AtMaxServers: rendered.Usage.AtMaxServers},
 	}
+	var stored int
 	if result.output.Prepared, err = r.prepare(rendered, rev.renderer); err == nil {
-		result.size.Bytes, err = r.publisher.CheckpointBytes(rendered.Output, exactAbove)
+		stored, err = r.publisher.CheckpointBytes(rendered.Output, exactAbove)
 	}
-	if limit := r.capacity.limit.Bytes(); result.size.Bytes > limit {
-		err = &publish.SizeError{File: rendered.ConfigurationPath, Subject: publish.SubjectCheckpoint, Bytes: result.size.Bytes, Limit: limit}
+	limit := r.capacity.limit.Bytes()
+	if stored > limit {
+		err = &publish.SizeError{File: rendered.ConfigurationPath, Subject: publish.SubjectCheckpoint, Bytes: stored, Limit: limit}
+	} else if e, ok := errors.AsType[*publish.SizeError](err); ok && e.Subject == publish.SubjectCheckpoint {
+		stored = e.Bytes
 	}
+	result.size.Bytes = r.capacity.outputBytes(stored, rendered.Output)
 	if err == nil {
 		return result
 	}
 	result.failure = &quarantine.Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
-	if e, ok := errors.AsType[*publish.SizeError](err); ok && e.Subject == publish.SubjectCheckpoint {
-		result.size.Bytes = e.Bytes
-		return result
+	if result.size.Bytes <= limit {
+		return sizedOutput{failure: result.failure} // it exceeds a limit that the size does not reflect
 	}
-	return sizedOutput{failure: result.failure}
+	return result
+}
+
+// outputBytes returns the size of an output whose checkpoint takes stored bytes. A plan that compresses
+// well reaches its own limit first, so it counts in proportion to that limit.
+func (c *capacityState) outputBytes(stored int, o *checkpoint.Output) int {
+	encoded, _ := o.EncodedPlan() // fleet.Prepare reports the error
+	return max(stored, c.limit.Scale(len(encoded), api.MaxPlanBytes))
+}
+
+// usedBytes returns the size that the marks apply to, given the result of outputBytes. It also covers
+// the limit on files. The server budget ignores that limit, because omitting servers frees no file.
+func (c *capacityState) usedBytes(bytes int, p *plan.Plan) int {
+	return max(bytes, c.limit.Scale(len(p.Files), api.MaxFiles))
 }
 
 func isIngressChange(c render.Change) bool { return c.New != nil && c.New.GetKind() == "Ingress" }
@@ -130,7 +156,7 @@ func isIngressChange(c render.Change) bool { return c.New != nil && c.New.GetKin
 // admitRoutes returns a failure if the attempt tries Ingresses for whose new routes there is no room.
 // It never refuses other objects or Ingresses that do not grow, so the accepted inputs always pass.
 func (r *reconciler) admitRoutes(ctx context.Context, attempt quarantine.Attempt, result sizedOutput) *quarantine.Failure {
-	if !slices.ContainsFunc(attempt.Changes, isIngressChange) {
+	if result.output == nil || !slices.ContainsFunc(attempt.Changes, isIngressChange) {
 		return nil
 	}
 	report := &result.output.ingresses
@@ -138,7 +164,8 @@ func (r *reconciler) admitRoutes(ctx context.Context, attempt quarantine.Attempt
 	for _, i := range report.Served {
 		served[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}] = i
 	}
-	outputRoutes := sync.OnceValue(func() sets.Set[string] { return fleet.RouteKeys(result.output.Plan) })
+	outputRoutes := sync.OnceValue(func() sets.Set[string] { return fleet.RouteKeys(result.plan) })
+	used := r.capacity.usedBytes(result.size.Bytes, result.plan)
 	refused := map[quarantine.Key]*quarantine.Failure{}
 	for _, change := range attempt.Changes {
 		after := served[types.NamespacedName{Namespace: change.Key.Namespace, Name: change.Key.Name}]
@@ -146,7 +173,7 @@ func (r *reconciler) admitRoutes(ctx context.Context, attempt quarantine.Attempt
 			continue
 		}
 		before := acceptedIngress(change)
-		message := r.capacity.limit.Refusal(before, after, &report.Usage, result.size.Bytes)
+		message := r.capacity.limit.Refusal(before, after, &report.Usage, used)
 		if message != "" && (change.Old != nil || !attempt.FirstOfTerm || !r.mayBeServed(ctx, after, outputRoutes)) {
 			refused[change.Key] = &quarantine.Failure{Reason: quarantine.ReasonCapacityExceeded, Message: message}
 		}
@@ -181,24 +208,25 @@ func (r *reconciler) mayBeServed(ctx context.Context, i *networkingv1.Ingress, o
 	if c.inheritedErr != nil {
 		return true
 	}
-	// If the new output lacks the keys too, the template routes in a way that cannot be compared.
-	matches := ingress.Matches(i)
-	return c.inheritedRoutes.HasAny(matches...) || len(c.inheritedRoutes) > 0 && !outputRoutes().HasAny(matches...)
+	return capacity.MayBeServed(i, c.inheritedRoutes, outputRoutes())
 }
 
 // mayOmitServers reports whether an attempt that is too large may displace servers. Only changes that
 // keep admitted routes working may. Anything else is quarantined instead.
 func (r *reconciler) mayOmitServers(rev *revision, attempt quarantine.Attempt) bool {
-	if attempt.FirstOfTerm {
-		// The previous leader may have omitted servers. A new template waits for its own round.
-		return rev == r.lastGood || r.lastGood == nil || r.template.Spec.Recovery.Strict
+	switch {
+	case attempt.FirstOfTerm && (rev == r.lastGood || r.lastGood == nil || r.template.Spec.Recovery.Strict):
+		return true // the previous leader may have omitted servers
+	case rev != r.lastGood:
+		// Endpoints that fill the fleet must not veto a new template.
+		return r.isForced() || r.desired != nil && r.desired.ingresses.Usage.AtMaxServers
 	}
-	return rev == r.lastGood && !slices.ContainsFunc(attempt.Changes, func(c render.Change) bool {
+	return !slices.ContainsFunc(attempt.Changes, func(c render.Change) bool {
 		if c.New == nil {
 			return false
 		}
 		kind := c.New.GetKind()
-		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret" && kind != "Ingress")
+		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret")
 	})
 }
 
@@ -217,6 +245,7 @@ func (r *reconciler) reportUsage(ctx context.Context, next requeue) requeue {
 		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", r.desired.Plan.ID, err), "Could not report the usage")
 		return next
 	}
+	bytes = c.usedBytes(c.outputBytes(bytes, r.desired.Output), r.desired.Plan)
 	c.reported, c.reportedAt = r.desired, time.Now()
 	r.reporter.reportUsage(r.template, c.limit, bytes, &r.desired.ingresses.Usage)
 	return next

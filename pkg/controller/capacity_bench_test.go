@@ -35,14 +35,14 @@ func BenchmarkCapacity(b *testing.B) {
 		b.Run(fmt.Sprintf("paths=%d,endpoints=%d,tls=%t", shape.paths, shape.endpoints, shape.tls), func(b *testing.B) {
 			mark, count := capacity.Limit(publish.MaxCheckpointBytes).LowestMark(), 1000
 			for range 3 { // the size is nearly linear in the count
-				count = count * mark / checkpointBytes(b, template, shape.objects(b, template, count))
+				count = count * mark / measureUsedBytes(b, template, shape.objects(b, template, count))
 			}
 			b.ReportMetric(float64(count), "applications")
 		})
 	}
 }
 
-func checkpointBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, objects render.Snapshot) int {
+func measureUsedBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, objects render.Snapshot) int {
 	renderer, err := render.Compile(template)
 	if err != nil {
 		b.Fatal(err)
@@ -54,11 +54,12 @@ func checkpointBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, obj
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
 	bytes, err := publisher.CheckpointBytes(rendered.Output, 0)
 	if e, ok := errors.AsType[*publish.SizeError](err); ok {
-		return e.Bytes
+		bytes = e.Bytes
 	} else if err != nil {
 		b.Fatal(err)
 	}
-	return bytes
+	c := capacityState{limit: publish.MaxCheckpointBytes}
+	return c.usedBytes(c.outputBytes(bytes, rendered.Output), rendered.Plan)
 }
 
 // applicationShape describes an application with its own host, Service and, if tls is true, certificate.

@@ -10,7 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -164,6 +167,13 @@ func TestCapacity_LargestConsumerLosesEndpointsFirst(t *testing.T) {
 		if got := s.countServers("fd03"); got <= before+20 {
 			t.Errorf("%d servers after a deletion, want more than %d", got, before+20)
 		}
+
+		// A template that needs more room displaces servers.
+		comment := "# " + noise("template", 3000)
+		s.setConfig(s.spec.HAProxyConfig.Template + "\n" + comment + "\n")
+		pass(10 * time.Second)
+		s.expectServed(comment)
+		s.expectQuarantined()
 	})
 }
 
@@ -202,4 +212,32 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		s.expectQuarantined()
 		s.expectServed("two.a.example/x/")
 	})
+}
+
+func TestCapacity_NewLeaderFitsServersToOtherLimits(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.spec.Rollout = v1alpha1.Rollout{}
+		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(0))
+		// One stored object has room for this file with 12 servers.
+		s.spec.Files = map[string]v1alpha1.Template{"servers": {
+			Template: `{{ range (ingress).Backends }}{{ range .Servers }}{{ printf "%100000d" 0 }}{{ end }}{{ end }}`,
+		}}
+		s.setEndpoints("shop", "fd01", 14)
+		s.restart()
+		s.expectQuarantined()
+		if got := s.countServers("fd01"); got != 12 {
+			t.Errorf("the shop has %d servers, want 12", got)
+		}
+	})
+}
+
+func TestCapacity_SizeCoversPlanAndFileLimits(t *testing.T) {
+	c := capacityState{limit: 1000}
+	if got := c.outputBytes(1, &checkpoint.Output{PlanJSON: make([]byte, api.MaxPlanBytes+1)}); got != 1001 {
+		t.Errorf("outputBytes() = %d for a plan just above its limit, want 1001", got)
+	}
+	if got := c.usedBytes(1, &plan.Plan{Files: make([]plan.File, api.MaxFiles/2)}); got != 500 {
+		t.Errorf("usedBytes() = %d for half of the files, want 500", got)
+	}
 }

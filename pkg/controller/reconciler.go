@@ -368,13 +368,18 @@ func (r *reconciler) readInputs(ctx context.Context) quarantine.Inputs {
 	in := quarantine.Inputs{
 		Newest:   r.inputs.load(ctx, r.newest),
 		Strict:   r.template.Spec.Recovery.Strict,
-		Override: r.template.Annotations[v1alpha1.AnnotationForceGeneration] == strconv.FormatInt(r.template.Generation, 10),
+		Override: r.isForced(),
 	}
 	if r.lastGood != nil && r.lastGood != r.newest {
 		in.LastKnownGood = new(r.inputs.load(ctx, r.lastGood))
 	}
 	in.Now = time.Now()
 	return in
+}
+
+// isForced reports whether the operator's override names the newest template.
+func (r *reconciler) isForced() bool {
+	return r.template.Annotations[v1alpha1.AnnotationForceGeneration] == strconv.FormatInt(r.template.Generation, 10)
 }
 
 // recoverWhileSearching starts new pods from the checkpoint while a leader that has not

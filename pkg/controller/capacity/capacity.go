@@ -17,6 +17,7 @@ import (
 	"fmt"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
@@ -41,6 +42,12 @@ func (l Limit) Bytes() int { return int(l) }
 
 func (l Limit) fraction(f float64) int { return int(float64(l) * f) }
 
+// Scale converts the use of another limit to the size that uses as much of this one. The result
+// exceeds this limit exactly if used exceeds available.
+func (l Limit) Scale(used, available int) int {
+	return int((int64(l)*int64(used) + int64(available) - 1) / int64(available))
+}
+
 // LowestMark returns the size up to which the fleet has room for the new routes of every namespace.
 func (l Limit) LowestMark() int { return l.fraction(lowestMark) }
 
@@ -63,6 +70,20 @@ func (l Limit) Refusal(before, after *networkingv1.Ingress, usage *ingress.Usage
 			"Delete unused routes, or ask the operator for the class of another fleet", after.Namespace, 100*mark)
 	}
 	return ""
+}
+
+// MayBeServed reports whether an unknown earlier revision of an Ingress may be among the served routes.
+// served and output are the routing map keys of the fleet and of an output that contains the Ingress.
+func MayBeServed(i *networkingv1.Ingress, served, output sets.Set[string]) bool {
+	matches := sets.New(ingress.Matches(i)...)
+	routed := matches.Intersection(output)
+	switch {
+	case len(routed) == 0:
+		return len(served) > 0 // the template routes in a way that cannot be compared
+	case i.Generation == 1:
+		return served.IsSuperset(routed) // its spec has never changed
+	}
+	return len(matches.Intersection(served)) > 0
 }
 
 // Describe summarizes the usage of an output. It omits the number of servers, so that endpoint changes

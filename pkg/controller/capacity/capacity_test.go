@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
@@ -84,5 +85,67 @@ func TestFitServers(t *testing.T) {
 				t.Error("the new budget is outdated, so every endpoint change would search again")
 			}
 		})
+	}
+}
+
+func TestFitServers_UnmeasuredRenders(t *testing.T) {
+	// A server takes 10 bytes, and a render with more than measurable servers fails.
+	for measurable, want := range map[int]int{0: 0, 5000: 4900, 99_000: 97_000, 120_000: 97_000} {
+		got := limit.FitServers(Size{}, func(maxServers int) Size {
+			if maxServers > measurable {
+				return Size{}
+			}
+			return Size{Bytes: 10 * maxServers, Servers: maxServers, AtMaxServers: true}
+		})
+		if got.Servers < want || got.Bytes > limit.Bytes() {
+			t.Errorf("FitServers() = %+v if %d servers can be measured, want at least %d that fit", got, measurable, want)
+		}
+	}
+}
+
+// withBackends returns an Ingress with one host, path and TLS entry for each "SERVICE/SECRET".
+func withBackends(references string) *networkingv1.Ingress {
+	i := &networkingv1.Ingress{}
+	for at, reference := range strings.Fields(references) {
+		service, secret, _ := strings.Cut(reference, "/")
+		rule := networkingv1.IngressRule{Host: strings.Repeat("a", at+1)}
+		rule.HTTP = &networkingv1.HTTPIngressRuleValue{Paths: []networkingv1.HTTPIngressPath{{
+			Path: "/", PathType: new(networkingv1.PathTypePrefix),
+			Backend: networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: service}},
+		}}}
+		i.Spec.Rules = append(i.Spec.Rules, rule)
+		i.Spec.TLS = append(i.Spec.TLS, networkingv1.IngressTLS{Hosts: []string{rule.Host}, SecretName: secret})
+	}
+	return i
+}
+
+func TestRefusal_MoreBackendsOrSecrets(t *testing.T) {
+	for after, want := range map[string]bool{"b/y b/y": false, "a/x b/x": true, "a/x a/y": true} {
+		if got := limit.Refusal(withBackends("a/x a/x"), withBackends(after), &ingress.Usage{}, 990_000); (got != "") != want {
+			t.Errorf("Refusal() of %q = %q, want a refusal: %t", after, got, want)
+		}
+	}
+}
+
+func TestMayBeServed(t *testing.T) {
+	tests := []struct {
+		name           string
+		generation     int64
+		served, output string
+		want           bool
+	}{
+		{"all routes are served", 1, "a/ aa/", "a/ aa/", true},
+		{"a new Ingress repeats a served route", 1, "a/", "a/ aa/", false},
+		{"the other route is not in the output", 1, "a/", "a/", true},
+		{"an edit adds a route", 2, "a/", "a/ aa/", true},
+		{"no route is served", 2, "b/", "a/ aa/", false},
+		{"the template has other keys", 1, "x", "x", true},
+	}
+	for _, tc := range tests {
+		i := withBackends("a/x a/x")
+		i.Generation = tc.generation
+		if got := MayBeServed(i, sets.New(strings.Fields(tc.served)...), sets.New(strings.Fields(tc.output)...)); got != tc.want {
+			t.Errorf("%s: MayBeServed() = %t, want %t", tc.name, got, tc.want)
+		}
 	}
 }

@@ -1,11 +1,11 @@
 package capacity
 
-// maxFitRenders bounds each of the two loops of FitServers.
+// maxFitRenders bounds the renders with which FitServers narrows a range.
 const maxFitRenders = 10
 
-// Size describes one render. The zero value stands for a render that failed.
+// Size describes one render. The zero value stands for a render that is too large to be measured.
 type Size struct {
-	// Bytes is the stored size of the checkpoint.
+	// Bytes is the stored size of the checkpoint, or more if another limit is closer.
 	Bytes, Servers int
 	// AtMaxServers is true if a budget has omitted servers.
 	AtMaxServers bool
@@ -38,34 +38,41 @@ func (b ServerBudget) IsOutdated(l Limit, s Size) bool {
 // render, which exceeds the limit only if no budget fits.
 //
 // It interpolates between measured sizes, because the size of a server depends on how well its address
-// compresses. That usually takes two or three renders.
+// compresses. That usually takes two or three renders. It bisects while the upper bound has no size.
 func (l Limit) FitServers(current Size, render func(maxServers int) Size) Size {
 	fits := func(s Size) bool { return s.Bytes > 0 && s.Bytes <= l.Bytes() }
 
 	// 1. Find one budget that fits and one that does not.
-	low, high := current, current
+	low, high, highServers := current, current, current.Servers
 	if !fits(current) {
 		if low = render(1); !fits(low) {
 			return current
 		}
+		if current.Bytes == 0 {
+			high = low
+		}
 	}
-	for i := 0; fits(high); i++ {
-		if low = high; !low.AtMaxServers || i == maxFitRenders {
+	for fits(high) {
+		if low = high; !low.AtMaxServers || low.Servers < highServers {
 			return low
 		}
-		high = render(2 * low.Servers)
+		highServers = 2 * low.Servers
+		high = render(highServers)
 	}
 
 	// 2. Narrow the range. The target leaves room for the next changes.
 	target := max(l.fraction(fitTarget), (low.Bytes+l.Bytes())/2)
-	for i := 0; i < maxFitRenders && high.Bytes > target; i++ {
-		servers := low.Servers + (high.Servers-low.Servers)*(target-low.Bytes)/(high.Bytes-low.Bytes)
+	for i := 0; i < maxFitRenders && (high.Bytes == 0 || high.Bytes > target); i++ {
+		servers := (low.Servers + highServers) / 2
+		if high.Bytes > 0 {
+			servers = low.Servers + (high.Servers-low.Servers)*(target-low.Bytes)/(high.Bytes-low.Bytes)
+		}
 		if servers <= low.Servers {
 			break
 		}
 		next := render(servers)
 		if !fits(next) || next.Bytes > (target+l.Bytes())/2 {
-			high = next
+			high, highServers = next, servers
 		} else if low = next; low.Bytes >= target-l.fraction(tolerance) {
 			break
 		}

@@ -70,7 +70,7 @@ func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encoded
 		checksums[i], e.fileIndex[a.Descriptor] = e.files[i].checksum, i
 	}
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
-	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxObjectBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
+	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxPlainBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
 	return e, e.measure(s.Template.Namespace)
 }
 
@@ -111,6 +111,9 @@ const (
 	maxStoredBytes = 1536<<10 - 16<<10
 	// maxObjectBytes is the size limit for an object without its pod entries.
 	maxObjectBytes = maxStoredBytes - reservedPodEntryBytes
+	// maxPlainBytes is the size of a checkpoint above which its configuration is compressed despite a
+	// higher threshold. It is below the sizes at which a fleet counts as nearly full.
+	maxPlainBytes = maxObjectBytes * 3 / 4
 	// reservedPodEntryBytes is enough for the entries of at least 300 pods, including their
 	// managed fields. For a larger fleet, podStatusTracker.visiblePods omits the entries that do
 	// not fit.

@@ -177,6 +177,17 @@ func TestSettingsFor_CompressesAllButSmallContentByDefault(t *testing.T) {
 	}
 }
 
+func TestEncode_CompressesConfigurationBeforeFleetIsNearlyFull(t *testing.T) {
+	t.Parallel()
+	s := testSettings()
+	s.CompressionThreshold = 1 << 20
+	e, err := encode(newOutput(t, strings.Repeat("#", maxObjectBytes*4/5)+"\n", nil), s, nil)
+	must(t, err)
+	if !e.compressed {
+		t.Errorf("a checkpoint of %d bytes is not compressed", e.checkpointBytes)
+	}
+}
+
 func TestEncode_RejectsOversizedConfiguration(t *testing.T) {
 	t.Parallel()
 	_, err := encode(newOutput(t, randomText(1500*1000), nil), testSettings(), nil)

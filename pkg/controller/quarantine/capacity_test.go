@@ -8,7 +8,7 @@ import (
 )
 
 // checkRoom refuses the attempt's new objects with the value "route" if the output has more than
-// h.room of them.
+// h.room of them. The first round of a term admits those that are being served.
 func (h *harness) checkRoom(attempt Attempt, output map[string]string, result *Result) {
 	used := 0
 	for _, value := range output {
@@ -17,6 +17,9 @@ func (h *harness) checkRoom(attempt Attempt, output map[string]string, result *R
 	result.NearlyFull = used >= h.room
 	failure := &Failure{Reason: ReasonCapacityExceeded, Refused: map[Key]*Failure{}}
 	for _, c := range attempt.Changes {
+		if attempt.FirstOfTerm && h.served[c.Key.Namespace+"/"+c.Key.Name] != "" {
+			continue
+		}
 		if used > h.room && c.Old == nil && strings.Contains(c.New.Object["value"].(string), "route") {
 			failure.Refused[c.Key], failure.Suspects = &Failure{Reason: ReasonCapacityExceeded}, append(failure.Suspects, c.Key)
 			result.Failure = failure
@@ -65,5 +68,40 @@ func TestCapacity_LargeObjectsOfOneNamespaceDoNotBlockOthers(t *testing.T) {
 	h.wantServed("shop/small:route")
 	if h.attempts > 50 {
 		t.Errorf("the search took %d attempts, want at most 50", h.attempts)
+	}
+}
+
+func TestCapacity_NewLeaderKeepsRefusedObjectWithoutStoredRevision(t *testing.T) {
+	h := newHarness(t, "a/served:route")
+	h.room = 1
+	h.settle()
+	h.set("a/served:route route", "b/new:route")
+	for _, o := range h.objects {
+		key := Key{Resource: "Route", Namespace: o.GetNamespace(), Name: o.GetName()}
+		h.record.Quarantined = append(h.record.Quarantined, Entry{Key: key, UID: o.GetUID(), Hash: ContentHash(o), Reason: ReasonCapacityExceeded})
+	}
+	h.restart()
+	h.settle()
+	h.wantServed("a/served:route route")
+	h.wantQuarantined("b/new")
+}
+
+func TestCapacity_RefusalDoesNotRejectNewTemplate(t *testing.T) {
+	h := newHarness(t, "a/served:route")
+	h.room, h.strict = 1, true
+	h.settle()
+	h.template = "v2"
+	h.set("b/new:route")
+	h.settle()
+	h.wantBlocked(false)
+	h.wantQuarantined("b/new")
+
+	// The search for room does not let a new template quarantine an object that it fails on.
+	h.template = "v3 rejects=other"
+	h.set("c/new:route", "d/new:other")
+	h.settle()
+	h.wantBlocked(true)
+	if h.servedTemplate != "v2" {
+		t.Errorf("the served template is %q, want v2", h.servedTemplate)
 	}
 }

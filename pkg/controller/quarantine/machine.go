@@ -261,9 +261,13 @@ func (m *Machine) planRound(in Inputs) *round {
 			e.raise(soon)
 		}
 		r.stillQuarantined++
-		if e.Reason == ReasonCapacityExceeded {
+		switch {
+		case e.Reason == ReasonCapacityExceeded && r.cold && e.Accepted == nil:
+			// A served revision may have been too large for the record. See Attempt.FirstOfTerm.
+			r.suspects, r.onlyEndpoints = append(r.suspects, key), false
+		case e.Reason == ReasonCapacityExceeded:
 			refused = append(refused, e)
-		} else if e.isDue(m.now) {
+		case e.isDue(m.now):
 			due = append(due, e)
 		}
 	}

@@ -203,7 +203,8 @@ func (r *round) attemptChanges() (changes []render.Change) {
 // observe advances the round by the result of its last attempt. failure is nil if that
 // attempt was valid.
 func (r *round) observe(failure *Failure) {
-	if failure != nil && failure.Transient {
+	// A template that was never accepted may refuse objects for lack of room, but for no other reason.
+	if failure != nil && (failure.Transient || r.searching() && r.newTemplate && !r.override && failure.Refused == nil) {
 		r.failure, r.phase = failure, failed
 		return
 	}
@@ -242,7 +243,7 @@ func (r *round) observeAllChanges(failure *Failure) {
 	switch {
 	case r.phase == allChanges && (r.newTemplate || r.wasBlocked) && len(r.held) > len(r.suspects):
 		r.phase = withQuarantined
-	case r.newTemplate && !r.override:
+	case r.newTemplate && !r.override && r.failure.Refused == nil:
 		r.phase = failed
 	case len(r.suspects) == 0:
 		r.phase = baseline
