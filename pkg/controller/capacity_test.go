@@ -14,7 +14,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
@@ -239,5 +241,15 @@ func TestCapacity_SizeCoversPlanAndFileLimits(t *testing.T) {
 	}
 	if got := c.usedBytes(1, &plan.Plan{Files: make([]plan.File, api.MaxFiles/2)}); got != 500 {
 		t.Errorf("usedBytes() = %d for half of the files, want 500", got)
+	}
+}
+
+func TestCapacity_IngressEditsDoNotDisplaceServers(t *testing.T) {
+	r := &reconciler{lastGood: &revision{}}
+	for kind, want := range map[string]bool{"EndpointSlice": true, "Secret": true, "Ingress": false} {
+		o := &quarantine.Object{Object: map[string]any{"kind": kind}}
+		if got := r.mayOmitServers(r.lastGood, quarantine.Attempt{Changes: []render.Change{{Old: o, New: o}}}); got != want {
+			t.Errorf("mayOmitServers() = %t for an edited %s, want %t", got, kind, want)
+		}
 	}
 }
