@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list by
-// itself, so a line that it has accepted stays valid while the line, its certificate and the TLS
-// settings are unchanged. This file finds those lines, so that a check can leave them out.
+// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list independently of the
+// others, so a line that it has accepted stays valid while the line, its certificate and the TLS settings are
+// unchanged. This file finds those lines, so that a check can leave them out.
 
 // certificateDir is the directory of an output's certificates.
 const certificateDir = "ssl"
@@ -25,14 +26,14 @@ var (
 	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
 	// couplingSetting matches the lines outside backends with which one certificate can depend on
 	// another or on a map, or with which HAProxy opens files that the configuration does not name.
-	couplingSetting = regexp.MustCompile(`ocsp|generate-certificates|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*maps/`)
+	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
 )
 
 // backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
 var backendKeywords = []string{
-	"acl", "balance", "compression", "cookie", "default-server", "description", "hash-type", "http-after-response", "http-check",
-	"http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on", "server", "stick",
-	"stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
+	"acl", "balance", "compression", "cookie", "default-server", "description", "dynamic-cookie-key", "hash-type",
+	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on",
+	"server", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
 }
 
 // entryKey is a hash of everything that decides whether HAProxy accepts one crt-list line.
@@ -122,20 +123,22 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 		}
 		switch {
 		case len(words) == 0:
+			continue
 		case words[0] == "backend":
 			inBackend = true
 		case inBackend && slices.Contains(backendKeywords, words[0]):
 		case couplingSetting.MatchString(strings.Join(words, " ")):
 			return nil, nil, false
 		default:
-			// The line may still belong to the backend, in which HAProxy would ignore a bind line.
+			// This line may start a new section or still belong to the backend. Record in the hash that it follows a
+			// backend, because HAProxy would ignore a bind line inside a backend.
 			if inBackend {
 				hashFields(settings, []byte("backend"))
 			}
 			hashFields(settings, []byte(line))
 			inBackend = false
 		}
-		for i := 1; i < len(words); i++ {
+		for i := len(words) - len(plan.FileArguments(words)); i < len(words); i++ {
 			if words[0] == "bind" && words[i-1] == "crt-list" {
 				listPaths[words[i]] = true
 				continue
@@ -155,9 +158,9 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 // arguments of a converter.
 func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
 
-// without returns the output without the accepted lines and the certificates that only they use,
-// and the number of those lines. It keeps the first certificate of each crt-list, which is the
-// default certificate, and all line numbers.
+// without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
+// lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
+// is the default certificate. Line numbers do not change.
 func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Output, skipped int) {
 	contents, needed := map[string][]byte{}, map[string]bool{}
 	for list, entries := range l.entries {

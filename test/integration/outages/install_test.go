@@ -117,7 +117,8 @@ func installation(s *scenario) (repair func()) {
 		}
 	}
 
-	// Under a kubelet, the agent cannot see HAProxy's processes. No metric may depend on that.
+	// Under a kubelet, the agent and HAProxy have separate PID namespaces. Every metric must work
+	// without access to HAProxy's processes.
 	s.await("the agents can measure all their metrics", func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			metrics := map[string]float64{}
