@@ -195,8 +195,8 @@ var mutants = []mutant{
 		"	if attempt.MustKeepRoutes {",
 		"	if attempt.MustKeepRoutes && !MUTANT {"}}},
 	{"inputs: rule 8: override ignored", []edit{{reconciler,
-		"		Override: r.template",
-		"		Override: !MUTANT && r.template"}}},
+		"		Override: r.isForced",
+		"		Override: !MUTANT && r.isForced"}}},
 	// Stored inputs.
 	{"intent recorded without its Secrets", []edit{{inputStore,
 		"	if err != nil {\n		w.problems = append(w.problems, fmt.Sprintf(\"cannot store %s",
