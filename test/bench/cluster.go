@@ -53,6 +53,7 @@ func connect(ctx context.Context, s settings, demo bool) (*cluster, error) {
 	// Disable client-side rate limiting. The benchmarks pace their own requests.
 	config.QPS = -1
 	config.UserAgent = "holdfast-bench"
+	config.WarningHandler = rest.NoWarnings{} // the class annotation of every Ingress is deprecated
 	c := &cluster{settings: s, config: config, filled: map[string]bool{}}
 	if c.core, err = kubernetes.NewForConfig(config); err != nil {
 		return nil, fmt.Errorf("creating Kubernetes client: %w", err)

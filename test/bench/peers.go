@@ -39,6 +39,8 @@ const (
 	// period exceeds the two seconds for which Traefik holds back a change after the previous one.
 	quietPercent = 15
 	quietPeriod  = 2500 * time.Millisecond
+	// publicationDelay lets Holdfast store a change or a new pod before steady costs are measured.
+	publicationDelay = 15 * time.Second
 )
 
 // measurePeers runs Holdfast, Traefik and a minimal HAProxy one after the other against the same
@@ -104,6 +106,8 @@ type trial struct {
 	results *comparison
 	// ip is the address of the product's proxy.
 	ip string
+	// cpuByProcess divides the last measured CPU time by process name.
+	cpuByProcess map[string]time.Duration
 }
 
 // run starts the product, calls measure and stops the product. It also records the peak memory,
@@ -127,6 +131,9 @@ func (t *trial) run(ctx context.Context, measure func(*trial, context.Context) e
 
 func (t *trial) record(q quantity, value float64) {
 	logf("    %s: %s", q.title, formatValue(value))
+	if q == idleCPU || q == churnCPU {
+		logf("      CPU time by process: %v", t.cpuByProcess)
+	}
 	t.results.set(q, t.name, value)
 }
 
@@ -141,6 +148,13 @@ func (t *trial) cpuDuring(work func() error) (used, elapsed time.Duration, err e
 		return 0, 0, err
 	}
 	after, err := findProcesses(t.processes...)
+	t.cpuByProcess = map[string]time.Duration{}
+	for _, p := range after {
+		t.cpuByProcess[p.Comm] += processes{p}.cpu()
+	}
+	for _, p := range before {
+		t.cpuByProcess[p.Comm] -= processes{p}.cpu()
+	}
 	return after.cpu() - before.cpu(), time.Since(began), err
 }
 
@@ -201,7 +215,7 @@ func (t *trial) measureChanges(ctx context.Context) error {
 	if err := t.measureLatencies(ctx); err != nil {
 		return err
 	}
-	if err := t.settle(ctx); err != nil {
+	if err := errors.Join(wait(ctx, publicationDelay), t.settle(ctx)); err != nil {
 		return err
 	}
 	idle, err := t.cpuPercent(func() error { return wait(ctx, t.cluster.window) })
@@ -221,8 +235,9 @@ func (t *trial) measureChanges(ctx context.Context) error {
 	if _, err := t.cluster.scaleProxies(ctx, largeFleet); err != nil {
 		return err
 	}
-	// Do not wait for the product to settle, because ten proxies may never use less than
-	// quietPercent of a core.
+	if err := wait(ctx, publicationDelay); err != nil {
+		return err
+	}
 	if _, megabytes, err = t.churn(ctx); err == nil {
 		t.record(etcdWritesLargeFleet, megabytes)
 	}

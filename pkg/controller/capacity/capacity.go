@@ -58,7 +58,7 @@ func (l Limit) IsNearlyFull(bytes int) bool { return bytes >= l.fraction(highest
 // is the accepted revision, or nil. usage and bytes describe an output that contains after.
 func (l Limit) Refusal(before, after *networkingv1.Ingress, usage *ingress.Usage, bytes int) string {
 	if before != nil && !ingress.SameClass(before, after) {
-		before = nil // it may have belonged to another fleet
+		before = nil // the earlier revision had another class, so all routes are new to this fleet
 	}
 	if n := usage.Namespaces[after.Namespace]; n.RouteLimit > 0 && n.Routes > n.RouteLimit && (before == nil || ingress.CountRoutes(after) > ingress.CountRoutes(before)) {
 		return fmt.Sprintf("namespace %s would exceed its limit of %d routes. The Ingress is admitted automatically when there is room. "+
