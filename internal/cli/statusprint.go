@@ -140,7 +140,7 @@ var conditionTexts = map[string]conditionText{
 	v1alpha1.ConditionRetained:            {"the running output is NOT STORED", "Checkpoint not stored", "Fix the problem described above. Then restart the leader, or wait 10 minutes for it to retry."},
 	v1alpha1.ConditionLeaderElected:       {"NO CONTROLLER CAN LEAD", "No controller can lead", "Fix the Lease, the RBAC permission or the webhook named above. Until then, nothing is rendered, deployed or recovered."},
 	v1alpha1.ConditionConflictFree:        {"HAPTIC IS ALSO INSTALLED", "HAPTIC installed", "Remove HAPTIC and apply Holdfast's CRDs again."},
-	v1alpha1.ConditionWatchesCurrent:      {"watched objects are out of date", "Objects unavailable", "Grant the missing RBAC permission or install the CRD. Until then, the last known objects are used."},
+	v1alpha1.ConditionWatchesCurrent:      {"watched objects are out of date", "Objects unavailable", "Grant the missing RBAC permission or install the CRD. This warning stays for one minute after the watch has recovered."},
 	v1alpha1.ConditionHTTPResources:       {"HTTP resources are out of date", "HTTP resource unavailable", "Make the URLs reachable again. Until then, a restarted controller may be unable to render."},
 	v1alpha1.ConditionLastKnownGoodStored: {"the last known good inputs are INCOMPLETE", "Inputs not stored", "Fix the cause above. Until then, a new leader may be unable to fall back to them."},
 
