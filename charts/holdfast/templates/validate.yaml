@@ -59,6 +59,14 @@
 {{- fail "installing the CRDs and the template in one step needs Helm 4; with Helm 3, install with ingress.enabled=false and then upgrade with ingress.enabled=true" }}
 {{- end }}
 {{- else }}
+{{- /* Helm resets omitted values to their defaults, so an upgrade that forgets mode=full would delete the fleet. */}}
+{{- if .Release.IsUpgrade }}
+{{- range (lookup "apps/v1" "Deployment" "" "").items }}
+{{- if and (eq .metadata.name "proxy") (eq (include "holdfast.owner" .) (printf "%s/%s" $.Release.Namespace $.Release.Name)) }}
+{{- fail (printf "mode: this release runs a fleet in namespace %s, which mode=audit would delete; pass all your values again or use --reuse-values, or uninstall the release to remove the fleet" .metadata.namespace) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range include "holdfast.namespaces" . | fromJsonArray }}
 {{- if not (lookup "v1" "Namespace" "" .) }}
 {{- fail (printf "namespaces: there is no namespace %s in this cluster; set the namespaces of HAPTIC's templates, or mode=full where there is no HAPTIC" .) }}

@@ -63,6 +63,8 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("5000", limit, template)
 	check(uid, ".metadata.uid", template)
+	// An upgrade that forgets mode=full must not delete the fleet.
+	checkHelmFails(t, "mode=audit would delete", "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--set=namespaces={"+edge+"}")
 
 	// 3. An upgrade keeps a scaled replica count until the value changes.
 	kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0")
@@ -74,10 +76,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
 	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second,ingress.extraContext.redirectToHTTPS=false"}
-	out, err := exec.CommandContext(t.Context(), owncluster.Binary("helm"), append(second, "--take-ownership")...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "already installed in namespace "+system) {
-		t.Errorf("installing a second API server: %v, want an error that names the first one:\n%s", err, out)
-	}
+	checkHelmFails(t, "already installed in namespace "+system, append(second, "--take-ownership")...)
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
 	// The API server can read the second fleet's namespace only while the second release exists.
 	upgradeAPIServer := func(args ...string) {
@@ -98,6 +97,15 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	kube(t, "delete", "--timeout=3m", "namespace", system, edge, "web", "haptic")
 	kube(t, "delete", "--ignore-not-found", "-k", "../../../manifests/base/crd")
 	awaitNoLeftovers(t, before)
+}
+
+// checkHelmFails checks that Helm fails with an error that contains want.
+func checkHelmFails(t *testing.T, want string, args ...string) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), owncluster.Binary("helm"), args...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), want) {
+		t.Errorf("helm %s: %v, want an error with %q:\n%s", args[0], err, want, out)
+	}
 }
 
 // checkIngressMovesToSecondFleet gives the demo's blog the class of a second fleet. Each fleet must
