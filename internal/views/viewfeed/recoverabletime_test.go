@@ -26,7 +26,7 @@ func TestMetrics_CountRecoverableTimeBetweenScrapes(t *testing.T) {
 		stay(metav1.ConditionFalse, 1500*time.Millisecond)
 		stay(metav1.ConditionTrue, 5*time.Second)
 		stay(metav1.ConditionTrue, 5*time.Second)
-		want := "# HELP " + name + " Time for which the Recoverable condition of a DeploymentIntent has had each status.\n# TYPE " + name + " counter\n" +
+		want := "# HELP " + name + " Total seconds for which the Recoverable condition of a DeploymentIntent has had each status.\n# TYPE " + name + " counter\n" +
 			name + `{status="False",template="web",template_namespace="edge"} 1.5` + "\n" +
 			name + `{status="True",template="web",template_namespace="edge"} 20` + "\n" +
 			name + `{status="Unknown",template="web",template_namespace="edge"} 0` + "\n"
