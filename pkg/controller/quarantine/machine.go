@@ -332,6 +332,10 @@ func (m *Machine) accept(r *round) {
 				m.rejected.raise(soon) // this object may be what the newest template failed on
 			}
 			e.fail(m.now)
+			if m.quarantined[key] == e && !slices.Contains(r.suspects, key) {
+				// Only the object's last accepted revision has failed. Its newest one was not tried.
+				e.retry = immediately
+			}
 		} else if r.newTemplate {
 			e.retry = immediately
 		}

@@ -483,3 +483,31 @@ func TestMachine_RetriesTemplateWhenQuarantineChanges(t *testing.T) {
 		})
 	}
 }
+
+func TestMachine_RecreatedDependencyUnblocksNewLeaderDespiteInvalidObject(t *testing.T) {
+	h := newHarness(t, "edge/shared:x", "a/route:needs=edge/shared")
+	h.hint = func(Key) []Key { return nil }
+	h.settle()
+	delete(h.objects, "edge/shared")
+	h.restart()
+	h.settle()
+	h.wantBlocked(true)
+	h.set("edge/shared:x", "b/route:bad")
+	h.wait(time.Minute)
+	h.wantBlocked(false)
+	h.wantServed("edge/shared:x", "a/route:needs=edge/shared")
+	h.wantQuarantined("b/route")
+}
+
+func TestMachine_OverrideRetriesCorrectedObjectWhoseAcceptedRevisionFails(t *testing.T) {
+	h := newHarness(t, "a/route:old", "b/route:y")
+	h.settle()
+	h.set("a/route:bad")
+	h.settle()
+	h.set("a/route:fixed", "c/route:bad")
+	h.template, h.override = "v2 rejects=old", true
+	h.restart()
+	h.wait(time.Minute)
+	h.wantServed("a/route:fixed", "b/route:y")
+	h.wantQuarantined("c/route")
+}

@@ -12,6 +12,8 @@ import (
 const (
 	// maxRemovals bounds the attempts of the phase withoutSuspects.
 	maxRemovals = 8
+	// maxNewObjects bounds the attempts of the phase withNewObject.
+	maxNewObjects = 8
 	// maxPasses bounds how often rejected candidates are searched. A later pass accepts an
 	// object that depends on one created after it.
 	maxPasses = 3
@@ -24,7 +26,7 @@ func MaxAttempts(objects, rejected int) int {
 	// Splits at a named object alternate with bisections, and each yields up to three
 	// groups. No tree has more than twice as many nodes as leaves.
 	perPass := min(2*objects, 6*(rejected+1)*(bits.Len(uint(objects))+1))
-	return 5 + maxRemovals + maxPasses*perPass + rejected
+	return 5 + maxRemovals + maxNewObjects + maxPasses*perPass + rejected
 }
 
 // phase is the state of a round. It says what the next attempt contains.
@@ -43,6 +45,9 @@ const (
 	// withoutSuspects: all changes except those that errors have named. This finds a base
 	// for templates that require some changed object.
 	withoutSuspects
+	// withNewObject: the baseline plus one new object. This finds a base if a required object was
+	// missing when the term began and has been created again.
+	withNewObject
 	// bisect: the base plus one group of candidates.
 	bisect
 	// undoDeletions: the base plus the deleted and the broken objects of one namespace.
@@ -70,6 +75,8 @@ type round struct {
 	// object whose newest revision is not used to an earlier revision, or to nil if the object is
 	// omitted.
 	held map[Key]*Object
+	// baselineHeld is the value of held at the start of the round.
+	baselineHeld map[Key]*Object
 
 	conditions
 	// failure is the error to report if the round fails.
@@ -79,6 +86,8 @@ type round struct {
 	search   search
 	// removals counts the attempts of the phase withoutSuspects.
 	removals int
+	// newObjects are the objects left to try in the phase withNewObject. The first one is being tried.
+	newObjects []candidate
 	// brokenNamespaces are the namespaces left to test in the phase undoDeletions.
 	brokenNamespaces []string
 	// newerEndpoints were deployed while the round ran.
@@ -133,6 +142,7 @@ func (r *round) start() {
 		}
 	}
 	r.suspects = slices.DeleteFunc(r.suspects, func(key Key) bool { return !r.isHeld(key) })
+	r.baselineHeld = maps.Clone(r.held)
 }
 
 func (r *round) isHeld(key Key) bool {
@@ -164,6 +174,8 @@ func (r *round) attemptHeld() map[Key]*Object {
 		apply(held, r.suspectCandidates())
 	case withQuarantined:
 		clear(held)
+	case withNewObject:
+		apply(held, r.newObjects[:1])
 	case bisect:
 		apply(held, r.search.next())
 	case undoDeletions:
@@ -189,6 +201,8 @@ func (r *round) attemptChanges() (changes []render.Change) {
 		tried = r.suspectCandidates()
 	case withQuarantined:
 		return slices.Collect(maps.Values(r.changes))
+	case withNewObject:
+		tried = r.newObjects[:1]
 	case bisect:
 		tried = r.search.next()
 	}
@@ -213,6 +227,8 @@ func (r *round) observe(failure *Failure) {
 		r.observeAllChanges(failure)
 	case baseline, withoutNamespaces, withoutSuspects:
 		r.observeBase(failure)
+	case withNewObject:
+		r.observeNewObject(failure)
 	case bisect:
 		if failure == nil {
 			apply(r.held, r.search.next())
@@ -273,9 +289,37 @@ func (r *round) observeBase(failure *Failure) {
 		r.observeBase(r.failure)
 	case r.removals < maxRemovals && r.omitSuspects(failure.Suspects):
 		r.removals++
+	case r.cold && len(r.suspects) > 1:
+		r.held, r.newObjects = r.baselineHeld, r.newestObjects()
+		r.tryNewObject()
 	default:
 		r.phase = failed
 	}
+}
+
+// newestObjects returns up to maxNewObjects suspects that have no accepted revision, newest first.
+func (r *round) newestObjects() []candidate {
+	objects := slices.DeleteFunc(r.suspectCandidates(), func(c candidate) bool { return r.changes[c.key].Old != nil })
+	slices.SortFunc(objects, func(a, b candidate) int { return compareCandidates(b, a) })
+	return objects[:min(len(objects), maxNewObjects)]
+}
+
+func (r *round) tryNewObject() {
+	if r.phase = withNewObject; len(r.newObjects) == 0 {
+		r.phase = failed
+	}
+}
+
+// observeNewObject starts the search if the new object has made the base valid.
+func (r *round) observeNewObject(failure *Failure) {
+	if failure != nil {
+		r.newObjects = r.newObjects[1:]
+		r.tryNewObject()
+		return
+	}
+	apply(r.held, r.newObjects[:1])
+	r.search.begin(slices.DeleteFunc(r.suspectCandidates(), func(c candidate) bool { return !r.isHeld(c.key) }))
+	r.continueSearch()
 }
 
 func (r *round) suspectCandidates() []candidate {
