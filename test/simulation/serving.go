@@ -50,6 +50,9 @@ func (c *servingChecker) onLoad(l load) {
 	}
 	if l.token.RenderSeq == 0 {
 		next.term = "" // Recovery loads the output of an earlier term.
+	} else if c.accepted[next.template] == "" {
+		// An output that needed no check of its own was still unknown when it was recorded.
+		c.accepted[next.template] = l.term
 	}
 	distance := slices.Index(c.w.templates[before.templateIndex:], next.template)
 	next.templateIndex = before.templateIndex + max(distance, 0)
