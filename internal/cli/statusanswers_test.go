@@ -111,6 +111,9 @@ func TestStatus_AnswersBothQuestions(t *testing.T) {
 		}, RecoverabilityYes, []string{"configuration: PARTLY", "start: YES, from last known good inputs\n", "!FROZEN"}},
 		{"a new leader cannot render", func(e *fixture) { blocked(e); e.setRehearsal(counted) }, RecoverabilityYes,
 			[]string{"configuration: NO", "start: YES, from the checkpoint\n", "12 of 40 served addresses are no longer endpoints"}},
+		{"the controller cannot list a watched resource", func(e *fixture) {
+			e.setCondition(v1alpha1.ConditionValidated, no, "InputUnavailable", `watched resource "services" (v1 services): services is forbidden`)
+		}, RecoverabilityYes, []string{"configuration: NO", "grant the controller the RBAC verbs list and watch"}},
 		{"an earlier leader counted the endpoints", func(e *fixture) {
 			blocked(e)
 			old := counted

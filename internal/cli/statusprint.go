@@ -144,7 +144,7 @@ var conditionTexts = map[string]conditionText{
 	v1alpha1.ConditionHTTPResources:       {"HTTP resources are out of date", "HTTP resource unavailable", "Make the URLs reachable again. Until then, a restarted controller may be unable to render."},
 	v1alpha1.ConditionLastKnownGoodStored: {"the last known good inputs are INCOMPLETE", "Inputs not stored", "Fix the cause above. Until then, a new leader may be unable to fall back to them."},
 
-	"InputUnavailable":      {title: renderingFailed, remedy: "Make the input available again." + untilThen},
+	"InputUnavailable":      {title: renderingFailed, remedy: "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it." + untilThen},
 	"TooLarge":              {title: renderingFailed, remedy: "Reduce the size of the output, or split the template." + untilThen},
 	"CapacityExceeded":      {title: renderingFailed, remedy: "Delete the new Ingresses that do not fit, or raise namespaceLimits."},
 	"GateRefused":           {title: renderingFailed, remedy: "Fix the reported line, or roll back to the HAProxy version that accepted it." + untilThen},
