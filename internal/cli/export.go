@@ -120,6 +120,45 @@ func (x *Export) leaveOut(what, why string, args ...any) {
 	x.Manifest.LeftOut = append(x.Manifest.LeftOut, LeftOut{What: what, Why: fmt.Sprintf(why, args...)})
 }
 
+// leaveOutObject records that a stored object, or a part of it, is omitted. It records nothing if
+// the object stores an omitted file, because addFiles lists that file.
+func (x *Export) leaveOutObject(id objectKey, what, why string) {
+	for _, a := range x.checkpoint.Verdict.Artifacts {
+		if a.Kind == id.kind && a.Object == id.name && x.report.input.omissionReason(&a, id.namespace, x.Manifest.Secrets) != "" {
+			return
+		}
+	}
+	x.leaveOut(what, "%s", why)
+}
+
+// omissionReason returns why an export omits a file, or "" if it includes the file.
+func (in *Input) omissionReason(a *checkpoint.ArtifactVerdict, namespace string, secrets bool) string {
+	switch id := (objectKey{a.Kind, namespace, a.Object}); {
+	case a.Object != "" && in.objects[id] == nil:
+		return in.missingReason(id)
+	case a.State != checkpoint.Verified:
+		return "verification failed: " + string(a.Reason)
+	case !secrets && (a.Family.IsSecret() || a.Family.IsCA()):
+		return withoutSecrets
+	}
+	return ""
+}
+
+// missingReason returns why the input lacks an object.
+func (in *Input) missingReason(id objectKey) string {
+	switch {
+	case in.isForbidden(id):
+		return "no permission to read it"
+	case in.live:
+		return "it does not exist"
+	}
+	return "it is not in the input"
+}
+
+func (in *Input) isForbidden(id objectKey) bool {
+	return in.forbiddenObjects[id] || in.forbiddenKinds[id.kind]
+}
+
 // verifiedFile is a file in its stored encoding, with its verified checksum.
 type verifiedFile struct {
 	path, checksum, text string
@@ -136,19 +175,15 @@ func (in *Input) verifiedFiles(c *Checkpoint, secrets bool) (files []verifiedFil
 		files = append(files, verifiedFile{verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed})
 	}
 	for _, a := range verdict.Artifacts {
-		what := a.Family.String() + " " + a.Path
-		switch {
-		case a.State != checkpoint.Verified:
-			left = append(left, LeftOut{what, "verification failed: " + string(a.Reason)})
-		case !secrets && (a.Family.IsSecret() || a.Family.IsCA()):
-			left = append(left, LeftOut{what, withoutSecrets})
-		default:
-			_, stored := inventory.Child(in.objects[objectKey{a.Kind, cfg.Namespace, a.Object}].object)
-			if a.Family.IsSealed() {
-				a.Checksum = stored.Checksum // for this family the verdict holds a seal instead of a checksum
-			}
-			files = append(files, verifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})
+		if why := in.omissionReason(&a, cfg.Namespace, secrets); why != "" {
+			left = append(left, LeftOut{a.Family.String() + " " + a.Path, why})
+			continue
 		}
+		_, stored := inventory.Child(in.objects[objectKey{a.Kind, cfg.Namespace, a.Object}].object)
+		if a.Family.IsSealed() {
+			a.Checksum = stored.Checksum // for this family the verdict holds a seal instead of a checksum
+		}
+		files = append(files, verifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})
 	}
 	return files, left
 }
@@ -256,17 +291,10 @@ func (x *Export) requiredObjects() []objectKey {
 // until they are needed.
 func (x *Export) handleMissing(id objectKey) error {
 	in, object := x.report.input, id.String()
-	denied := in.forbiddenObjects[id] || in.forbiddenKinds[id.kind]
-	switch {
-	case denied && id.kind == v1alpha1.KindSecret && x.Manifest.Secrets:
+	if in.isForbidden(id) && id.kind == v1alpha1.KindSecret && x.Manifest.Secrets {
 		return fmt.Errorf("%w: no permission to read %s in namespace %s", ErrSecretsUnavailable, object, id.namespace)
-	case denied:
-		x.leaveOut(object, "no permission to read it")
-	case in.live:
-		x.leaveOut(object, "it does not exist")
-	default:
-		x.leaveOut(object, "it is not in the input")
 	}
+	x.leaveOutObject(id, object, in.missingReason(id))
 	return nil
 }
 
@@ -293,7 +321,7 @@ func (x *Export) redact(id objectKey, value map[string]any) error {
 		x.leaveOut(object+", spec.content", "it belongs to the latest output, not to the checkpoint")
 	case id.kind == v1alpha1.KindGeneralFile && spec["caFile"] == true && !x.Manifest.Secrets:
 		delete(spec, "content")
-		x.leaveOut(object+", spec.content", "it is a CA bundle and "+withoutSecrets)
+		x.leaveOutObject(id, object+", spec.content", "it is a CA bundle and "+withoutSecrets)
 	case id.kind == v1alpha1.KindSecret && !x.Manifest.Secrets:
 		for field := range value {
 			if !slices.Contains([]string{"apiVersion", "kind", "metadata", "type"}, field) {
@@ -306,7 +334,7 @@ func (x *Export) redact(id objectKey, value map[string]any) error {
 				delete(annotations, name)
 			}
 		}
-		x.leaveOut(object+", data", withoutSecrets)
+		x.leaveOutObject(id, object+", data", withoutSecrets)
 	case id.kind == v1alpha1.KindSecret:
 		if data, _ := value["data"].(map[string]any); len(data) == 0 {
 			return fmt.Errorf("%w: %s in namespace %s has no data in the input", ErrSecretsUnavailable, object, id.namespace)

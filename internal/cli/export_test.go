@@ -117,7 +117,7 @@ func TestExport_OmitsSecretsByDefault(t *testing.T) {
 	if err := x.PrintSummary(&out, &errOut, "checkpoint"); err != nil {
 		t.Fatal(err)
 	}
-	for _, what := range []string{"/etc/haproxy/ssl/shop_example.pem, data", "Certificate /etc/haproxy/ssl/shop_example.pem", "GeneralCA /etc/haproxy/general/upstream_ca.pem"} {
+	for _, what := range []string{"Certificate /etc/haproxy/ssl/shop_example.pem", "GeneralCA /etc/haproxy/general/upstream_ca.pem"} {
 		if !strings.Contains(errOut.String(), "left out   "+what) {
 			t.Errorf("summary does not list %s as left out:\n%s", what, errOut.String())
 		}
@@ -359,8 +359,17 @@ func TestExport_SecretsRequireFlagAndPermission(t *testing.T) {
 			if keys != tc.secrets {
 				t.Errorf("export contains private keys: %t", keys)
 			}
-			if tc.wantLeftOut != "" && !slices.ContainsFunc(x.Manifest.LeftOut, func(l LeftOut) bool { return strings.HasPrefix(l.What, "Secret/") && l.Why == tc.wantLeftOut }) {
+			if tc.wantLeftOut != "" && !slices.Contains(x.Manifest.LeftOut, LeftOut{"Certificate /etc/haproxy/ssl/shop_example.pem", tc.wantLeftOut}) {
 				t.Errorf("LeftOut = %v", x.Manifest.LeftOut)
+			}
+			var summary strings.Builder
+			if err := x.PrintSummary(io.Discard, &summary, directory); err != nil {
+				t.Fatal(err)
+			}
+			for _, a := range x.checkpoint.Verdict.Artifacts {
+				if strings.Count(summary.String(), a.Path) > 1 {
+					t.Errorf("the summary lists %s more than once:\n%s", a.Path, summary.String())
+				}
 			}
 			want := ResultVerified
 			if !tc.secrets {
