@@ -3,7 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +40,44 @@ func TestCheck_RetriesErrorsUntilTimeout(t *testing.T) {
 					t.Errorf("runChecks() = %v with exit code %d after %d calls, want %v after %d", err, *o.exitCode, calls, tc.want, tc.calls)
 				}
 			})
+		})
+	}
+}
+
+func TestHints_SayWhenNamespaceComesFromKubeconfig(t *testing.T) {
+	t.Setenv("KUBECONFIG", os.DevNull)
+	const hint = "comes from your kubeconfig, so you probably need -n"
+	for _, tc := range []struct {
+		name      string
+		args      []string
+		permitted bool
+		wantHint  bool
+	}{
+		{name: "not permitted", args: []string{"check"}, wantHint: true},
+		{name: "not permitted with -n", args: []string{"check", "-n", "default"}},
+		{name: "not permitted with -A", args: []string{"check", "-A"}},
+		{name: "not served", args: []string{"check"}, permitted: true, wantHint: true},
+		{name: "status is not served", args: []string{"status"}, permitted: true, wantHint: true},
+		{name: "status is not permitted", args: []string{"status"}, wantHint: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("Content-Type", "application/json")
+				switch {
+				case strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews"):
+					_, _ = fmt.Fprintf(w, `{"kind":"SelfSubjectAccessReview","apiVersion":"authorization.k8s.io/v1","status":{"allowed":%t}}`, tc.permitted)
+				case strings.HasSuffix(r.URL.Path, "/retainedcheckpoints") && tc.permitted:
+					w.Header().Set("Warning", `299 - "this namespace is not served by holdfast-apiserver"`)
+					_, _ = fmt.Fprint(w, `{"items":[]}`)
+				default:
+					w.WriteHeader(http.StatusForbidden)
+				}
+			}))
+			defer server.Close()
+			code, out, errOut := runPlugin(t, "", append([]string{"kubectl-retained", tc.args[0], "--server", server.URL}, tc.args[1:]...)...)
+			if text := strings.Join(strings.Fields(out+errOut), " "); code == 0 || strings.Contains(text, hint) != tc.wantHint {
+				t.Errorf("exit code %d, want a failure; want the hint: %t\n%s", code, tc.wantHint, text)
+			}
 		})
 	}
 }

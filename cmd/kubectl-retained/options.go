@@ -154,7 +154,7 @@ func (o *options) readFiles(ctx context.Context, includePods bool) (*cli.Report,
 
 // cluster returns a client for the cluster and namespace that the flags select.
 func (o *options) cluster() (*cli.Cluster, error) {
-	namespace, _, err := o.config.ToRawKubeConfigLoader().Namespace()
+	namespace, explicit, err := o.config.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +166,12 @@ func (o *options) cluster() (*cli.Cluster, error) {
 		return nil, err
 	}
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
-	return cli.NewCluster(config, namespace)
+	cluster, err := cli.NewCluster(config, namespace)
+	if err != nil {
+		return nil, err
+	}
+	cluster.NamespaceFromKubeconfig = !explicit && !o.allNamespaces
+	return cluster, nil
 }
 
 func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -55,13 +55,13 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 			where, binding = "namespace "+c.namespace, "rolebinding retained-viewer -n "+c.namespace
 		}
 		add("permitted", "you cannot list "+checkpointViews+" in "+where,
-			"ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME")
+			c.namespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
 	}
 	if reachable && permitted {
 		c.verifying.Store(false)
 		switch err := c.ProbeAggregatedAPI(ctx); {
 		case errors.Is(err, ErrNotServed):
-			add("served", err.Error(), "ask an administrator to add it to --namespaces of holdfast-apiserver (the chart value namespaces)")
+			add("served", err.Error(), c.namespaceFix(serveNamespaceFix))
 		case err != nil:
 			add("current", err.Error(), "kubectl -n holdfast-system logs deployment/holdfast-apiserver")
 		case c.verifying.Load():
@@ -69,6 +69,17 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 		}
 	}
 	return problems, nil
+}
+
+const serveNamespaceFix = "ask an administrator to add the namespace to --namespaces of holdfast-apiserver (the chart value namespaces)"
+
+// namespaceFix returns the fix for a problem with the selected namespace. If the user did not
+// choose the namespace, it is probably the wrong one, so -n is suggested first.
+func (c *Cluster) namespaceFix(fix string) string {
+	if !c.NamespaceFromKubeconfig {
+		return fix
+	}
+	return fmt.Sprintf("namespace %s comes from your kubeconfig, so you probably need -n with the fleet's namespace; otherwise, %s", c.namespace, fix)
 }
 
 // unavailableReason explains why the aggregator cannot reach the API server. It uses the

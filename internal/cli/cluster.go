@@ -52,6 +52,9 @@ func resourceOf(kind string) *inventory.Resource {
 
 // Cluster reads stored objects and views from a live cluster.
 type Cluster struct {
+	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A. It only affects hints.
+	NamespaceFromKubeconfig bool
+
 	client rest.Interface
 	// namespace is empty for all namespaces.
 	namespace string

@@ -42,7 +42,7 @@ func TestList_FallsBackToStoredObjects(t *testing.T) {
 		{name: "API is unavailable", code: http.StatusServiceUnavailable, stored: true},
 		{name: "API is not installed", code: http.StatusNotFound, stored: true},
 		{name: "API returns an internal error", code: http.StatusInternalServerError, stored: true},
-		{name: "API returns Forbidden", code: http.StatusForbidden, fails: "listing retainedcheckpoints: injected error"},
+		{name: "API returns Forbidden", code: http.StatusForbidden, fails: "listing retainedcheckpoints (requires the retained-viewer role): injected error"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -34,7 +34,7 @@ var (
 	}
 	// statusOmissions covers the kinds that only the status and the HTML report read.
 	statusOmissions = []omission{
-		{KindPod, "proxy pods are not shown", "The built-in view role grants it"},
+		{KindPod, "proxy pods are not shown", "A Role that allows only listing pods in the fleet's namespace is enough"},
 		{KindEvent, "past incidents, such as tampering that was repaired, are not shown", auditorGrantsIt},
 	}
 )

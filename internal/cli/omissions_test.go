@@ -116,6 +116,19 @@ func TestCluster_UnservedNamespaceIsNeverEmpty(t *testing.T) {
 	}
 }
 
+func TestStatus_SuggestsLeastPrivilege(t *testing.T) {
+	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), namespace, deniedToViewer, nil))
+	wantText(t, screen, "read the stored objects. The retained-auditor role grants it")
+	_, screen = statusOf(t, clusterAs(t, newFixture(t).withAPI(t), namespace, deniedToAuditor, nil))
+	wantText(t, screen, "read pods. A Role that allows only listing pods")
+
+	s := newFixture(t).withAPI(t)
+	s.code = http.StatusForbidden
+	if _, err := clusterAs(t, s, namespace, deniedToViewer, nil).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "requires the retained-viewer role") {
+		t.Errorf("Status() without any role: error %v, want it to name retained-viewer", err)
+	}
+}
+
 func TestStatus_AllNamespacesSaysWhichAreServed(t *testing.T) {
 	const warning = "holdfast-apiserver serves only these namespaces: a, b"
 	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), "", deniedToViewer, emptyWithWarning(warning)))

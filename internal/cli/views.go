@@ -123,14 +123,18 @@ func (c *Cluster) statusFromViews(ctx context.Context, storedErr error) (*Report
 	report, err := c.readViews(ctx)
 	if errors.Is(err, ErrNotServed) {
 		report = &Report{input: newInput(true), templatesUnknown: true}
-		report.addNotice("", checkpoint.Unknown, reasonNotServed, "%v. An administrator can add the namespace to --namespaces of holdfast-apiserver", bothFailed(err, storedErr))
+		report.addNotice("", checkpoint.Unknown, reasonNotServed, "%v; fix: %s", bothFailed(err, storedErr), c.namespaceFix(serveNamespaceFix))
 		return report, nil
+	}
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("%w; fix: %s", err, c.namespaceFix("ask an administrator to bind that role"))
 	}
 	if err != nil {
 		return nil, bothFailed(err, storedErr)
 	}
 	report.addNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted,
-		"proxies, rendering errors and leader liveness are not shown because you have no permission to read the stored objects")
+		"proxies, rendering errors and leader liveness are not shown because you have no permission to read the stored objects. "+
+			"%s. Proxies also need permission to list pods", auditorGrantsIt)
 	report.input.includePods = true
 	err = c.readAll(ctx, report.input, resourceOf(KindEvent))
 	if report.input.forbiddenKinds[KindEvent] = apierrors.IsForbidden(err); err != nil && !apierrors.IsForbidden(err) {
@@ -246,6 +250,9 @@ func listViews[T any](ctx context.Context, c *Cluster, resource string) ([]*T, e
 		items, err = c.list(ctx, views.SchemeGroupVersion, resource, metav1.ListOptions{Limit: pageSize})
 		return err
 	})
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("listing %s (requires the retained-viewer role): %w", resource, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", resource, err)
 	}
