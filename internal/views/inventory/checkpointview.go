@@ -21,6 +21,8 @@ type checkpointInput struct {
 	// Modified is when the checkpoint or one of its files was last written.
 	Modified time.Time
 	Verdict  checkpoint.Verdict
+	// StoredFiles is Verdict.Artifacts in the form that the view shows.
+	StoredFiles []views.ArtifactStatus
 	leadership
 	// TemplateAbsence explains why Template is nil. It is unset otherwise.
 	TemplateAbsence checkpoint.Presence
@@ -53,7 +55,7 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 			Evidence:    in.Verdict.Evidence,
 			Blobs:       in.Verdict.Blobs,
 			Position:    in.position(),
-			StoredFiles: artifactStatuses(in.Verdict.Artifacts),
+			StoredFiles: in.StoredFiles,
 			Pods:        in.pods(),
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
@@ -72,7 +73,7 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 // evaluate computes the verdict and view of one checkpoint.
 func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 	result := &Evaluation{Name: r.Name}
-	in := checkpointInput{storedCheckpoint: r.storedCheckpoint, Modified: r.modified, leadership: n.leadershipOf(r.templateName)}
+	in := checkpointInput{storedCheckpoint: r.storedCheckpoint, leadership: n.leadershipOf(r.templateName)}
 	template := checkpoint.Template{Namespace: n.name, Name: r.templateName, UID: r.templateUID}
 	if in.Template != nil {
 		template.UID = in.Template.UID
@@ -80,15 +81,47 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
 	}
 	in.Output, in.OutputAbsence = n.outputOf(template)
+	pointer := in.Output.PointerTo(r.Name, r.UID, r.Checksum)
+	v := r.verification
+	if v == nil || v.template != template || !ptr.Equal(v.pointer, pointer) {
+		v = n.verify(r, template, pointer, result)
+	}
+	in.Verdict, in.StoredFiles, in.Modified = v.verdict, v.storedFiles, v.modified
+	in.Load = n.loadInput(r, template, in.Leases.Acquired)
+	result.Verdict, result.View = in.Verdict, in.view()
+	reuseUnchanged(result.View, r.view)
+	v.storedFiles = result.View.Status.StoredFiles // keep only the copy that the views share
+	return result
+}
+
+// verification is the result of checking a checkpoint against its files, its template and the
+// pointer to it. It does not depend on the Leases.
+type verification struct {
+	template checkpoint.Template
+	pointer  *checkpoint.Pointer
+
+	verdict     checkpoint.Verdict
+	storedFiles []views.ArtifactStatus
+	// modified is when the checkpoint or one of its files was last written.
+	modified time.Time
+}
+
+// verify verifies a checkpoint, and lists in result the data that the caller must still supply.
+//
+// Every endpoint change writes a Lease, and a checkpoint can have thousands of files. A complete
+// verification is therefore kept until a file changes. To bound the memory, this applies only to
+// promoted checkpoints.
+func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
+	v := &verification{template: template, modified: r.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
-	in.Verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
+	v.verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
 		Template:   template,
 		Checkpoint: r.CheckpointSummary,
-		Pointer:    in.Output.PointerTo(r.Name, r.UID, r.Checksum),
+		Pointer:    pointer,
 		Child: func(kind, name string) (*checkpoint.ChildSummary, checkpoint.Presence) {
 			child, presence := n.child(r, File{kind, name})
 			if child != nil {
-				in.Modified = latest(in.Modified, child.modified)
+				v.modified = latest(v.modified, child.modified)
 				return &child.ChildSummary, presence
 			}
 			if presence == checkpoint.Pending {
@@ -104,14 +137,17 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 			return checksum, known
 		},
 	})
-	in.Load = n.loadInput(r, template, in.Leases.Acquired)
-	result.Verdict, result.View = in.Verdict, in.view()
-	reuseUnchanged(result.View, r.view)
-	if r.pendingChecksum = nil; pendingEvidence != "" && len(result.UnreadFiles) == 0 {
-		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: result.Verdict.Artifacts, evidence: pendingEvidence}
+	v.storedFiles = artifactStatuses(v.verdict.Artifacts)
+	r.pendingChecksum, r.verification = nil, nil
+	switch {
+	case len(result.UnreadFiles) > 0:
+	case pendingEvidence != "":
+		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
+	case pointer != nil:
+		v.pointer, r.verification = new(*pointer), v
 	}
 	result.PendingChecksum = r.pendingChecksum
-	return result
+	return v
 }
 
 // child looks up a file that a checkpoint references.
@@ -281,5 +317,5 @@ func (n *Namespace) SetContentChecksum(name string, request *ChecksumRequest, ch
 		// Append to a copy. The backing array may be shared with the checkpoint's previous entry.
 		r.checksums = append(slices.Clip(kept), checksumEntry{request.evidence, checksum})
 	}
-	n.staleCheckpoints.Insert(name)
+	n.markForVerification(name)
 }

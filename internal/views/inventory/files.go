@@ -29,7 +29,7 @@ func (n *Namespace) putChild(fact *storedFile, fetched bool) {
 	for _, name := range f.referencedBy {
 		delete(n.checkpoints[name].missingFiles, f.File)
 	}
-	n.staleCheckpoints.Insert(f.referencedBy...)
+	n.markForVerification(f.referencedBy...)
 }
 
 // ensureFile returns the entry for key, and creates an empty one if necessary.
@@ -61,7 +61,7 @@ func (n *Namespace) removeChild(key File) {
 	for _, name := range f.referencedBy {
 		n.checkpoints[name].missingFiles[f.File] = true
 	}
-	n.staleCheckpoints.Insert(f.referencedBy...)
+	n.markForVerification(f.referencedBy...)
 	n.clearFile(f)
 }
 

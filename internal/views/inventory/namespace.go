@@ -65,6 +65,8 @@ type checkpointEntry struct {
 	checksums []checksumEntry
 	// pendingChecksum is set while the content checksum needs to be computed.
 	pendingChecksum *ChecksumRequest
+	// verification is nil if the next evaluation must verify the checkpoint again.
+	verification *verification
 	// summary is derived from the latest verdict.
 	summary verdictSummary
 	// view is the latest computed view.
@@ -92,11 +94,19 @@ func (n *Namespace) markTemplate(name string) {
 	maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[name])
 }
 
+// markForVerification makes the next Update verify the named checkpoints, which must exist.
+func (n *Namespace) markForVerification(names ...string) {
+	for _, name := range names {
+		n.checkpoints[name].verification = nil
+		n.staleCheckpoints.Insert(name)
+	}
+}
+
 // MarkAll makes the next Update evaluate everything. Call it when the results of the AbsenceFunc
 // change, for example when a kind becomes readable.
 func (n *Namespace) MarkAll() {
 	n.staleTemplates.Insert(slices.Collect(maps.Keys(n.templates))...)
-	n.staleCheckpoints.Insert(slices.Collect(maps.Keys(n.checkpoints))...)
+	n.markForVerification(slices.Collect(maps.Keys(n.checkpoints))...)
 }
 
 // Put adds or updates an object.
@@ -150,7 +160,7 @@ func (n *Namespace) RemoveUnreadable(kind, name string) {
 		n.Remove(kind, name)
 		return
 	}
-	n.staleCheckpoints.Insert(f.referencedBy...)
+	n.markForVerification(f.referencedBy...)
 	n.clearFile(f)
 }
 

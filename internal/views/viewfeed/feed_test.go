@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -400,5 +401,39 @@ func TestFeed_UnpromotedCheckpointCannotReplaceViewWithSameName(t *testing.T) {
 				t.Errorf("the view is now %+v", got)
 			}
 		}
+	})
+}
+
+// Every endpoint change writes the intent. That must not cost work for each file of a checkpoint.
+func TestFeed_IntentChangeDoesNotVerifyAgain(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		// A verification allocates the list of artifacts, so its address identifies the verification.
+		verificationAfter := func(obj object) (id *checkpoint.ArtifactVerdict) {
+			o, err := inventory.Read(obj)
+			if err != nil {
+				p.Fatal(err)
+			}
+			p.feed.withInventory(namespace, func(stored *inventory.Namespace) {
+				stored.Put(o)
+				stored.Update(func(e *inventory.Evaluation) *views.RetainedCheckpoint {
+					id = &e.Verdict.Artifacts[0]
+					return p.feed.setCheckpoint(namespace, e)
+				}, func(string, *views.DeploymentIntent) {})
+			})
+			return id
+		}
+		first := verificationAfter(p.fixture.hosts)
+		lease := p.fixture.retained.DeepCopy()
+		intent := lease.Annotations[v1alpha1.AnnotationDeploymentIntent]
+		lease.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.Replace(intent, p.fixture.checksum, "0123456789abcdef", 1)
+		if verificationAfter(lease) != first {
+			t.Error("a new intent verified the checkpoint again")
+		}
+		p.expect(viewStatus{"True", "Verified", "False", "NotIntended"})
+
+		ordinary := p.fixture.ordinary.DeepCopy()
+		ordinary.Status.RetainedConfigs[0].UID = "another"
+		p.put(ordinary)
+		p.expect(viewStatus{"False", "PointerMismatch", "False", "NotVerified"})
 	})
 }
