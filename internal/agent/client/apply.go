@@ -148,9 +148,9 @@ func (p *compressionCache) get(proof string, content []byte) []byte {
 	return packed()
 }
 
-// Bounds on the S2 block size: the library's minimum, and the largest block that the agent
-// accepts.
-const minBlock, maxBlock = 4 << 10, 1 << 20
+// Bounds on the S2 block size: the library's minimum, and a size that keeps the writer's buffers small.
+// The agent accepts blocks of up to 1 MiB.
+const minBlock, maxBlock = 4 << 10, 128 << 10
 
 func compress(content []byte) []byte {
 	var packed bytes.Buffer

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -146,17 +147,35 @@ func (c *runtimeClient) comparePatterns(ctx context.Context, kind string) error 
 	return nil
 }
 
-// compareServers compares the worker's servers with the configuration. It parses the configuration
-// while HAProxy is producing the response.
+// serversPerQuery is about how many servers can be compared in the time that another command takes.
+const serversPerQuery = 100
+
+// compareServers compares the worker's servers with the configuration. After an update, it compares
+// only the changed backends, unless comparing all servers is about as fast.
 func (c *runtimeClient) compareServers(ctx context.Context) error {
-	return c.cli.stream(ctx, c.socket, c.prefix+"show servers state", func(response io.Reader) error {
-		config, err := c.root.ReadFile(api.ConfigPath)
-		if err != nil {
+	config, err := c.config()
+	if err != nil {
+		return err
+	}
+	want := parseServers(config)
+	if want == nil {
+		return nil
+	}
+	check := func(command string, want *backendConfig) error {
+		return c.cli.stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
+	}
+	backends := sets.List(c.changedBackends)
+	if c.changedBackends == nil || len(want.list) <= (len(backends)+1)*serversPerQuery ||
+		slices.ContainsFunc(backends, func(name string) bool { return !api.NamePattern.MatchString(name) }) {
+		return check("show servers state", want)
+	}
+	for _, name := range backends {
+		if _, declared := want.hasTemplate[name]; !declared {
+			continue // an operation deleted the backend
+		}
+		if err := check("show servers state "+name, want.only(name)); err != nil {
 			return err
 		}
-		if want := parseServers(string(config)); want != nil {
-			return checkServers(response, want)
-		}
-		return nil
-	})
+	}
+	return nil
 }

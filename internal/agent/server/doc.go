@@ -44,8 +44,9 @@
 // Verified reads wait for applies, because the new worker would appear foreign
 // during one.
 //
-// An update without a reload hashes and compares only the files that it changes,
-// and the servers. Every file is hashed before a reload.
+// An update without a reload hashes and compares only the files that it changes
+// and, in a large configuration, only the servers of the backends that it changes.
+// Every file is hashed before a reload.
 //
 // # Limitations
 //

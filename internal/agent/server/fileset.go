@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
@@ -75,7 +76,15 @@ func (s *fileSet) sameFiles(files []api.File) bool {
 // stands for the missing side of an added or removed file.
 func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
-		left := byPath(s.Files)
+		// Consecutive outputs list their files in the same order, and most of them are equal.
+		old, files := s.Files, files
+		for len(old) > 0 && len(files) > 0 && old[0].Path == files[0].Path {
+			if old[0] != files[0] && !yield(old[0], files[0]) {
+				return
+			}
+			old, files = old[1:], files[1:]
+		}
+		left := byPath(old)
 		for _, now := range files {
 			was := left[now.Path]
 			if delete(left, now.Path); was != now && !yield(was, now) {
@@ -202,7 +211,11 @@ func readBounded(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	content, err := readLimited(file, limit)
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	content, err := readInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

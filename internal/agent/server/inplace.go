@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -91,6 +93,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
+	worker.changedBackends = a.changedBackends(worker, up.manifest.Ops)
 	var saving errgroup.Group
 	saving.Go(func() error {
 		if err := up.staging.sync(staged); err != nil {
@@ -200,6 +203,24 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 	for _, op := range m.Ops {
 		if op.Path != "" {
 			changed[op.Path] = true
+		}
+	}
+	return changed
+}
+
+// changedBackends returns the backends to compare with the worker after the operations: those whose
+// text differs from the committed set's, and those that an operation names. It returns nil, which
+// stands for all backends, if a configuration cannot be read.
+func (a *agent) changedBackends(staged *runtimeClient, ops []plan.Operation) sets.Set[string] {
+	committed, committedErr := readBounded(filepath.Join(a.layout.set(a.current.ID), setFiles, api.ConfigPath), api.MaxApplyBytes)
+	config, err := staged.config()
+	if err != nil || committedErr != nil {
+		return nil
+	}
+	changed := differingBackends(string(committed), config)
+	for _, op := range ops {
+		if op.Backend != "" {
+			changed.Insert(op.Backend)
 		}
 	}
 	return changed

@@ -225,3 +225,44 @@ func TestReload_VerifiesReusedSlot(t *testing.T) {
 	p.mustLoad(o)
 	p.mustRun(o, "after reusing a damaged slot")
 }
+
+// In a large configuration, an update compares only the backends that its text or its operations
+// change. The next verified read compares the others.
+func TestInPlace_ComparesChangedBackends(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	start, _ := p.manyHostsOutput(1)
+	start[api.ConfigPath] += "backend other\n    server s 127.0.0.1:2\nlisten following\n    bind unix@" + filepath.Join(p.dir, "l.sock") + "\n    server s 127.0.0.1:3\nbackend large\n"
+	for i := range 4 * serversPerQuery {
+		start[api.ConfigPath] += fmt.Sprintf("    server s%d 127.0.0.1:4\n", i)
+	}
+	next := start.edit(t, api.ConfigPath, "weight 0\n", "weight 1\n")
+	weight := func(backend string, weight int64) plan.Operation {
+		return plan.Operation{Kind: plan.OpServerWeight, Backend: backend, Server: "s", Weight: &weight}
+	}
+	for _, tc := range []struct {
+		name, command string
+		to            output
+		extra         []plan.Operation
+		want          api.Outcome
+		violation     string
+	}{
+		{name: "no drift", to: next, want: api.OutcomeRuntime},
+		{name: "drift in the changed backend", command: "set server b/s state maint", to: next, want: api.OutcomeReload},
+		{name: "change without an operation", to: next.edit(t, api.ConfigPath, "127.0.0.1:2\n", "127.0.0.1:5\n"), want: api.OutcomeReload},
+		{name: "change in a listen section without an operation", to: next.edit(t, api.ConfigPath, "127.0.0.1:3\n", "127.0.0.1:5\n"), want: api.OutcomeReload},
+		{name: "new backend without an operation", to: next.edit(t, api.ConfigPath, "backend large\n", "backend new\nbackend large\n"), want: api.OutcomeReload},
+		{name: "operation without a change", to: next, extra: []plan.Operation{weight("other", 7)}, want: api.OutcomeReload},
+		{name: "drift in another backend", command: "set server other/s state maint", to: next, want: api.OutcomeRuntime, violation: violationServers},
+	} {
+		p.mustLoad(start)
+		result := p.applyOpsAfter(func() {
+			if tc.command != "" {
+				p.runCLI(tc.command)
+			}
+		}, tc.to, append(tc.extra, weight("b", 1))...)
+		if violation := p.state(true).InvariantViolation; result.Mode != tc.want || violation != tc.violation {
+			t.Errorf("%s: outcome %s and violation %q, want %s and %q", tc.name, result.Mode, violation, tc.want, tc.violation)
+		}
+	}
+}

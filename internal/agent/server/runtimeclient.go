@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -59,8 +60,10 @@ type runtimeClient struct {
 	// loadedCerts caches the names of the certificates that the worker had before the update.
 	loadedCerts []string
 	// changed limits comparisons to these paths. If it is nil, all files are compared.
-	changed        map[string]bool
-	serverDefaults *backendConfig // parsed before the first server is added
+	changed map[string]bool
+	// changedBackends limits comparisons to these backends. If it is nil, all servers are compared.
+	changedBackends sets.Set[string]
+	serverDefaults  *backendConfig // parsed before the first server is added
 
 	cli    *cliClient
 	socket string

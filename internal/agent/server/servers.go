@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -43,6 +46,39 @@ type backendConfig struct {
 	dynamicCookies map[string]bool
 	// index is built on the first lookup that misses the expected position.
 	index map[serverKey]int
+	// requested is the backend that the response was requested for, or empty for all backends.
+	requested string
+}
+
+// only returns the part of the configuration that a response about one backend must match.
+func (b *backendConfig) only(backend string) *backendConfig {
+	part := *b
+	part.list, part.index, part.requested = nil, nil, backend
+	for i := range b.list {
+		if b.list[i].backend == backend {
+			part.list = append(part.list, b.list[i])
+		}
+	}
+	return &part
+}
+
+// differingBackends returns the backends of a configuration whose text an earlier configuration does
+// not have. The result is never nil, and may also include the "listen" sections that follow them.
+func differingBackends(earlier, config string) sets.Set[string] {
+	const header = "\nbackend "
+	known, names := sets.New(strings.Split(earlier, header)...), sets.New[string]()
+	for i, text := range strings.Split(config, header) {
+		if known.Has(text) {
+			continue
+		}
+		if i > 0 {
+			text = header + text
+		}
+		if parsed := parseServers(text); parsed != nil {
+			names.Insert(slices.Collect(maps.Keys(parsed.hasTemplate))...)
+		}
+	}
+	return names
 }
 
 type serverKey struct{ backend, server string }
@@ -130,12 +166,18 @@ func (b *backendConfig) addDefaults(backend string, words []string) {
 
 // firstWord returns the first whitespace-separated word of a line.
 func firstWord(line string) string {
-	line = strings.TrimLeft(line, " \t\r\n")
-	if end := strings.IndexAny(line, " \t\r\n"); end >= 0 {
-		return line[:end]
+	start := 0
+	for start < len(line) && isSpace(line[start]) {
+		start++
 	}
-	return line
+	end := start
+	for end < len(line) && !isSpace(line[end]) {
+		end++
+	}
+	return line[start:end]
 }
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 // parseServerLine parses the fields of one "server" line.
 func parseServerLine(backend string, fields []string) serverConfig {
@@ -253,8 +295,9 @@ func checkServers(response io.Reader, want *backendConfig) error {
 		// A complete response ends with an empty line. Rows missing from a truncated response must
 		// not be reported as missing servers.
 		return io.ErrUnexpectedEOF
-	}
-	if table.columns == nil {
+	case table.columns == nil && want.requested != "":
+		return &driftError{violationServers, fmt.Sprintf("backend %s is missing from the worker", want.requested)}
+	case table.columns == nil:
 		return nil // The response has no table.
 	}
 	for i, server := range want.list {

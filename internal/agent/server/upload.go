@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // uploadTimeout limits the total time for reading one request body.
@@ -68,11 +69,16 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 
 // decodeManifest decodes and validates a manifest. It rejects unknown fields, because one could be
 // a precondition that this agent would otherwise silently ignore.
-func decodeManifest(raw []byte) (m api.Manifest, err error) {
-	if err := decodeStrict(raw, &m); err != nil {
-		return m, err
+func decodeManifest(raw []byte) (api.Manifest, error) {
+	// A manifest can list thousands of files. ReadJSON is as strict as decodeStrict, and faster.
+	m, unknown, err := plan.ReadJSON[api.Manifest](raw)
+	switch {
+	case err != nil:
+		return api.Manifest{}, err
+	case unknown != "":
+		return api.Manifest{}, fmt.Errorf("unknown field %q", unknown)
 	}
-	return m, m.Validate()
+	return *m, m.Validate()
 }
 
 // decodeStrict decodes JSON and rejects input that two parsers could interpret differently:
@@ -143,14 +149,14 @@ func (up *upload) readPlan(name string, content io.Reader) error {
 	if up.plan != nil {
 		return badRequest(api.StageParts, "the plan is sent twice")
 	}
-	plan, err := readInto(make([]byte, 0, up.planSizeHint*9/8), content, api.MaxPlanBytes)
+	blob, err := readInto(make([]byte, 0, up.planSizeHint*9/8), content, api.MaxPlanBytes)
 	if err != nil {
 		return badRequest(api.StageParts, "plan: %w", err)
 	}
-	if proof := api.PlanProof(plan); proof != up.manifest.PlanProof {
+	if proof := api.PlanProof(blob); proof != up.manifest.PlanProof {
 		return badRequest(api.StageParts, "plan has proof %s, but the manifest declares %s", proof, up.manifest.PlanProof)
 	}
-	up.plan = plan
+	up.plan = blob
 	return nil
 }
 
