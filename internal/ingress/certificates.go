@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"maps"
@@ -20,8 +19,12 @@ import (
 // KeyPair is a certificate with its chain and key.
 type KeyPair struct {
 	// PEM is re-encoded from the parsed blocks, so that HAProxy loads exactly what Go validated.
-	PEM  []byte
-	leaf *x509.Certificate
+	PEM []byte
+	// The fields below describe the first certificate. Keeping the parsed certificate instead would
+	// take several times as much memory.
+	names               []string
+	selfSigned          bool
+	notBefore, notAfter time.Time
 }
 
 // ParseKeyPair parses PEM text that contains a certificate chain and the matching private key.
@@ -39,7 +42,14 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &KeyPair{PEM: encoded, leaf: pair.Leaf}, nil
+	leaf := pair.Leaf
+	names := leaf.DNSNames
+	if len(names) == 0 {
+		names = []string{leaf.Subject.CommonName} // as in many hand-made certificates
+	}
+	return &KeyPair{
+		PEM: encoded, names: names, selfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject), notBefore: leaf.NotBefore, notAfter: leaf.NotAfter,
+	}, nil
 }
 
 // NormalizePEM re-encodes the blocks of a PEM text, which drops any text between them and
@@ -63,14 +73,9 @@ func reencodePEM(text string, keep func(kind string) bool) string {
 	return out.String()
 }
 
-// covers reports whether the certificate is valid for host. It falls back to the common name if
-// there are no DNS names, as in many hand-made certificates.
+// covers reports whether the certificate is valid for host.
 func (k *KeyPair) covers(host string) bool {
-	names := k.leaf.DNSNames
-	if len(names) == 0 {
-		names = []string{k.leaf.Subject.CommonName}
-	}
-	return slices.ContainsFunc(names, func(name string) bool {
+	return slices.ContainsFunc(k.names, func(name string) bool {
 		name = strings.ToLower(name)
 		return name == host || name == wildcardOf(host)
 	})
@@ -79,11 +84,10 @@ func (k *KeyPair) covers(host string) bool {
 // isBetter prefers a CA-signed certificate to a self-signed one, and then the one that expires
 // later.
 func (k *KeyPair) isBetter(than *KeyPair) bool {
-	signed := func(c *x509.Certificate) bool { return !bytes.Equal(c.RawIssuer, c.RawSubject) }
-	if is, was := signed(k.leaf), signed(than.leaf); is != was {
-		return is
+	if k.selfSigned != than.selfSigned {
+		return than.selfSigned
 	}
-	return k.leaf.NotAfter.After(than.leaf.NotAfter)
+	return k.notAfter.After(than.notAfter)
 }
 
 // defaultFile is the file name of the default certificate. It cannot collide with a Secret's file,
@@ -180,10 +184,10 @@ func (d *decision) usableSecret(name, subject Object, prefix string, secrets map
 		d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
 		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
 		return nil
-	case d.in.Now.Before(secret.pair.leaf.NotBefore):
-		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.leaf.NotBefore.UTC().Format(time.RFC3339))
-	case d.in.Now.After(secret.pair.leaf.NotAfter):
-		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.pair.leaf.NotAfter.UTC().Format(time.RFC3339))
+	case d.in.Now.Before(secret.pair.notBefore):
+		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.notBefore.UTC().Format(time.RFC3339))
+	case d.in.Now.After(secret.pair.notAfter):
+		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.pair.notAfter.UTC().Format(time.RFC3339))
 	}
 	return secret
 }

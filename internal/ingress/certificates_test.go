@@ -33,12 +33,12 @@ func secretOf(t *testing.T, name string, year int, hosts ...string) *Secret {
 }
 
 func notBefore(s *Secret, year int) *Secret {
-	s.pair.leaf.NotBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+	s.pair.notBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	return s
 }
 
 func selfSigned(s *Secret) *Secret {
-	s.pair.leaf.RawIssuer = s.pair.leaf.RawSubject
+	s.pair.selfSigned = true
 	return s
 }
 

@@ -20,7 +20,7 @@ const (
 
 // Decider computes a Result for each of a series of inputs. It is not safe for concurrent use.
 //
-// If only endpoints changed or Ingresses were created, it updates its previous decision
+// If only endpoints or Secrets changed, or Ingresses were created, it updates its previous decision
 // incrementally. That is correct because a full computation also adds Ingresses oldest first.
 // Objects are compared by pointer, so a caller must replace a changed object rather than modify
 // it.
@@ -39,6 +39,7 @@ type Decider struct {
 func (dec *Decider) Decide(in *Input) *Result {
 	d := dec.last
 	dec.last = nil
+	secretsChanged := d != nil && !sameElements(d.in.Secrets, in.Secrets)
 	created, incremental := d.tryIncremental(in)
 	if !incremental {
 		// 1. Apply the operator's options, which take precedence over Ingresses.
@@ -60,6 +61,8 @@ func (dec *Decider) Decide(in *Input) *Result {
 		}
 		d.result.Exact, d.result.Prefixes = d.closeShadowed(d.result.Exact), d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
+	}
+	if !incremental || len(created) > 0 || secretsChanged {
 		// 4. Choose certificates for the hosts that now have an owner. A newer Ingress can resolve
 		//    a certificate problem, so those are not carried over to the next call.
 		routeProblems := maps.Clone(d.problems)
@@ -83,17 +86,21 @@ func (dec *Decider) Decide(in *Input) *Result {
 }
 
 // tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds
-// only if they are newer than all known Ingresses and everything else, except for EndpointSlices,
-// is unchanged. After a failure, d must be discarded.
+// only if they are newer than all known Ingresses and everything else, except for EndpointSlices
+// and Secrets, is unchanged. After a failure, d must be discarded.
 func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	if d == nil || in.Now.Sub(d.createdAt) >= maxDecisionAge || !sameElements(d.in.Classes, in.Classes) ||
-		!sameElements(d.in.HeldBack, in.HeldBack) || !sameElements(d.in.Services, in.Services) || !sameElements(d.in.Secrets, in.Secrets) ||
+		!sameElements(d.in.HeldBack, in.HeldBack) || !sameElements(d.in.Services, in.Services) ||
 		!sameElements(d.in.RejectedIngresses, in.RejectedIngresses) || !sameElements(d.in.RejectedServices, in.RejectedServices) ||
 		!sameElements(d.in.Namespaces, in.Namespaces) {
 		return nil, false
 	}
-	was, is := sets.New(d.in.Ingresses...), sets.New(in.Ingresses...)
-	removed, added := was.Difference(is), is.Difference(was).UnsortedList()
+	var removed sets.Set[*networkingv1.Ingress]
+	var added []*networkingv1.Ingress
+	if !slices.Equal(d.in.Ingresses, in.Ingresses) {
+		was, is := sets.New(d.in.Ingresses...), sets.New(in.Ingresses...)
+		removed, added = was.Difference(is), is.Difference(was).UnsortedList()
+	}
 	if len(added) > maxChanged {
 		return nil, false
 	}

@@ -30,7 +30,7 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 		}}
 		in, earlier, earlierText := base, &Result{}, text(&Result{})
 		for step := range 20 {
-			in = randomChange(t, *in, random, step)
+			in = randomChange(t, *in, base.Secrets, random, step)
 			before := x.last
 			got := x.Decide(in)
 			if x.last == before {
@@ -50,8 +50,8 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 	}
 }
 
-// randomChange returns a copy of the input with one random change.
-func randomChange(t *testing.T, in Input, random *rand.Rand, step int) *Input {
+// randomChange returns a copy of the input with one random change. It may choose among two Secrets.
+func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, step int) *Input {
 	oneOf := func(words ...string) string { return words[random.IntN(len(words))] }
 	host := func() string {
 		return oneOf("", "x.example", "*.x.example", "a.x.example", "b.x.example", "c.x.example", "no_host")
@@ -83,7 +83,7 @@ func randomChange(t *testing.T, in Input, random *rand.Rand, step int) *Input {
 	case 4:
 		in.Services = in.Services[min(1, len(in.Services)):]
 	case 5:
-		in.Secrets = in.Secrets[min(1, len(in.Secrets)):]
+		in.Secrets = secrets[random.IntN(2) : 1+random.IntN(2)]
 	case 6, 7:
 		in.EndpointSlices = []*discoveryv1.EndpointSlice{{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Labels: map[string]string{discoveryv1.LabelServiceName: "web"}},
@@ -92,4 +92,18 @@ func randomChange(t *testing.T, in Input, random *rand.Rand, step int) *Input {
 		}}
 	}
 	return &in
+}
+
+func TestDecide_RenewalIsIncremental(t *testing.T) {
+	in, x := inputOf(t, "1 a/first x.example/ tls:s"), Decider{Options: Options{Class: "holdfast"}}
+	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}
+	x.Decide(in)
+	renewed, before := *in, x.last
+	renewed.Secrets = []*Secret{secretOf(t, "a/s", 2028, "x.example")}
+	if got := x.Decide(&renewed).Certificates; len(got) != 1 || got[0].KeyPair != renewed.Secrets[0].pair {
+		t.Errorf("certificates = %v, want the renewed one", got)
+	}
+	if x.last != before {
+		t.Error("a renewal recomputed all routes")
+	}
 }
