@@ -191,7 +191,7 @@ func decodingError(err error, limit int64) error {
 
 // encoder is shared by the whole process because it holds a window of several MiB. It serializes
 // concurrent calls.
-var encoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder() })
+var encoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder(zstd.WithLowerEncoderMem(true)) })
 
 func newEncoder(options ...zstd.EOption) *zstd.Encoder {
 	e, err := zstd.NewWriter(nil, append(options, zstd.WithEncoderConcurrency(1))...)

@@ -16,7 +16,7 @@ import (
 // contributes its seal instead of its content. HAPTIC's format truncates the hash and does not
 // delimit its inputs. Evidence has neither weakness.
 func ContentChecksum(configuration []byte, artifacts []Artifact) string {
-	return newContentHasher(configuration).checksumWith(slices.Clone(artifacts))
+	return newContentHasher(configuration).checksumWith(artifacts)
 }
 
 // StreamContentChecksum computes the content checksum of a summarized checkpoint while holding one
@@ -74,10 +74,14 @@ func (s contentHasher) digest() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// checksumWith sorts artifacts in place, adds them and returns the content checksum.
+// checksumWith adds the artifacts in checksum order and returns the content checksum.
 func (s contentHasher) checksumWith(artifacts []Artifact) string {
-	slices.SortStableFunc(artifacts, func(a, b Artifact) int { return compareChecksumOrder(a.Descriptor, b.Descriptor) })
-	for _, a := range artifacts {
+	order := make([]*Artifact, len(artifacts))
+	for i := range artifacts {
+		order[i] = &artifacts[i]
+	}
+	slices.SortStableFunc(order, func(a, b *Artifact) int { return compareChecksumOrder(a.Descriptor, b.Descriptor) })
+	for _, a := range order {
 		s.add(a.Descriptor, a.Content)
 	}
 	return s.checksum()

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // MaxDeltaBytes limits ServerDelta.Servers, because every write of the intent repeats it.
@@ -24,6 +26,25 @@ type OutputID struct {
 
 // ID returns the output's identity. It hashes all content.
 func (o *Output) ID() OutputID { return OutputID{PlanID: o.Plan.ID, Checksum: o.Checksum()} }
+
+// Digests are the hashes of one output. They are computed together and passed along, because hashing
+// is the largest cost of an endpoint change in a large output.
+type Digests struct {
+	ID OutputID
+	// Configuration and Plan describe the configuration and the plan's canonical encoding.
+	Configuration, Plan Sum
+}
+
+// Digests hashes all content of the output once. It fails only if the plan cannot be encoded.
+func (o *Output) Digests() (Digests, error) {
+	planJSON, err := o.EncodedPlan()
+	if err != nil {
+		return Digests{}, err
+	}
+	hasher := newContentHasher(o.Configuration)
+	configuration := Sum{Size: int64(len(o.Configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(o.Configuration)}
+	return Digests{ID: OutputID{PlanID: o.Plan.ID, Checksum: hasher.checksumWith(o.Artifacts)}, Configuration: configuration, Plan: NewSum(planJSON)}, nil
+}
 
 // ServerDelta describes the intended output as a checkpoint plus changes of its servers. It is
 // stored in the intent, so recovery does not need a checkpoint of every endpoint change. See
@@ -82,10 +103,10 @@ func NewBase(o *Output, id OutputID) *Base {
 	return &Base{ID: id, output: o, sums: sync.OnceValue(func() []ArtifactSum { return artifactSums(o.Artifacts) })}
 }
 
-// Delta returns the signed delta that turns the base into next, which target identifies. It
-// rebuilds next from the result and compares the bytes, so it never returns a delta that Apply
+// Delta returns the signed delta that turns the base into next. digests must be those of next.
+// It rebuilds next from the result and compares the bytes, so it never returns a delta that Apply
 // would reject. The error is ErrNoDelta, or wraps ErrTooLarge.
-func (b *Base) Delta(next *Output, target DeltaTarget, key []byte) (*ServerDelta, error) {
+func (b *Base) Delta(next *Output, digests Digests, templateUID string, key []byte) (*ServerDelta, error) {
 	changes, changed, ok := diffServers(b.output, next)
 	if !ok {
 		return nil, ErrNoDelta
@@ -102,8 +123,8 @@ func (b *Base) Delta(next *Output, target DeltaTarget, key []byte) (*ServerDelta
 	if err != nil || !bytes.Equal(rebuilt.Configuration, next.Configuration) || !bytes.Equal(rebuilt.PlanJSON, planJSON) {
 		return nil, ErrNoDelta
 	}
-	d := &ServerDelta{Base: b.ID, Servers: servers, Changed: changed, Evidence: b.evidence(rebuilt)}
-	d.Digest = d.ComputeDigest(target)
+	d := &ServerDelta{Base: b.ID, Servers: servers, Changed: changed, Evidence: b.evidence(digests)}
+	d.Digest = d.ComputeDigest(DeltaTarget{TemplateUID: templateUID, Output: digests.ID})
 	d.HMAC = d.computeHMAC(key)
 	return d, nil
 }
@@ -119,23 +140,27 @@ func (b *Base) Apply(d *ServerDelta, target DeltaTarget) (*Output, *DeltaError) 
 	if d.Base != b.ID {
 		return nil, baseMismatch(d.Base, b.ID)
 	}
+	var digests Digests
 	rebuilt, err := applyChanges(b.output, document.Backends)
+	if err == nil {
+		digests, err = rebuilt.Digests()
+	}
 	if err != nil {
 		return nil, deltaErrorf(ReasonDeltaOutputMismatch, "the server delta does not apply to its base: %v", err)
 	}
-	if id := rebuilt.ID(); id != target.Output {
+	if id := digests.ID; id != target.Output {
 		return nil, deltaErrorf(ReasonDeltaOutputMismatch, "the base and the server delta give plan %s with checksum %s, but the intent names plan %s with checksum %s",
 			id.PlanID, id.Checksum, target.Output.PlanID, target.Output.Checksum)
 	}
-	if evidence := b.evidence(rebuilt); evidence != d.Evidence {
+	if evidence := b.evidence(digests); evidence != d.Evidence {
 		return nil, deltaErrorf(ReasonDeltaOutputMismatch, "the base and the server delta give evidence %s, which is not the recorded evidence", evidence)
 	}
 	return rebuilt, nil
 }
 
-// evidence returns the evidence digest (see Evidence) of an output that was rebuilt from the base.
-func (b *Base) evidence(rebuilt *Output) string {
-	return Evidence(NewSum(rebuilt.Configuration), NewSum(rebuilt.PlanJSON), b.sums())
+// evidence returns the evidence digest (see Evidence) of an output that has the base's artifacts.
+func (b *Base) evidence(output Digests) string {
+	return Evidence(output.Configuration, output.Plan, b.sums())
 }
 
 // Check runs the checks that need neither the base's content nor the key. It returns nil if the

@@ -113,7 +113,9 @@ func inflate(packed string) ([]byte, error) {
 // that differ. ok is false if the artifacts, the backends or their other lines differ. The caller
 // must compare the configuration and the plan.
 func diffServers(base, next *Output) (changes map[string][]serverEdit, changed int32, ok bool) {
-	sameArtifact := func(a, b Artifact) bool { return a.normalized() == b.normalized() && bytes.Equal(a.Content, b.Content) }
+	sameArtifact := func(a, b Artifact) bool {
+		return (a.Descriptor == b.Descriptor || a.normalized() == b.normalized()) && bytes.Equal(a.Content, b.Content)
+	}
 	sameText := func(a, b BackendText) bool {
 		return slices.Equal(a.Body, b.Body) && slices.Equal(a.Comments, b.Comments)
 	}
@@ -160,11 +162,13 @@ func diffBackend(before, after []plan.Server) (edits []serverEdit, changed int32
 	return edits, changed + int32(len(removed))
 }
 
+var errUnknownBackend = errors.New("it changes a backend that the base does not have")
+
 // applyChanges returns the base with new server lists. It does not modify the base.
 func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error) {
 	p := *base.Plan
 	p.Sections, p.Backends, p.Files = slices.Clone(p.Sections), maps.Clone(p.Backends), slices.Clone(p.Files)
-	configuration, rest, applied := make([]byte, 0, len(base.Configuration)), base.Configuration, map[string]bool{}
+	configuration, rest, applied := make([]byte, 0, len(base.Configuration)*9/8), base.Configuration, map[string]bool{}
 	for i := range p.Sections {
 		section := &p.Sections[i]
 		if section.Length < 0 || section.Length > int64(len(rest)) {
@@ -172,8 +176,11 @@ func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error
 		}
 		text := rest[:section.Length]
 		rest = rest[section.Length:]
-		edits, changed := changes[section.Name]
-		if backend, exists := p.Backends[section.Name]; changed && exists && section.Kind == plan.SectionBackend {
+		if edits, changed := changes[section.Name]; changed && section.Kind == plan.SectionBackend {
+			backend, exists := p.Backends[section.Name]
+			if !exists {
+				return nil, errUnknownBackend
+			}
 			var err error
 			if text, err = replaceServers(&backend, text, edits); err != nil {
 				return nil, fmt.Errorf("backend %q: %w", section.Name, err)
@@ -184,7 +191,7 @@ func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error
 		configuration = append(configuration, text...)
 	}
 	if len(applied) != len(changes) {
-		return nil, errors.New("it changes a backend that the base does not have")
+		return nil, errUnknownBackend
 	}
 	for i := range p.Files {
 		if f := &p.Files[i]; f.Kind == plan.FileConfig {

@@ -71,7 +71,11 @@ func TestBase_ApplyRequiresIntendedOutput(t *testing.T) {
 		"other evidence":   {func(d *ServerDelta, _ *DeltaTarget) { d.Evidence = FileChecksum(nil) }, ReasonDeltaOutputMismatch},
 	} {
 		target := DeltaTarget{TemplateUID: "uid", Output: next.ID()}
-		delta, err := base.Delta(next, target, []byte("key"))
+		digests, err := next.Digests()
+		if err != nil {
+			t.Fatal(err)
+		}
+		delta, err := base.Delta(next, digests, target.TemplateUID, []byte("key"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -96,7 +96,8 @@ func CheckPublishable(o *Output) error {
 }
 
 func validateArtifacts(artifacts []Artifact) error {
-	taken := map[string]string{plan.ConfigPath: "the configuration"}
+	taken := make(map[string]string, len(artifacts)+1)
+	taken[plan.ConfigPath] = "the configuration"
 	for i := range artifacts {
 		a := &artifacts[i]
 		if !a.Family.Valid() {

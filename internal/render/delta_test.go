@@ -69,7 +69,11 @@ func serversFrom(data []byte) serverLists {
 
 func deltaBetween(base, next *checkpoint.Output) (*checkpoint.ServerDelta, checkpoint.DeltaTarget, error) {
 	target := checkpoint.DeltaTarget{TemplateUID: "uid", Output: next.ID()}
-	delta, err := checkpoint.NewBase(base, base.ID()).Delta(next, target, deltaKey)
+	digests, err := next.Digests()
+	if err != nil {
+		return nil, target, err
+	}
+	delta, err := checkpoint.NewBase(base, base.ID()).Delta(next, digests, target.TemplateUID, deltaKey)
 	return delta, target, err
 }
 

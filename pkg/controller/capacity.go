@@ -118,7 +118,7 @@ func (r *reconciler) renderAndMeasure(ctx context.Context, rev *revision, attemp
 	}
 	var stored int
 	if result.output.Prepared, err = r.prepare(rendered, rev.renderer); err == nil {
-		stored, err = r.publisher.CheckpointBytes(rendered.Output, exactAbove)
+		stored, err = r.publisher.CheckSize(rendered.Output, exactAbove)
 	}
 	limit := r.capacity.limit.Bytes()
 	if stored > limit {
@@ -239,7 +239,7 @@ func (r *reconciler) reportUsage(ctx context.Context, next requeue) requeue {
 	if due := c.reportedAt.Add(usageInterval); due.After(time.Now()) {
 		return next.before(due)
 	}
-	bytes, err := r.publisher.CheckpointBytes(r.desired.Output, 0)
+	bytes, err := r.publisher.CheckSize(r.desired.Output, 0)
 	if err != nil {
 		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", r.desired.Plan.ID, err), "Could not report the usage")
 		return next

@@ -52,7 +52,7 @@ func measureUsedBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, ob
 		b.Fatal(err)
 	}
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
-	bytes, err := publisher.CheckpointBytes(rendered.Output, 0)
+	bytes, err := publisher.CheckSize(rendered.Output, 0)
 	if e, ok := errors.AsType[*publish.SizeError](err); ok {
 		bytes = e.Bytes
 	} else if err != nil {

@@ -52,7 +52,7 @@ func chooseSource(templateUID string, in deltaInputs, previous recoverySource) r
 		case base.ID == id:
 			return recoverySource{output: id, base: base}
 		case in.key != nil:
-			if delta, err := base.Delta(in.output.Output, checkpoint.DeltaTarget{TemplateUID: templateUID, Output: id}, in.key); err == nil {
+			if delta, err := base.Delta(in.output.Output, in.output.Digests(), templateUID, in.key); err == nil {
 				return recoverySource{output: id, base: base, delta: delta}
 			}
 		}

@@ -91,17 +91,13 @@ func logUnredacted(ctx context.Context, message string) {
 	klog.FromContext(ctx).V(8).Info("Rejected an output", "unredacted", message)
 }
 
-// prepare checks that agents and the API server can take an output of this size.
+// prepare gives an output its sequence, and checks that agents can take an output of this size.
 func (r *reconciler) prepare(rendered *render.Output, renderer *render.Renderer) (*fleet.Prepared, error) {
 	sequence, previous := r.reservedSequence+1, r.intent.current
 	if previous != nil {
 		sequence = max(sequence, previous.Sequence+1)
 	}
-	prepared, err := fleet.Prepare(rendered.Output, sequence, previous, renderer.Redactor(rendered.Output))
-	if err != nil {
-		return nil, err
-	}
-	return prepared, r.publisher.CheckSize(rendered.Output)
+	return fleet.Prepare(rendered.Output, sequence, previous, renderer.Redactor(rendered.Output))
 }
 
 // check runs `haproxy -c` and sets the output's warnings. It returns nil if HAProxy accepts

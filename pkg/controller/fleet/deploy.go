@@ -189,7 +189,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		}
 		request := f.newApplyRequest(o, state, f.currentEpoch(ctx))
 		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
-		f.addInPlaceOps(ctx, target, state, o, &request.Manifest)
+		f.addInPlaceOps(ctx, target, state, m.output, o, &request.Manifest)
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
 			m.needsApply = false

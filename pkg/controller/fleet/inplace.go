@@ -33,12 +33,16 @@ func (f *Fleet) cachedPlan(proof string) *plan.Plan {
 
 // addInPlaceOps adds runtime operations to the manifest, so that the pod can switch plans without
 // a reload. It does so only if the operations cover the whole difference and the agent supports
-// them. Failures are only logged, because a reload is always a correct fallback.
-func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, o *Prepared, m *api.Manifest) {
+// them. Failures are only logged, because a reload is always a correct fallback. previous is the last
+// output that was sent to the pod, or nil.
+func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, previous, o *Prepared, m *api.Manifest) {
 	if !runsAppliedPlan(current) || current.AppliedPlanProof == o.planProof || !current.SupportsOps(nil) {
 		return
 	}
 	from := f.cachedPlan(current.AppliedPlanProof)
+	if from == nil && previous != nil && previous.planProof == current.AppliedPlanProof {
+		from = previous.Plan // the outputs that the pod skipped have evicted it
+	}
 	if from == nil {
 		var err error
 		if from, err = f.fetchPlan(ctx, target, current); err != nil {

@@ -232,3 +232,24 @@ func TestInPlaceOps_CRTListNeedsAgentSupport(t *testing.T) {
 		}
 	})
 }
+
+// A pod that skips several outputs must not cost a download of its plan.
+func TestInPlaceOps_DoNotFetchPlanOfSlowPod(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	a := f.agent("a")
+	a.supportOps(plan.OperationKinds()...)
+	a.delay = time.Second
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		var before, after int
+		for sequence := range uint64(maxCachedPlans + 2) {
+			d.Deploy(outputWithMap(t, sequence+1, "one", fmt.Sprintf("a %d\n", sequence)))
+			synctest.Wait()
+		}
+		a.with(func() { before = a.reads })
+		advanceTime(3 * time.Second)
+		a.with(func() { after = a.reads })
+		if ops := a.receivedOps(); after != before || len(ops) != 1 {
+			t.Errorf("%d state requests and operations %v, want no request and one update", after-before, ops)
+		}
+	})
+}

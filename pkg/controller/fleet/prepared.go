@@ -25,7 +25,7 @@ type Prepared struct {
 	// render of the term supersedes it.
 	Sequence uint64
 
-	checksum  string
+	digests   checkpoint.Digests
 	redact    func(string) string
 	blob      []byte
 	planProof string
@@ -55,9 +55,13 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	if redact == nil {
 		redact = func(text string) string { return text }
 	}
+	digests, err := output.Digests()
+	if err != nil {
+		return nil, fmt.Errorf("hashing the output: %w", err)
+	}
 	o := &Prepared{
-		Output: output, Sequence: sequence, checksum: output.Checksum(), redact: redact,
-		blob: blob, planProof: api.PlanProof(blob),
+		Output: output, Sequence: sequence, digests: digests, redact: redact,
+		blob: blob, planProof: digests.Plan.FileChecksum(), files: make([]api.File, 0, len(output.Plan.Files)),
 		parts: make(map[string][]byte, len(output.Plan.Files)), states: make(map[string]api.FileState, len(output.Plan.Files)),
 	}
 	o.parts[api.ConfigPath] = output.Configuration
@@ -65,7 +69,7 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		o.parts[a.RuntimePath] = a.Content
 	}
 	for _, f := range output.Plan.Files {
-		declared := before.declare(api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange}, o.parts[f.Path])
+		declared := api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange, FileState: o.identify(f.Path, before)}
 		if f.Seal == "" && declared.Digest != f.Digest || declared.Size != f.Size {
 			return nil, fmt.Errorf("the content of %s does not match the digest or size in the plan", f.Path)
 		}
@@ -81,25 +85,29 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	return o, nil
 }
 
-// declare returns the manifest entry for a file. It reuses the digests from o if o has the same
-// content at that path. o may be nil.
-func (o *Prepared) declare(file api.File, content []byte) api.File {
-	if o != nil {
-		if known, ok := o.states[file.Path]; ok && bytes.Equal(o.parts[file.Path], content) {
-			file.FileState = known
-			return file
+// identify returns the digests of one of o's files. It hashes the file only if its digests are not
+// known from o.digests or from before, which may be nil.
+func (o *Prepared) identify(path string, before *Prepared) api.FileState {
+	content := o.parts[path]
+	if sum := o.digests.Configuration; path == api.ConfigPath && bytes.Equal(content, o.Configuration) {
+		return api.FileState{Digest: sum.PlanDigest, Proof: sum.FileChecksum(), Size: sum.Size}
+	}
+	if before != nil {
+		if known, ok := before.states[path]; ok && bytes.Equal(before.parts[path], content) {
+			return known
 		}
 	}
-	return api.Declare(file, content)
+	return api.Declare(api.File{}, content).FileState
 }
 
-// Checksum returns the output's checksum, which Prepare has cached.
-func (o *Prepared) Checksum() string { return o.checksum }
+// Digests returns the output's digests, which Prepare has computed.
+func (o *Prepared) Digests() checkpoint.Digests { return o.digests }
+
+// Checksum returns the output's checksum without hashing its content again.
+func (o *Prepared) Checksum() string { return o.digests.ID.Checksum }
 
 // OutputID returns the output's identity without hashing its content again.
-func (o *Prepared) OutputID() checkpoint.OutputID {
-	return checkpoint.OutputID{PlanID: o.Plan.ID, Checksum: o.checksum}
-}
+func (o *Prepared) OutputID() checkpoint.OutputID { return o.digests.ID }
 
 // newRequest builds the apply request that moves a pod from its current state to this output.
 func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyRequest {

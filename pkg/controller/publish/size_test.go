@@ -58,7 +58,7 @@ func TestCheckSize_AcceptsOnlyStorableOutputs(t *testing.T) {
 			o := newOutput(t, "global\n", map[string]string{tc.file: tc.content})
 			api := newAPI(t)
 			p := newPublisher(api, &fakeFence{})
-			err := p.CheckSize(o)
+			err := p.checkSize(o)
 			if tc.refused == "" {
 				must(t, err)
 				if raceEnabled && len(tc.content) > 500*kB && tc.content[0] != line[0] {
@@ -112,10 +112,10 @@ func TestCheckSize_MeasuresWhenEstimateIsHigh(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newPublisher(newAPI(t), &fakeFence{})
-			must(t, p.CheckSize(newOutput(t, "global\n", map[string]string{"maps/a.map": before})))
+			must(t, p.checkSize(newOutput(t, "global\n", map[string]string{"maps/a.map": before})))
 			last := p.lastEncoded.Load()
 			next := newOutput(t, "global\n", map[string]string{tc.file: tc.content})
-			if err := p.CheckSize(next); (err != nil) != tc.refused {
+			if err := p.checkSize(next); (err != nil) != tc.refused {
 				t.Fatalf("CheckSize() = %v, want an error: %t", err, tc.refused)
 			}
 			if bound := last.estimateMaxSize(next); tc.measured != (bound > safeObjectBytes) {
@@ -134,19 +134,19 @@ func TestCheckSize_SmallChangesNearLimitAreNotMeasured(t *testing.T) {
 	t.Parallel()
 	configuration := randomText(maxObjectBytes*85/100) + "\n"
 	p := newPublisher(newAPI(t), &fakeFence{})
-	must(t, p.CheckSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": "one"})))
+	must(t, p.checkSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": "one"})))
 	measured := p.lastEncoded.Load()
 	for name, o := range map[string]*checkpoint.Output{
 		"a new server":      newOutput(t, configuration+"  server s 10.0.0.1:80\n", map[string]string{"ssl/a.pem": "one"}),
 		"a renewal":         newOutput(t, configuration, map[string]string{"ssl/a.pem": randomText(20_000)}),
 		"a new certificate": newOutput(t, configuration, map[string]string{"ssl/a.pem": "one", "ssl/b.pem": "two"}),
 	} {
-		must(t, p.CheckSize(o))
+		must(t, p.checkSize(o))
 		if p.lastEncoded.Load() != measured {
 			t.Fatalf("%s: the output was encoded", name)
 		}
 	}
-	if err := p.CheckSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": randomText(maxSecretBytes)})); err == nil {
+	if err := p.checkSize(newOutput(t, configuration, map[string]string{"ssl/a.pem": randomText(maxSecretBytes)})); err == nil {
 		t.Error("a renewal that does not fit into a Secret was accepted")
 	}
 }
@@ -215,8 +215,8 @@ func TestCheckSize_RejectsUnrestorableOutput(t *testing.T) {
 		t.Error("a plan under a wrong ID was accepted")
 	}
 	p := newPublisher(newAPI(t), &fakeFence{})
-	must(t, p.CheckSize(sampleOutput(t, "a")))
-	if err := p.CheckSize(o); err == nil {
+	must(t, p.checkSize(sampleOutput(t, "a")))
+	if err := p.checkSize(o); err == nil {
 		t.Error("a plan under a wrong ID was accepted after a valid one")
 	}
 }
@@ -253,4 +253,10 @@ func TestWrapWriteError_MarksPermanentRejections(t *testing.T) {
 			}
 		})
 	}
+}
+
+// checkSize calls CheckSize and allows an estimate.
+func (p *Publisher) checkSize(o *checkpoint.Output) error {
+	_, err := p.CheckSize(o, MaxCheckpointBytes)
+	return err
 }

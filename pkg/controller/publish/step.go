@@ -174,20 +174,6 @@ func (p *Publisher) syncOutput(ctx context.Context, accepted *acceptedOutput) er
 	return err
 }
 
-// CheckSize returns an error if the output cannot be stored. Call it before the output becomes the
-// intent. The error is a *SizeError, or explains why the output could not be restored from its
-// stored form.
-//
-// To save CPU time, the exact size is not measured if an estimate based on the last encoded output
-// is well below the limit.
-func (p *Publisher) CheckSize(o *checkpoint.Output) error {
-	if last := p.lastEncoded.Load(); last != nil && last.estimateMaxSize(o) <= safeObjectBytes {
-		return checkpoint.CheckPublishable(o)
-	}
-	_, err := p.encodeCached(o)
-	return err
-}
-
 // encodeCached encodes an output and caches the result, so that CheckSize, the ordinary output and
 // the checkpoint share one encoding.
 func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {

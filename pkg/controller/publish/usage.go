@@ -9,12 +9,16 @@ const MaxCheckpointBytes = maxObjectBytes
 // SubjectCheckpoint is SizeError.Subject for an output that exceeds MaxCheckpointBytes.
 const SubjectCheckpoint = "checkpoint object"
 
-// CheckpointBytes returns the stored size of the HAProxyCfg of an output's checkpoint, or the error of CheckSize. To
-// save CPU time, it may return an upper estimate instead if that estimate is at most exactAbove.
-func (p *Publisher) CheckpointBytes(o *checkpoint.Output, exactAbove int) (int, error) {
+// CheckSize returns the stored size of the HAProxyCfg of an output's checkpoint in bytes, or an error
+// if the output cannot be stored. Call it before the output becomes the intent. The error is a
+// *SizeError, or explains why the output could not be restored from its stored form.
+//
+// To save CPU time, it returns an upper estimate based on the last encoded output if that estimate is
+// at most exactAbove and well below the limit.
+func (p *Publisher) CheckSize(o *checkpoint.Output, exactAbove int) (int, error) {
 	if last := p.lastEncoded.Load(); last != nil && last.output != o {
-		if estimate := last.estimateMaxSize(o); estimate <= exactAbove {
-			return estimate, nil
+		if estimate := last.estimateMaxSize(o); estimate <= min(exactAbove, safeObjectBytes) {
+			return estimate, checkpoint.CheckPublishable(o)
 		}
 	}
 	e, err := p.encodeCached(o)

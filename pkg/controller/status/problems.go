@@ -52,6 +52,9 @@ type problemState struct {
 // update tracks the problems in r and forgets all others, so that a problem that recurs
 // causes a new event.
 func (o *problemReporter) update(r ingress.Report) {
+	if len(r.Problems) == 0 && len(o.problems) == 0 {
+		return
+	}
 	served := make(map[ingress.Object]*networkingv1.Ingress, len(r.Served))
 	for _, i := range r.Served {
 		served[ingress.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
