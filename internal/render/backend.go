@@ -82,8 +82,7 @@ func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
 	}
 	if e := r.lastBackends[b.Name]; e != nil && e.service == b.Service && slices.Equal(e.serverOptions, b.ServerOptions) && slices.Equal(e.options, b.Options) &&
 		slices.EqualFunc(e.record.Servers, servers, func(a, b plan.Server) bool { return a.Name == b.Name }) {
-		reused := *e // copy, so that the previous output is not modified
-		return &reused
+		return e
 	}
 	e := &backendSection{
 		service: b.Service, options: b.Options, serverOptions: b.ServerOptions,
@@ -101,18 +100,20 @@ func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
 	return e
 }
 
-// finalize completes the plan record with the backend's profile (the named defaults section above
-// it) and its digests.
-func (e *backendSection) finalize(profile string) error {
-	r := &e.record
-	if r.RecordDigest != "" && r.Profile == profile {
-		return nil // reused from the previous render
+// withProfile returns the section with a complete plan record, which includes the digests and the
+// backend's profile (the named defaults section above it). It does not modify e, which the previous
+// render may share.
+func (e *backendSection) withProfile(profile string) (*backendSection, error) {
+	if e.record.RecordDigest != "" && e.record.Profile == profile {
+		return e, nil // reused from the previous render
 	}
+	complete := *e
+	r := &complete.record
 	r.Profile, r.BodyDigest, r.CommentsDigest = profile, plan.LinesDigest(e.lines.Body), plan.LinesDigest(e.lines.Comments)
 	r.TextDigest = plan.DigestString(e.text)
 	var err error
 	r.RecordDigest, err = r.ComputeRecordDigest()
-	return err
+	return &complete, err
 }
 
 // generateText generates the section's text and sets the record's shape.
@@ -226,13 +227,21 @@ func (f *dictReader) line(key string, value any) string {
 		f.fail("%s must be a string, got %T", key, value)
 	}
 	text = strings.TrimSpace(text)
-	if strings.ContainsFunc(text, isControl) {
+	if hasControl(text) {
 		f.fail("%s must be one line without control characters", key)
 	}
 	return text
 }
 
-func isControl(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
+// hasControl reports whether text has an ASCII control character other than a tab.
+func hasControl(text string) bool {
+	for i := range len(text) {
+		if c := text[i]; c < ' ' && c != '\t' || c == 0x7f {
+			return true
+		}
+	}
+	return false
+}
 
 func (f *dictReader) flag(key string) bool {
 	flag, ok := f.data[key].(bool)

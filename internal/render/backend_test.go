@@ -65,7 +65,7 @@ func TestNewBackend_TextAndRecord(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := got.finalize(""); err != nil {
+			if got, err = got.withProfile(""); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tc.text, got.text); diff != "" {
@@ -133,14 +133,15 @@ func TestNewBackend_RejectsInvalidInput(t *testing.T) {
 	}
 }
 
-func TestFinalize_RecordDigestCoversServers(t *testing.T) {
+func TestWithProfile_RecordDigestCoversServers(t *testing.T) {
 	e := &backendSection{record: plan.Backend{Name: "b"}, lines: checkpoint.BackendText{}}
-	if err := e.finalize(""); err != nil {
+	e, err := e.withProfile("")
+	if err != nil {
 		t.Fatal(err)
 	}
 	empty := e.record.RecordDigest
 	e.record = plan.Backend{Name: "b", Servers: []plan.Server{{Name: "s", Address: "10.0.0.1", Port: 80}}}
-	if err := e.finalize(""); err != nil {
+	if e, err = e.withProfile(""); err != nil {
 		t.Fatal(err)
 	}
 	if e.record.RecordDigest == empty {

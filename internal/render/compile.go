@@ -51,13 +51,15 @@ type Renderer struct {
 	typedObjects map[*unstructured.Unstructured]any
 	// lastBackends are the backends of the previous output, keyed by name.
 	lastBackends map[string]*backendSection
+	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
+	lastFiles *auxiliaryFiles
 }
 
 // Compile validates the spec and parses all of its templates. An error is an *Error that only a
 // change to the HAProxyTemplateConfig can fix.
 func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	spec := &template.Spec
-	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec}
+	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}}
 	var err error
 	if r.values, err = topLevelValues(template); err != nil {
 		return nil, err

@@ -152,8 +152,10 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 		return "", fmt.Errorf("certificate can be called only from %s", configTemplate)
 	}
 	path := certsDir + name
-	if err := validateFileName(path, name); err != nil {
-		return "", err
+	if _, wasValid := r.lastFiles.certificates[path]; !wasValid {
+		if err := validateFileName(path, name); err != nil {
+			return "", err
+		}
 	}
 	pair, isPair := content.(*ingress.KeyPair)
 	if text, isText := content.(string); isText {

@@ -289,6 +289,9 @@ func TestRender_CachesDoNotAffectOutput(t *testing.T) {
 		case name == "endpoints":
 			objects[at] = objects[at].DeepCopy()
 			objects[at].Object["endpoints"] = []any{map[string]any{"addresses": []any{fmt.Sprintf("10.0.0.%d", i%250+1)}}}
+		case name == "certificates" && i%2 == 0:
+			objects[at] = objects[at].DeepCopy()
+			objects[at].Object["data"] = objects[random.IntN(len(objects))].Object["data"]
 		default:
 			back[key] = nil
 		}
@@ -304,5 +307,31 @@ func TestRender_CachesDoNotAffectOutput(t *testing.T) {
 		if diff := cmp.Diff(string(want.PlanJSON), string(got.PlanJSON)); diff != "" {
 			t.Fatalf("change %d, to %v (-new renderer +reused renderer):\n%s", i, key, diff)
 		}
+	}
+}
+
+// An endpoint change must not process the auxiliary files again. A renewal changes nothing except for
+// the content of one certificate.
+func TestRender_SharesUnchangedFiles(t *testing.T) {
+	renderer, err := Compile(templateOf(head+`# {{ http "comment" }} {{ certificate "a.pem" (http "pem") }}`+"\n", mapFile("a.map", "k v"),
+		func(s *v1alpha1.HAProxyTemplateConfigSpec) {
+			s.HTTPResources = map[string]v1alpha1.HTTPResource{"comment": {}, "pem": {}}
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	artifacts := func(comment string, pem []byte) []checkpoint.Artifact {
+		output, err := renderer.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return output.Artifacts
+	}
+	pem, renewed := slices.Concat(keyPair(t, "a.example")), slices.Concat(keyPair(t, "b.example"))
+	if first, second := artifacts("one", pem), artifacts("two", pem); &first[0] != &second[0] {
+		t.Error("the unchanged files were described again")
+	}
+	if got := artifacts("two", renewed); !slices.ContainsFunc(got, func(a checkpoint.Artifact) bool { return slices.Equal(a.Content, renewed) }) {
+		t.Error("the output lacks the renewed certificate")
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"path"
 	"slices"
 	"text/template"
 	"time"
@@ -30,7 +28,7 @@ type Output struct {
 
 // Render renders a snapshot. Equal snapshots produce equal outputs, regardless of the order of
 // their objects. Every error is an *Error that quotes only the template's own text and the names
-// of objects.
+// of objects. Outputs share memory, so they must not be modified.
 func (r *Renderer) Render(ctx context.Context, snapshot Snapshot) (*Output, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, errTimeout)
 	defer cancel()
@@ -68,42 +66,18 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 		problem.Objects = snapshot.likelySources(problem.Value)
 		return nil, r.withTemplateLocation(ctx, snapshot, configuration, problem)
 	}
-	output := &checkpoint.Output{
-		ConfigurationPath: plan.ConfigPath,
-		Configuration:     configuration,
-		Backends:          make(map[string]checkpoint.BackendText, len(state.backends)),
-		Artifacts:         make([]checkpoint.Artifact, 0, len(state.addedCerts)+len(r.files)),
-	}
-	total := len(configuration)
-	for _, path := range slices.Sorted(maps.Keys(r.files)) {
-		family := r.files[path]
-		content, err := state.renderFile(path)
-		if err != nil {
-			return nil, err
-		}
-		if problem := validateFile(path, family, content, configuration); problem != nil {
-			problem.Objects = snapshot.likelySources(problem.Value)
-			return nil, problem
-		}
-		if family == checkpoint.Certificate {
-			content = []byte(ingress.NormalizePEM(string(content)))
-		}
-		total += len(content)
-		output.Artifacts = append(output.Artifacts, newArtifact(path, family, content))
-	}
-	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
-	for _, path := range slices.Sorted(maps.Keys(state.addedCerts)) {
-		total += len(state.addedCerts[path])
-		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, state.addedCerts[path]))
-	}
-	if total > api.MaxApplyBytes {
-		return nil, tooLarge("the output has %d bytes, the limit is %d", total, api.MaxApplyBytes)
-	}
-	output.SortArtifacts()
-	if err := state.buildPlan(output, assembled); err != nil {
+	files, err := state.renderAuxiliaryFiles(configuration)
+	if err != nil {
 		return nil, err
 	}
-	r.lastBackends = state.backends
+	if total := len(configuration) + files.bytes; total > api.MaxApplyBytes {
+		return nil, tooLarge("the output has %d bytes, the limit is %d", total, api.MaxApplyBytes)
+	}
+	output, err := state.buildOutput(assembled, files)
+	if err != nil {
+		return nil, err
+	}
+	r.lastBackends, r.lastFiles = state.backends, files
 	out := &Output{Output: output}
 	if state.routes != nil {
 		out.Report = state.routes.Report
@@ -115,57 +89,39 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot) *renderState {
 	state := &renderState{
 		Renderer: r, ctx: ctx, snapshot: snapshot, documents: snapshot.Documents(), views: map[string]*resourceView{},
-		shared: map[string]any{}, addedCerts: map[string][]byte{}, backends: make(map[string]*backendSection, len(r.lastBackends)),
+		shared: map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
+		backends: make(map[string]*backendSection, len(r.lastBackends)),
 	}
 	state.templates = template.Must(r.templates.Clone()).Funcs(state.functions())
 	return state
 }
 
-// newArtifact describes an auxiliary file. All paths are relative to the configuration file, so an
-// output has the same bytes wherever a pod stores it.
-func newArtifact(file string, family checkpoint.Family, content []byte) checkpoint.Artifact {
-	d := checkpoint.Descriptor{
-		Family: family, Path: file, RuntimePath: file, Name: path.Base(file),
-		ReloadOnChange: family == checkpoint.General, // HAProxy reads general files only at startup
-	}
-	if family == checkpoint.Map {
-		d.Name = file
-	}
-	return checkpoint.Artifact{Descriptor: d, Content: content}
-}
-
-// buildPlan builds the plan and stores it in output.
-func (r *renderState) buildPlan(output *checkpoint.Output, assembled *sectionBuilder) error {
+// buildOutput builds the output and its plan.
+func (r *renderState) buildOutput(assembled *sectionBuilder, files *auxiliaryFiles) (*checkpoint.Output, error) {
+	configuration := assembled.text.Bytes()
 	p := &plan.Plan{
 		SchemaVersion: plan.SchemaVersion,
 		Sections:      assembled.sections,
 		Backends:      make(map[string]plan.Backend, len(r.backends)),
 		Profiles:      assembled.profiles,
-		Maps:          map[string]plan.Map{},
+		Maps:          files.maps,
+		Files: slices.Concat([]plan.File{{
+			Path: plan.ConfigPath, Kind: plan.FileConfig, Digest: plan.Digest(configuration), Size: int64(len(configuration)),
+		}}, files.records),
+	}
+	output := &checkpoint.Output{
+		ConfigurationPath: plan.ConfigPath,
+		Configuration:     configuration,
+		Plan:              p,
+		Backends:          make(map[string]checkpoint.BackendText, len(r.backends)),
+		Artifacts:         files.artifacts,
 	}
 	for name, e := range r.backends {
-		p.Backends[name] = e.record
-		output.Backends[name] = e.lines
-	}
-	p.Files = append(make([]plan.File, 0, len(output.Artifacts)+1), plan.File{
-		Path: plan.ConfigPath, Kind: plan.FileConfig,
-		Digest: plan.Digest(output.Configuration), Size: int64(len(output.Configuration)),
-	})
-	for _, a := range output.Artifacts {
-		p.Files = append(p.Files, plan.File{
-			Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange,
-			Digest: plan.Digest(a.Content), Size: int64(len(a.Content)),
-		})
-		if a.Family == checkpoint.Map {
-			// Whether entry order matters depends on how the configuration uses the map. That is
-			// unknown here, so assume that it does.
-			p.Maps[a.RuntimePath] = plan.Map{Path: a.RuntimePath, Ordered: true, Entries: plan.MapEntries(a.Content)}
-		}
+		p.Backends[name], output.Backends[name] = e.record, e.lines
 	}
 	var err error
 	if output.PlanJSON, err = p.AssignID(); err != nil {
-		return fmt.Errorf("computing the plan ID: %w", err)
+		return nil, fmt.Errorf("computing the plan ID: %w", err)
 	}
-	output.Plan = p
-	return nil
+	return output, nil
 }

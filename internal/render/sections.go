@@ -91,6 +91,11 @@ func (t *sectionBuilder) addSection(kind, name string, piece []byte) {
 	}
 }
 
+func (t *sectionBuilder) addBackend(b *backendSection) {
+	t.text.WriteString(b.text)
+	t.sections = append(t.sections, plan.Section{Kind: plan.SectionBackend, Name: b.record.Name, TextDigest: b.record.TextDigest, Length: int64(len(b.text))})
+}
+
 // addText appends the text between two backends. A named defaults section becomes a profile
 // section, and everything else becomes core sections. after names the preceding backend.
 // Directives that HAProxy would attach to that backend are rejected, because its plan record would
@@ -162,10 +167,12 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		if err := t.addText(text[from:begin], after); err != nil {
 			return nil, err
 		}
-		if err := b.finalize(t.profile); err != nil {
+		b, err := b.withProfile(t.profile)
+		if err != nil {
 			return nil, err
 		}
-		t.addSection(plan.SectionBackend, name, []byte(b.text))
+		r.backends[name] = b
+		t.addBackend(b)
 		from, after = at, name
 	}
 	if err := t.addText(text[from:], after); err != nil {

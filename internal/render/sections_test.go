@@ -30,7 +30,8 @@ func TestAssembleSections_NamedDefaultsAreProfiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			assembled, err := (&renderState{backends: map[string]*backendSection{"b": made}}).assembleSections([]byte(tc.text))
+			state := &renderState{backends: map[string]*backendSection{"b": made}}
+			assembled, err := state.assembleSections([]byte(tc.text))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,8 +45,8 @@ func TestAssembleSections_NamedDefaultsAreProfiles(t *testing.T) {
 			if diff := cmp.Diff(tc.sections, sections); diff != "" {
 				t.Errorf("sections (-want +got):\n%s", diff)
 			}
-			if made.record.Profile != tc.profile || assembled.profiles[tc.profile].HasRules != tc.hasRules {
-				t.Errorf("profile %q, %+v", made.record.Profile, assembled.profiles)
+			if got := state.backends["b"].record.Profile; got != tc.profile || assembled.profiles[tc.profile].HasRules != tc.hasRules {
+				t.Errorf("profile %q, %+v", got, assembled.profiles)
 			}
 		})
 	}

@@ -95,12 +95,14 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 		if slices.Equal(older[resource].Objects, kind.Objects) {
 			continue
 		}
-		was, is := sets.New(older[resource].Objects...), sets.New(kind.Objects...)
+		removed := sets.New(older[resource].Objects...)
+		added := slices.DeleteFunc(slices.Clone(kind.Objects), removed.Has)
+		removed.Delete(kind.Objects...)
 		before := map[ObjectKey]*unstructured.Unstructured{}
-		for o := range was.Difference(is) {
+		for o := range removed {
 			before[KeyOf(resource, o)] = o
 		}
-		for o := range is.Difference(was) {
+		for _, o := range added {
 			key := KeyOf(resource, o)
 			if old := before[key]; !SameRevision(old, o) {
 				out = append(out, Change{Key: key, Old: old, New: o})

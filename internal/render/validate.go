@@ -180,7 +180,7 @@ func validateLines(name string, text []byte, check func(line string) *Error) *Er
 // validateText rejects control characters and "<no value>", which text/template prints for nil.
 func validateText(line string) *Error {
 	switch {
-	case strings.ContainsFunc(strings.TrimSuffix(line, "\r"), isControl):
+	case hasControl(strings.TrimSuffix(line, "\r")):
 		return renderFailed("", "the line contains a control character")
 	case strings.Contains(line, "<no value>"):
 		return renderFailed("", "the template printed a null value")

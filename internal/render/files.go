@@ -1,0 +1,97 @@
+package render
+
+import (
+	"bytes"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// auxiliaryFiles are all files of an output except the configuration. Consecutive outputs share them
+// if none has changed, so they must not be modified.
+type auxiliaryFiles struct {
+	// declared has the contents of the template's own files, and certificates has those that the
+	// "certificate" function added. Both are keyed by path.
+	declared, certificates map[string][]byte
+	// bytes is the total size of the contents.
+	bytes int
+	// artifacts and records describe the files in canonical order.
+	artifacts []checkpoint.Artifact
+	records   []plan.File
+	maps      map[string]plan.Map
+}
+
+// renderAuxiliaryFiles renders and validates the declared files. It returns the files of the previous
+// output if they are equal, which is the case for an endpoint change.
+func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFiles, error) {
+	last, declared := r.lastFiles, make(map[string][]byte, len(r.files))
+	for _, path := range slices.Sorted(maps.Keys(r.files)) {
+		family := r.files[path]
+		content, err := r.renderFile(path)
+		if err != nil {
+			return nil, err
+		}
+		// The validation of a map depends only on its content.
+		if family != checkpoint.Map || !bytes.Equal(content, last.declared[path]) {
+			if problem := validateFile(path, family, content, configuration); problem != nil {
+				problem.Objects = r.snapshot.likelySources(problem.Value)
+				return nil, problem
+			}
+		}
+		if family == checkpoint.Certificate {
+			content = []byte(ingress.NormalizePEM(string(content)))
+		}
+		declared[path] = content
+	}
+	if last.declared != nil && maps.EqualFunc(declared, last.declared, bytes.Equal) && maps.EqualFunc(r.addedCerts, last.certificates, bytes.Equal) {
+		return last, nil
+	}
+	return r.describeFiles(declared, r.addedCerts), nil
+}
+
+// describeFiles computes the artifacts and the plan records of the files.
+func (r *Renderer) describeFiles(declared, certificates map[string][]byte) *auxiliaryFiles {
+	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
+	for path, content := range declared {
+		output.Artifacts = append(output.Artifacts, newArtifact(path, r.files[path], content))
+	}
+	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
+	for _, path := range slices.Sorted(maps.Keys(certificates)) {
+		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, certificates[path]))
+	}
+	output.SortArtifacts()
+	files := &auxiliaryFiles{
+		declared: declared, certificates: certificates, artifacts: output.Artifacts,
+		records: make([]plan.File, 0, len(output.Artifacts)), maps: map[string]plan.Map{},
+	}
+	for _, a := range files.artifacts {
+		files.bytes += len(a.Content)
+		files.records = append(files.records, plan.File{
+			Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange,
+			Digest: plan.Digest(a.Content), Size: int64(len(a.Content)),
+		})
+		if a.Family == checkpoint.Map {
+			// Whether entry order matters depends on how the configuration uses the map. That is
+			// unknown here, so assume that it does.
+			files.maps[a.RuntimePath] = plan.Map{Path: a.RuntimePath, Ordered: true, Entries: plan.MapEntries(a.Content)}
+		}
+	}
+	return files
+}
+
+// newArtifact describes an auxiliary file. All paths are relative to the configuration file, so an
+// output has the same bytes wherever a pod stores it.
+func newArtifact(file string, family checkpoint.Family, content []byte) checkpoint.Artifact {
+	d := checkpoint.Descriptor{
+		Family: family, Path: file, RuntimePath: file, Name: path.Base(file),
+		ReloadOnChange: family == checkpoint.General, // HAProxy reads general files only at startup
+	}
+	if family == checkpoint.Map {
+		d.Name = file
+	}
+	return checkpoint.Artifact{Descriptor: d, Content: content}
+}
