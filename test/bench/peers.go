@@ -21,7 +21,7 @@ const (
 	// peerTimeout limits the wait for a product to start or to serve a change.
 	peerTimeout = 5 * time.Minute
 	// peerRounds is the number of changes of each kind. The median is reported.
-	peerRounds = 3
+	peerRounds = 5
 	// churnInterval is the time between two endpoint changes under churn.
 	churnInterval = 500 * time.Millisecond
 	// churnApplications is the number of applications whose endpoints change under churn.
@@ -106,8 +106,6 @@ type trial struct {
 	results *comparison
 	// ip is the address of the product's proxy.
 	ip string
-	// cpuByProcess divides the last measured CPU time by process name.
-	cpuByProcess map[string]time.Duration
 }
 
 // run starts the product, calls measure and stops the product. It also records the peak memory,
@@ -131,45 +129,51 @@ func (t *trial) run(ctx context.Context, measure func(*trial, context.Context) e
 
 func (t *trial) record(q quantity, value float64) {
 	logf("    %s: %s", q.title, formatValue(value))
-	if q == idleCPU || q == churnCPU {
-		logf("      CPU time by process: %v", t.cpuByProcess)
-	}
 	t.results.set(q, t.name, value)
 }
 
-// cpuDuring returns the CPU time that the product uses while work runs, and how long that takes.
-func (t *trial) cpuDuring(work func() error) (used, elapsed time.Duration, err error) {
+// recordCPU records a percentage of one core, and logs how the processes share it.
+func (t *trial) recordCPU(q quantity, used cpuUsage) {
+	t.record(q, used.percent())
+	logf("      CPU time by process: %v", used.byProcess)
+}
+
+// cpuUsage is the CPU time that a product used during the elapsed time.
+type cpuUsage struct {
+	total, elapsed time.Duration
+	byProcess      map[string]time.Duration
+}
+
+// percent returns the usage as a percentage of one core.
+func (u cpuUsage) percent() float64 { return 100 * u.total.Seconds() / u.elapsed.Seconds() }
+
+// cpuDuring returns the CPU time that the product uses while work runs.
+func (t *trial) cpuDuring(work func() error) (cpuUsage, error) {
 	before, err := findProcesses(t.processes...)
 	if err != nil {
-		return 0, 0, err
+		return cpuUsage{}, err
 	}
 	began := time.Now()
 	if err := work(); err != nil {
-		return 0, 0, err
+		return cpuUsage{}, err
 	}
 	after, err := findProcesses(t.processes...)
-	t.cpuByProcess = map[string]time.Duration{}
+	used := cpuUsage{total: after.cpu() - before.cpu(), elapsed: time.Since(began), byProcess: map[string]time.Duration{}}
 	for _, p := range after {
-		t.cpuByProcess[p.Comm] += processes{p}.cpu()
+		used.byProcess[p.Comm] += processes{p}.cpu()
 	}
 	for _, p := range before {
-		t.cpuByProcess[p.Comm] -= processes{p}.cpu()
+		used.byProcess[p.Comm] -= processes{p}.cpu()
 	}
-	return after.cpu() - before.cpu(), time.Since(began), err
-}
-
-// cpuPercent returns the percentage of one core that the product uses while work runs.
-func (t *trial) cpuPercent(work func() error) (float64, error) {
-	used, elapsed, err := t.cpuDuring(work)
-	return 100 * used.Seconds() / elapsed.Seconds(), err
+	return used, err
 }
 
 // settle waits until the product has finished the work for earlier changes.
 func (t *trial) settle(ctx context.Context) error {
 	return owncluster.Poll(ctx, t.name+" to settle", peerTimeout, func(ctx context.Context) error {
-		percent, err := t.cpuPercent(func() error { return wait(ctx, quietPeriod) })
-		if err == nil && percent >= quietPercent {
-			err = fmt.Errorf("it uses %.0f%% of a core", percent)
+		used, err := t.cpuDuring(func() error { return wait(ctx, quietPeriod) })
+		if err == nil && used.percent() >= quietPercent {
+			err = fmt.Errorf("it uses %.0f%% of a core", used.percent())
 		}
 		return err
 	})
@@ -194,7 +198,7 @@ func (t *trial) measureRequests(ctx context.Context) error {
 	if err := t.settle(ctx); err != nil {
 		return err
 	}
-	used, _, err := t.cpuDuring(func() error {
+	used, err := t.cpuDuring(func() error {
 		var clients errgroup.Group
 		for range requestConnections {
 			clients.Go(func() error { return send(ctx, requestsPerClient) })
@@ -202,7 +206,7 @@ func (t *trial) measureRequests(ctx context.Context) error {
 		return clients.Wait()
 	})
 	if err == nil {
-		t.record(requestCPU, float64(used.Microseconds())/(requestConnections*requestsPerClient))
+		t.record(requestCPU, float64(used.total.Microseconds())/(requestConnections*requestsPerClient))
 	}
 	return err
 }
@@ -218,16 +222,16 @@ func (t *trial) measureChanges(ctx context.Context) error {
 	if err := errors.Join(wait(ctx, publicationDelay), t.settle(ctx)); err != nil {
 		return err
 	}
-	idle, err := t.cpuPercent(func() error { return wait(ctx, t.cluster.window) })
+	idle, err := t.cpuDuring(func() error { return wait(ctx, t.cluster.window) })
 	if err != nil {
 		return err
 	}
-	t.record(idleCPU, idle)
-	percent, megabytes, err := t.churn(ctx)
+	t.recordCPU(idleCPU, idle)
+	used, megabytes, err := t.churn(ctx)
 	if err != nil {
 		return err
 	}
-	t.record(churnCPU, percent)
+	t.recordCPU(churnCPU, used)
 	t.record(etcdWrites, megabytes)
 	if t.name != holdfast {
 		return nil
@@ -315,15 +319,15 @@ func (t *trial) noteWorker(workers map[int]bool) error {
 }
 
 // churn changes an endpoint of a different application at every churnInterval. It returns the
-// product's percentage of one core, and the megabytes a minute that the whole cluster writes to etcd.
-func (t *trial) churn(ctx context.Context) (percent, megabytes float64, err error) {
+// product's CPU usage, and the megabytes a minute that the whole cluster writes to etcd.
+func (t *trial) churn(ctx context.Context) (used cpuUsage, megabytes float64, err error) {
 	before, err := etcdBytesWritten(ctx)
 	if err != nil {
-		return 0, 0, err
+		return cpuUsage{}, 0, err
 	}
 	began := time.Now()
 	var last expectation
-	percent, err = t.cpuPercent(func() (err error) {
+	used, err = t.cpuDuring(func() (err error) {
 		for i := range int(t.cluster.window / churnInterval) {
 			last.application = plainRoutes + i%churnApplications
 			if last.endpoint, err = t.apps.moveEndpoint(ctx, last.application); err != nil {
@@ -336,14 +340,14 @@ func (t *trial) churn(ctx context.Context) (percent, megabytes float64, err erro
 		return nil
 	})
 	if err != nil {
-		return 0, 0, err
+		return cpuUsage{}, 0, err
 	}
 	after, err := etcdBytesWritten(ctx)
 	if err != nil {
-		return 0, 0, err
+		return cpuUsage{}, 0, err
 	}
 	megabytes = (after - before) / 1e6 / time.Since(began).Minutes()
 	// Check that the last change is served. A product that had stopped applying changes would
 	// otherwise get a misleadingly low cost.
-	return percent, megabytes, last.await(ctx, net.JoinHostPort(t.ip, "8443"))
+	return used, megabytes, last.await(ctx, net.JoinHostPort(t.ip, "8443"))
 }
