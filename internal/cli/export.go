@@ -133,12 +133,15 @@ func (x *Export) leaveOutObject(id objectKey, what, why string) {
 
 // omissionReason returns why an export omits a file, or "" if it includes the file.
 func (in *Input) omissionReason(a *checkpoint.ArtifactVerdict, namespace string, secrets bool) string {
+	redacted := !secrets && (a.Family.IsSecret() || a.Family.IsCA())
 	switch id := (objectKey{a.Kind, namespace, a.Object}); {
 	case a.Object != "" && in.objects[id] == nil:
 		return in.missingReason(id)
+	case a.State != checkpoint.Verified && redacted:
+		return "verification failed: " + string(a.Reason) + "; its stored content is omitted too: " + withoutSecrets
 	case a.State != checkpoint.Verified:
 		return "verification failed: " + string(a.Reason)
-	case !secrets && (a.Family.IsSecret() || a.Family.IsCA()):
+	case redacted:
 		return withoutSecrets
 	}
 	return ""
