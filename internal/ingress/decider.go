@@ -21,9 +21,9 @@ const (
 // Decider computes a Result for each of a series of inputs. It is not safe for concurrent use.
 //
 // If only endpoints or Secrets changed, or Ingresses were created, it updates its previous decision
-// incrementally. That is correct because a full computation also adds Ingresses oldest first.
-// Objects are compared by pointer, so a caller must replace a changed object rather than modify
-// it.
+// incrementally. That is correct because a full computation also adds Ingresses oldest first, and
+// because only the choice of certificates depends on Secrets. Objects are compared by pointer, so a
+// caller must replace a changed object rather than modify it.
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options Options
