@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,8 +73,12 @@ func measureWatchers(ctx context.Context, c *cluster, _ settings, r *report) err
 	if err := c.waitVerified(ctx, largeNamespace); err != nil {
 		return err
 	}
+	var profiling errgroup.Group
+	if c.profiles != "" {
+		profiling.Go(func() error { return c.profile(ctx, "profile?seconds=15", "watchers") })
+	}
 	views, err := c.watchChanges(ctx, c.stored.RetainedV1alpha1().RESTClient(), "retainedcheckpoints", victims, func(v *victim) string { return v.checkpoint })
-	if err != nil {
+	if err := errors.Join(err, profiling.Wait()); err != nil {
 		return err
 	}
 	r.add(target{name: "watchers-200-changes", value: views.perSecond, bound: changesFloor * changesPerSecond, unit: "/s", relation: floor})
@@ -208,16 +214,16 @@ type eventTimes struct {
 	allReceived chan struct{}
 }
 
-// partialEvent decodes only the event fields that are counted. Decoding whole views in 200 clients
-// would use more CPU than the servers under test.
-type partialEvent struct {
-	Type   watch.EventType `json:"type"`
-	Object struct {
-		Metadata struct {
-			Name    string `json:"name"`
-			Version string `json:"resourceVersion"`
-		} `json:"metadata"`
-	} `json:"object"`
+// maxEventBytes limits one watch event of the benchmark's objects.
+const maxEventBytes = 64 << 10
+
+// firstString returns the value of the first string field with this name in compact JSON, or "". The
+// type and the metadata of an event precede other fields with the same names. Decoding the events
+// in 200 clients would use more CPU than the servers under test.
+func firstString(event []byte, name string) string {
+	_, rest, _ := bytes.Cut(event, []byte(`"`+name+`":"`))
+	value, _, _ := bytes.Cut(rest, []byte(`"`))
+	return string(value)
 }
 
 func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
@@ -226,24 +232,23 @@ func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 	w.mu.Lock()
 	w.seen[i], w.versions[i] = seen, versions
 	w.mu.Unlock()
-	decoder := json.NewDecoder(events)
+	lines := bufio.NewReaderSize(events, maxEventBytes)
 	for {
-		var e partialEvent
-		err := decoder.Decode(&e)
+		event, err := lines.ReadSlice('\n')
 		at := time.Now()
 		if ctx.Err() != nil {
 			return
 		}
+		kind, name, version := watch.EventType(firstString(event, "type")), firstString(event, "name"), firstString(event, "resourceVersion")
 		w.mu.Lock()
-		view := e.Object.Metadata
 		switch {
-		case err != nil || e.Type == watch.Error:
+		case err != nil || kind == watch.Error:
 			w.failures++
-		case versions[view.Version]:
+		case versions[version]:
 			w.duplicates++
-		case e.Type == watch.Modified:
-			versions[view.Version] = true
-			seen[view.Name] = append(seen[view.Name], at)
+		case kind == watch.Modified:
+			versions[version] = true
+			seen[name] = append(seen[name], at)
 			if w.count++; w.count == w.want {
 				close(w.allReceived)
 			}
