@@ -28,10 +28,10 @@ type OutputID struct {
 func (o *Output) ID() OutputID { return OutputID{PlanID: o.Plan.ID, Checksum: o.Checksum()} }
 
 // Digests are the hashes of one output. They are computed together and passed along, because hashing
-// is the largest cost of an endpoint change in a large output.
+// a large output is expensive.
 type Digests struct {
 	ID OutputID
-	// Configuration and Plan describe the configuration and the plan's canonical encoding.
+	// Configuration and Plan hold the size and hashes of haproxy.cfg and of the plan's JSON.
 	Configuration, Plan Sum
 }
 
@@ -103,9 +103,9 @@ func NewBase(o *Output, id OutputID) *Base {
 	return &Base{ID: id, output: o, sums: sync.OnceValue(func() []ArtifactSum { return artifactSums(o.Artifacts) })}
 }
 
-// Delta returns the signed delta that turns the base into next. digests must be those of next.
-// It rebuilds next from the result and compares the bytes, so it never returns a delta that Apply
-// would reject. The error is ErrNoDelta, or wraps ErrTooLarge.
+// Delta returns the signed delta that turns the base into the output next. The caller must pass
+// the result of next.Digests as digests. Delta rebuilds next from the changes and compares the bytes,
+// so it never returns a delta that Apply would reject. The error is ErrNoDelta, or wraps ErrTooLarge.
 func (b *Base) Delta(next *Output, digests Digests, templateUID string, key []byte) (*ServerDelta, error) {
 	changes, changed, ok := diffServers(b.output, next)
 	if !ok {

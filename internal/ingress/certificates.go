@@ -45,7 +45,7 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	leaf := pair.Leaf
 	names := leaf.DNSNames
 	if len(names) == 0 {
-		names = []string{leaf.Subject.CommonName} // as in many hand-made certificates
+		names = []string{leaf.Subject.CommonName} // hand-made certificates often have only a common name
 	}
 	return &KeyPair{
 		PEM: encoded, names: names, selfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject), notBefore: leaf.NotBefore, notAfter: leaf.NotAfter,

@@ -35,7 +35,8 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		if err != nil {
 			return nil, err
 		}
-		// The validation of a map depends only on its content.
+		// Skip a map that is unchanged since the last render. The validation of other files can also
+		// depend on the configuration.
 		if family != checkpoint.Map || !bytes.Equal(content, last.declared[path]) {
 			if problem := validateFile(path, family, content, configuration); problem != nil {
 				problem.Objects = r.snapshot.likelySources(problem.Value)

@@ -404,7 +404,8 @@ func TestFeed_UnpromotedCheckpointCannotReplaceViewWithSameName(t *testing.T) {
 	})
 }
 
-// Every endpoint change writes the intent. That must not cost work for each file of a checkpoint.
+// Every endpoint change updates the intent in a Lease. The feed must not verify the files of a
+// checkpoint again after such an update.
 func TestFeed_IntentChangeDoesNotVerifyAgain(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		// A verification allocates the list of artifacts, so its address identifies the verification.
