@@ -184,7 +184,7 @@ func newNodeObject() *corev1.Node {
 			DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: kubeletPort}},
 			NodeInfo: corev1.NodeSystemInfo{
 				OperatingSystem: runtime.GOOS, Architecture: runtime.GOARCH,
-				KubeletVersion: "v1.37.2-devcluster", ContainerRuntimeVersion: "process://1",
+				KubeletVersion: "v1.37.3-devcluster", ContainerRuntimeVersion: "process://1",
 			},
 			Conditions: []corev1.NodeCondition{
 				condition(corev1.NodeReady, corev1.ConditionTrue),
