@@ -114,6 +114,11 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 	}
 	hostWide := slices.ContainsFunc(a.unsupported, appliesToHost)
 	for _, rule := range i.Spec.Rules {
+		if protected && i.Spec.DefaultBackend != nil {
+			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
+				d.addProtectedPrefix(host+"/", subject)
+			}
+		}
 		if hostWide {
 			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
 				d.addShadow(host, shadow{subject, "/", math.MaxInt})
@@ -143,10 +148,20 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 				closePath(host, strings.TrimSuffix(path, "/"), false)
 			}
 			closePath(host, path, exact)
+			if !exact {
+				d.addProtectedPrefix(host+path, subject)
+			}
 			for _, prefix := range respelledPrefixes(path) {
 				closePath(host, prefix, false)
 			}
 		}
+	}
+}
+
+// addProtectedPrefix records a prefix, unless an older Ingress protects it too.
+func (d *decision) addProtectedPrefix(match string, ingress Object) {
+	if _, ok := d.protectedPrefixes[match]; !ok {
+		d.protectedPrefixes[match] = ingress
 	}
 }
 
@@ -226,18 +241,78 @@ func (d *decision) closeShadowed(routes []Route) []Route {
 	return routes
 }
 
-// denyAmbiguousPaths rejects paths with a ".." segment or a backslash. Applications disagree on
-// their meaning, so /admin/;/../x could reach /admin through the open route for /x.
-const denyAmbiguousPaths = `http-request deny deny_status 400 if { path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)|\\' }`
+// denyPathsMatching starts the rule that ambiguousPathRule returns.
+const denyPathsMatching = "http-request deny deny_status 400 if { path -m reg -i "
 
-// guardProtectedServices adds denyAmbiguousPaths to all backends of the Services that have a
+// ambiguousPaths match the paths that common servers read differently than the router does. The
+// examples are routed to an open Ingress, and could reach a protected /admin.
+var ambiguousPaths = []string{
+	`(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)`, // /admin/;/../x, if dot segments are not resolved
+	`\\`,          // /admin\x, in WHATWG URL parsers
+	`^//`,         // //x/admin, in URL parsers that read x as a host
+	`;[^/]*%2f`,   // /;%2Fx/admin, in servlet containers, which remove parameters before they decode
+	`%[0-9a-f]?%`, // /;%%32Fx/admin, which hides an escape from the patterns above
+}
+
+// respelledSegment matches a path segment that routing changes: one with a parameter, an escaped
+// slash or an escaped unreserved character, and one that is empty or a dot.
+const respelledSegment = `/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](/|$))`
+
+// ambiguousPathRule returns a rule that rejects ambiguousPaths, and paths in which one of the first
+// literalSegments segments is a respelledSegment.
+func ambiguousPathRule(literalSegments int) string {
+	pattern := strings.Join(ambiguousPaths, "|")
+	if literalSegments > 0 {
+		pattern += fmt.Sprintf(`|^(/[^/]*){0,%d}%s`, literalSegments-1, respelledSegment)
+	}
+	return denyPathsMatching + "'" + pattern + "' }"
+}
+
+// guardProtectedServices adds an ambiguousPathRule to all backends of the Services that have a
 // protected route.
 func (d *decision) guardProtectedServices() {
+	if len(d.protectedServices) == 0 {
+		return
+	}
+	literalSegments := d.exceptionDepths()
 	for i := range d.result.Backends {
-		if b := &d.result.Backends[i]; d.protectedServices[b.Service] && !slices.Contains(b.Options, denyAmbiguousPaths) {
-			b.Options = append(slices.Clip(b.Options), denyAmbiguousPaths)
+		b := &d.result.Backends[i]
+		if !d.protectedServices[b.Service] {
+			continue
+		}
+		if rule := ambiguousPathRule(literalSegments[b.Name]); !slices.Contains(b.Options, rule) {
+			others := slices.DeleteFunc(slices.Clone(b.Options), func(o string) bool { return strings.HasPrefix(o, denyPathsMatching) })
+			b.Options = append(others, rule)
 		}
 	}
+}
+
+// maxLiteralSegments bounds the repetition in an ambiguousPathRule, which PCRE compiles by copying.
+const maxLiteralSegments = 32
+
+// exceptionDepths returns, by backend, the most segments of any route that is an exception to
+// another Ingress's protected prefix, such as an open /healthz below a protected /. These segments
+// must be spelled literally. Otherwise an application that does not recognize /healthz;x would
+// pass it to its protected handler for /.
+func (d *decision) exceptionDepths() map[string]int {
+	depths := map[string]int{}
+	visit := func(route Route, path string) {
+		for at := range len(path) {
+			if path[at] != '/' {
+				continue
+			}
+			if owner, ok := d.protectedPrefixes[path[:at+1]]; ok && owner != route.Ingress {
+				depths[route.Backend] = max(depths[route.Backend], min(strings.Count(path, "/"), maxLiteralSegments))
+			}
+		}
+	}
+	for _, route := range d.result.Exact {
+		visit(route, route.Match)
+	}
+	for _, route := range d.result.Prefixes {
+		visit(route, strings.TrimSuffix(route.Match, "/"))
+	}
+	return depths
 }
 
 // usableHost returns the canonical host of a rule, if the host is served and the namespace may

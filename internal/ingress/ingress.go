@@ -62,6 +62,8 @@ type decision struct {
 	shadows                 map[namespaceHost][]shadow
 	// protectedServices are the Services that a protected Ingress routes to.
 	protectedServices map[Object]bool
+	// protectedPrefixes maps each protected host and prefix to the Ingress that protects it.
+	protectedPrefixes map[string]Object
 	// terminating has the names of the namespaces that are being deleted.
 	terminating map[string]bool
 	// routeCounts is the sum of CountRoutes over the served Ingresses, by namespace.
@@ -102,7 +104,7 @@ func newDecision(in *Input, options *Options) *decision {
 		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size)}, createdAt: in.Now,
 		serviceAnnotations: map[*corev1.Service]annotations{}, rejectedBytes: map[string]int{}, networks: map[string]int{}, terminating: map[string]bool{},
 		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, routeCounts: map[string]int{}, heldHostBytes: map[string]int{},
-		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{},
+		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
 	for _, i := range in.RejectedIngresses {
 		d.rejectedIngresses[Object{"Ingress", i.Namespace, i.Name}] = i
