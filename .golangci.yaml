@@ -31,6 +31,7 @@ linters:
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
           - "**/internal/ingress/*.go"
+          - "**/internal/routing/*.go"
           - "**/pkg/controller/quarantine/*.go"
           - "**/pkg/controller/canary/*.go"
           - "**/pkg/controller/capacity/*.go"

@@ -1,0 +1,165 @@
+package routing
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+const (
+	// maxListed and maxNameLength keep Loss.String well within the size of an event's note.
+	maxListed     = 3
+	maxNameLength = 100
+)
+
+// Loss is what one table serves and another does not. The lists are sorted.
+type Loss struct {
+	// Routes are the routes whose key is gone from their map, with their former backends.
+	Routes []Route
+	// Backends are the backends that are gone, or that had servers and now have none.
+	Backends []string
+	// EmptyBackends are those of Backends that had no servers to begin with.
+	EmptyBackends []string
+	TLSNames      []string
+}
+
+// Lost returns what before serves and after does not.
+//
+// Closing a route is not a loss, nor is the removal of a backend whose routes were all closed. A closed
+// route serves nothing, so it cannot be lost either. Otherwise a tenant could cause a loss by editing a
+// rejected Ingress, whose protected paths are closed.
+func Lost(before, after *Table) Loss {
+	before, after = before.orEmpty(), after.orEmpty()
+	d := Diff(before, after)
+	loss := Loss{
+		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != ClosedBackend }),
+		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 }),
+		TLSNames: d.TLSNames.Removed,
+	}
+	if len(d.Backends.Removed) > 0 {
+		closed := closedBackends(before, after, d.Routes.Changed)
+		gone := filter(d.Backends.Removed, func(name string) bool { return name != ClosedBackend && !closed.Has(name) })
+		loss.EmptyBackends = filter(gone, func(name string) bool { return before.servers(name) == 0 })
+		loss.Backends = append(loss.Backends, gone...)
+		slices.Sort(loss.Backends)
+	}
+	return loss
+}
+
+// closedBackends returns the backends of before that had routes, all of which are closed in after.
+func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
+	closed := sets.New[string]()
+	for _, r := range changed {
+		if r.Backend == ClosedBackend {
+			closed.Insert(before.backendOf(r.Map, r.Key))
+		}
+	}
+	if len(closed) == 0 {
+		return closed
+	}
+	for path, m := range before.maps {
+		for key, backend := range m.backends {
+			if after.backendOf(path, key) != ClosedBackend {
+				closed.Delete(backend)
+			}
+		}
+	}
+	return closed
+}
+
+// filter returns a new list of the items to keep, or nil if there are none.
+func filter[T any](items []T, keep func(T) bool) (kept []T) {
+	for _, item := range items {
+		if keep(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}
+
+// IsEmpty reports whether nothing is lost.
+func (l Loss) IsEmpty() bool { return len(l.Routes)+len(l.Backends)+len(l.TLSNames) == 0 }
+
+// KeptBy returns the part of the loss that t still serves: routes that have the same backend, backends
+// that have servers or never had any, and TLS names.
+func (l Loss) KeptBy(t *Table) Loss {
+	t = t.orEmpty()
+	empty := sets.New(l.EmptyBackends...)
+	return Loss{
+		Routes:        filter(l.Routes, func(r Route) bool { return t.backendOf(r.Map, r.Key) == r.Backend }),
+		Backends:      filter(l.Backends, func(name string) bool { return t.servers(name) > 0 || empty.Has(name) && t.hasBackend(name) }),
+		EmptyBackends: filter(l.EmptyBackends, t.hasBackend),
+		TLSNames: filter(l.TLSNames, func(name string) bool {
+			_, ok := t.Certificate(name)
+			return ok
+		}),
+	}
+}
+
+// Without returns the part of the loss that is not in other. Routes are compared by map and key.
+func (l Loss) Without(other Loss) Loss {
+	routes := make(sets.Set[[2]string], len(other.Routes))
+	for _, r := range other.Routes {
+		routes.Insert([2]string{r.Map, r.Key})
+	}
+	return Loss{
+		Routes:        filter(l.Routes, func(r Route) bool { return !routes.Has([2]string{r.Map, r.Key}) }),
+		Backends:      without(l.Backends, other.Backends),
+		EmptyBackends: without(l.EmptyBackends, other.Backends),
+		TLSNames:      without(l.TLSNames, other.TLSNames),
+	}
+}
+
+func without(names, others []string) []string {
+	excluded := sets.New(others...)
+	return filter(names, func(name string) bool { return !excluded.Has(name) })
+}
+
+// String summarizes the loss, for example as "2 routes, backend a_site, TLS name a.example". It is short
+// and never contains a route's key, so it is safe for events and conditions.
+func (l Loss) String() string {
+	if l.IsEmpty() {
+		return "nothing"
+	}
+	var parts []string
+	if len(l.Routes) > 0 {
+		parts = append(parts, count(len(l.Routes), "route"))
+	}
+	return strings.Join(slices.Concat(parts, listNames("backend", l.Backends), listNames("TLS name", l.TLSNames)), ", ")
+}
+
+func listNames(noun string, names []string) (parts []string) {
+	for _, name := range names[:min(len(names), maxListed)] {
+		name = strings.ToValidUTF8(name[:min(len(name), maxNameLength)], "?")
+		parts = append(parts, noun+" "+strings.Map(printable, name))
+	}
+	if more := len(names) - maxListed; more > 0 {
+		parts = append(parts, count(more, "more "+noun))
+	}
+	return parts
+}
+
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func printable(r rune) rune {
+	if unicode.IsPrint(r) {
+		return r
+	}
+	return '?'
+}
+
+// Digest returns the SHA-256 digest of the whole loss, in hex.
+func (l Loss) Digest() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", l.Routes, l.Backends, l.EmptyBackends, l.TLSNames))
+	return hex.EncodeToString(sum[:])
+}

@@ -1,0 +1,183 @@
+package routing
+
+import (
+	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// ClosedBackend is the backend with which the Ingress library responds 403 on protected paths.
+const ClosedBackend = "closed_route"
+
+// Route is a map row whose value is one of the plan's backends.
+type Route struct{ Map, Key, Backend string }
+
+// Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
+// *Table is the empty table.
+type Table struct {
+	plan *plan.Plan
+	// maps is keyed by path. Consecutive tables share its values, and tls, if they are unchanged.
+	maps   map[string]*routeMap
+	tls    *tlsTable
+	counts Counts
+}
+
+// Counts is the size of a table. Routes includes closed routes.
+type Counts struct{ Routes, Backends, BackendsWithServers, TLSNames int }
+
+// routeMap holds the routes of one map file.
+type routeMap struct {
+	entries []plan.MapEntry
+	// backends maps the key of each route to its backend.
+	backends map[string]string
+	// keys returns the keys of all rows, including those that are not routes.
+	keys func() sets.Set[string]
+}
+
+var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
+
+func (t *Table) orEmpty() *Table {
+	if t == nil {
+		return emptyTable
+	}
+	return t
+}
+
+// New returns the table of a plan, which must not be modified afterwards.
+//
+// content returns a file by its path in the plan, including plan.ConfigPath. It may be nil or return
+// nil. The TLS names that depend on such a file are then unknown, unless previous has the same file.
+//
+// previous may be nil. Its maps, crt-lists and certificates are not parsed again if they are unchanged.
+func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table {
+	if p == nil {
+		return nil
+	}
+	if content == nil {
+		content = func(string) []byte { return nil }
+	}
+	previous = previous.orEmpty()
+	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, content, previous)}
+	t.counts.Backends = len(p.Backends)
+	t.counts.TLSNames = len(t.tls.names)
+
+	sameBackends := len(p.Backends) == len(previous.plan.Backends)
+	for name, backend := range p.Backends {
+		if len(backend.Servers) > 0 {
+			t.counts.BackendsWithServers++
+		}
+		sameBackends = sameBackends && previous.hasBackend(name)
+	}
+	for path, m := range p.Maps {
+		routes := previous.maps[path]
+		if routes == nil || !sameBackends || !sameEntries(routes.entries, m.Entries) {
+			routes = t.newRouteMap(m.Entries)
+		}
+		t.maps[path] = routes
+		t.counts.Routes += len(routes.backends)
+	}
+	return t
+}
+
+// Of returns the table of an output, which may be nil. See New.
+func Of(o *checkpoint.Output, previous *Table) *Table {
+	if o == nil {
+		return nil
+	}
+	files := sync.OnceValue(func() map[string][]byte {
+		byPath := make(map[string][]byte, len(o.Artifacts))
+		for i := range o.Artifacts {
+			byPath[o.Artifacts[i].RuntimePath] = o.Artifacts[i].Content
+		}
+		return byPath
+	})
+	return New(o.Plan, func(path string) []byte {
+		if path == plan.ConfigPath {
+			return o.Configuration
+		}
+		return files()[path]
+	}, previous)
+}
+
+// sameEntries takes constant time for the maps that consecutive renders share.
+func sameEntries(a, b []plan.MapEntry) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+}
+
+func (t *Table) newRouteMap(entries []plan.MapEntry) *routeMap {
+	m := &routeMap{entries: entries, backends: map[string]string{}}
+	// HAProxy uses the first of several rows with the same key.
+	for _, entry := range slices.Backward(entries) {
+		if t.hasBackend(entry.Value) {
+			m.backends[entry.Key] = entry.Value
+		}
+	}
+	m.keys = sync.OnceValue(func() sets.Set[string] {
+		keys := make(sets.Set[string], len(entries))
+		for _, entry := range entries {
+			keys.Insert(entry.Key)
+		}
+		return keys
+	})
+	return m
+}
+
+func (t *Table) hasBackend(name string) bool {
+	_, ok := t.plan.Backends[name]
+	return ok
+}
+
+func (t *Table) servers(backend string) int { return len(t.plan.Backends[backend].Servers) }
+
+// backendOf returns the backend of a route, or "" if there is no such route.
+func (t *Table) backendOf(path, key string) string {
+	if m := t.maps[path]; m != nil {
+		return m.backends[key]
+	}
+	return ""
+}
+
+// Counts returns the size of the table. Unknown TLS names are not counted.
+func (t *Table) Counts() Counts { return t.orEmpty().counts }
+
+// Addresses returns the addresses of all servers, without ports. Each call computes a new set.
+func (t *Table) Addresses() sets.Set[string] {
+	addresses := sets.New[string]()
+	for _, backend := range t.orEmpty().plan.Backends {
+		for i := range backend.Servers {
+			addresses.Insert(backend.Servers[i].Address)
+		}
+	}
+	return addresses
+}
+
+// Keys returns the keys of all routes. Each call computes a new set.
+func (t *Table) Keys() sets.Set[string] {
+	keys := make(sets.Set[string], t.Counts().Routes)
+	for _, m := range t.orEmpty().maps {
+		for key := range m.backends {
+			keys.Insert(key)
+		}
+	}
+	return keys
+}
+
+// Routes reports whether any map routes key to a backend that accept returns true for.
+func (t *Table) Routes(key string, accept func(backend string) bool) bool {
+	for _, m := range t.orEmpty().maps {
+		if backend, ok := m.backends[key]; ok && accept(backend) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasRow reports whether the map at path has a row with the key, whether or not it is a route.
+func (t *Table) HasRow(path, key string) bool {
+	m := t.orEmpty().maps[path]
+	return m != nil && m.keys().Has(key)
+}
