@@ -20,7 +20,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/server"
-	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
@@ -58,7 +58,7 @@ func newCommand() *cobra.Command {
 	}
 	root.Flags().AddFlagSet(run.Flags())
 	root.PersistentFlags().StringVar(&config.Dir, "dir", "/var/lib/holdfast", "directory that the agent shares with HAProxy")
-	logflags.Add(root.PersistentFlags(), "v", "vmodule")
+	logging.AddFlags(root)
 	root.AddCommand(run, newInit(config), newAlive(config), newDrain(config))
 	return root
 }

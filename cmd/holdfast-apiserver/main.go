@@ -11,6 +11,7 @@ import (
 	"k8s.io/component-base/cli"
 	"k8s.io/component-base/logs"
 	logsapi "k8s.io/component-base/logs/api/v1"
+	_ "k8s.io/component-base/logs/json/register"            // --logging-format=json
 	_ "k8s.io/component-base/metrics/prometheus/restclient" // client metrics
 	"k8s.io/component-base/version"
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/pkg/controller"
 )
@@ -52,6 +52,6 @@ func newCommand() *cobra.Command {
 		},
 	}
 	options.AddFlags(command.Flags(), os.Getenv)
-	logflags.Add(command.Flags(), "v", "vmodule")
+	logging.AddFlags(command)
 	return command
 }

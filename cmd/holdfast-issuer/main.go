@@ -11,7 +11,7 @@ import (
 	"k8s.io/component-base/version"
 
 	"github.com/holdfast-project/holdfast/internal/issuer"
-	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
@@ -48,7 +48,7 @@ func newCommand() *cobra.Command {
 		},
 	}
 	options.AddFlags(command.Flags(), os.Getenv)
-	logflags.Add(command.PersistentFlags(), "v", "vmodule")
+	logging.AddFlags(command)
 	command.AddCommand(newRegisterCommand(), newUnregisterCommand())
 	return command
 }
