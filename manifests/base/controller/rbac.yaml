@@ -38,7 +38,7 @@ rules:
   verbs: [get, list, watch]
 # Optional. The recovery rehearsal uses these to check whether more proxy pods could be created.
 - apiGroups: [apps]
-  resources: [replicasets]
+  resources: [replicasets, daemonsets]
   verbs: [get, list]
 - apiGroups: [""]
   resources: [resourcequotas]

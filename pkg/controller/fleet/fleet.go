@@ -80,6 +80,9 @@ type Fleet struct {
 	// refusedSince is the time of the first of the consecutive rehearsals that ended in a refusal,
 	// or zero. Only the goroutine that calls Rehearse accesses it.
 	refusedSince time.Time
+	// podsMissingSince is when rehearsals began to see a DaemonSet without a pod for one of its
+	// nodes, or zero. Only the goroutine that calls Rehearse accesses it.
+	podsMissingSince time.Time
 }
 
 // member is the state of one pod and its worker goroutine.

@@ -9,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
@@ -83,6 +84,43 @@ func TestRehearsal_ReportsReplicaFailureWithoutPods(t *testing.T) {
 			env.wantLastRehearsal(t, "with no pods and a failing ReplicaSet", checkpoint.ReasonReplicaFailure)
 		})
 	})
+}
+
+// A DaemonSet briefly lacks a pod during every rollout, so only a lasting gap counts.
+func TestRehearsal_ReportsDaemonSetThatCannotCreatePods(t *testing.T) {
+	for name, running := range map[string]int32{"with a running pod": 1, "without a running pod": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				one := siteOutput(t, "one")
+				env := newTestEnv(t, publish(t, one))
+				set := &appsv1.DaemonSet{ObjectMeta: meta("web", "", ""), Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 2, CurrentNumberScheduled: running}}
+				set.Spec.Template.Labels = map[string]string{"app": "proxy"}
+				objects := []runtime.Object{set}
+				if running > 0 {
+					env.add("a", configuredState(t, one))
+					objects = append(objects, &corev1.Pod{ObjectMeta: meta("a", "DaemonSet", "web")})
+				}
+				for _, object := range objects {
+					if err := env.store.core.Tracker().Add(object); err != nil {
+						t.Fatal(err)
+					}
+				}
+				env.runRehearsing(t, func(*runningFleet) {
+					env.advanceTime(minRehearsalInterval + time.Second)
+					env.wantLastRehearsal(t, "at first", checkpoint.ReasonRecoverable)
+					env.advanceTime(3 * pendingGrace)
+					env.wantLastRehearsal(t, "after the grace period", checkpoint.ReasonReplicaFailure)
+
+					set.Status.CurrentNumberScheduled = 2
+					if _, err := env.store.core.AppsV1().DaemonSets(set.Namespace).UpdateStatus(t.Context(), set, metav1.UpdateOptions{}); err != nil {
+						t.Fatal(err)
+					}
+					env.advanceTime(3 * pendingGrace)
+					env.wantLastRehearsal(t, "with all pods", checkpoint.ReasonRecoverable)
+				})
+			})
+		})
+	}
 }
 
 func TestQuotaShortage_RespectsScopes(t *testing.T) {

@@ -21,8 +21,8 @@ import (
 )
 
 // checkPodCreation checks whether Kubernetes could create another pod like the named one. It
-// returns a refusal if the pod's ReplicaSet is failing to create pods or if a ResourceQuota would
-// reject the next pod. The error reports objects that could not be read.
+// returns a refusal if the pod's ReplicaSet or DaemonSet is failing to create pods or if a
+// ResourceQuota would reject the next pod. The error reports objects that could not be read.
 func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection.Refusal, readErr error) {
 	pod, err := f.deps.Core.CoreV1().Pods(f.settings.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -38,6 +38,13 @@ func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection
 		} else if refusal := replicaFailure(set); refusal != nil {
 			return refusal, nil
 		}
+	}
+	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
+		refusal, err := f.checkDaemonSets(ctx)
+		if refusal != nil {
+			return refusal, nil
+		}
+		readErr = err
 	}
 	quotas, err := f.deps.Core.CoreV1().ResourceQuotas(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -64,12 +71,39 @@ func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 	return nil
 }
 
+// checkDaemonSets returns a refusal if a DaemonSet of the fleet has had no pod for one of its nodes
+// for longer than pendingGrace. Unlike a ReplicaSet, it reports a rejected pod only in an event.
+func (f *Fleet) checkDaemonSets(ctx context.Context) (*selection.Refusal, error) {
+	sets, err := f.deps.Core.AppsV1().DaemonSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing DaemonSets: %w", err)
+	}
+	selector := f.deps.Selector()
+	i := slices.IndexFunc(sets.Items, func(set appsv1.DaemonSet) bool {
+		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && selector.Matches(labels.Set(set.Spec.Template.Labels))
+	})
+	if i < 0 {
+		f.podsMissingSince = time.Time{}
+		return nil, nil
+	}
+	if f.podsMissingSince.IsZero() {
+		f.podsMissingSince = time.Now()
+	}
+	if time.Since(f.podsMissingSince) < pendingGrace {
+		return nil, nil
+	}
+	set := &sets.Items[i]
+	return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
+		Message: fmt.Sprintf("DaemonSet/%s has created only %d of %d pods", set.Name, set.Status.CurrentNumberScheduled, set.Status.DesiredNumberScheduled),
+		Remedy:  "Check its events: kubectl describe daemonset -n " + set.Namespace + " " + set.Name}, nil
+}
+
 // pendingGrace is how long a pod may normally wait for scheduling, volumes and networking.
 const pendingGrace = time.Minute
 
 // checkPendingPods returns a refusal if a selected pod has been Pending without an IP address for
-// longer than pendingGrace. If no pod is running, it also checks the matching ReplicaSets for
-// ReplicaFailure.
+// longer than pendingGrace. If no pod is running, it also checks the matching ReplicaSets and
+// DaemonSets.
 func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
 	selector := f.deps.Selector()
 	counted, excluded := f.deps.Pods()
@@ -106,7 +140,7 @@ func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error
 			return refusal, nil
 		}
 	}
-	return nil, nil
+	return f.checkDaemonSets(ctx)
 }
 
 // quotaApplies reports whether the quota's scopes match the pod.
