@@ -99,7 +99,7 @@ const defaultFile = "_default.pem"
 type Secret struct {
 	Object
 	pair *KeyPair
-	// invalidReason explains why pair is nil.
+	// invalidReason explains why pair is nil, or why an Ingress may not use it.
 	invalidReason string
 }
 
@@ -107,12 +107,11 @@ type Secret struct {
 // Ingress that references it.
 func ParseSecret(s *corev1.Secret) *Secret {
 	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}}
-	if s.Type != corev1.SecretTypeTLS {
-		out.invalidReason = fmt.Sprintf("is of type %q, expected %q", s.Type, corev1.SecretTypeTLS)
-		return out
-	}
 	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
-	if err != nil {
+	switch {
+	case s.Type != corev1.SecretTypeTLS:
+		out.invalidReason = fmt.Sprintf("is of type %q, expected %q", s.Type, corev1.SecretTypeTLS)
+	case err != nil:
 		// Do not include err, which may quote the Secret's content.
 		out.invalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
 	}
@@ -159,7 +158,11 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 			}
 		}
 	}
-	d.result.Secure, d.result.HasDefaultCertificate = sets.List(secure), fallback != nil
+	if generated := secrets[d.options.FallbackCertificate]; fallback == nil && generated != nil && generated.pair != nil {
+		fallback = &Secret{Object: generated.Object, pair: generated.pair}
+	}
+	d.result.Secure = sets.List(secure)
+	d.result.HasDefaultCertificate = fallback != nil
 	d.groupByCertificate(chosen, fallback)
 }
 
@@ -180,7 +183,7 @@ func (d *decision) usableSecret(name, subject Object, prefix string, secrets map
 	case secret == nil:
 		d.report(subject, ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
 		return nil
-	case secret.pair == nil:
+	case secret.invalidReason != "":
 		d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
 		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
 		return nil

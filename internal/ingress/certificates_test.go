@@ -167,6 +167,23 @@ func TestDecide_ListsReferencedInvalidSecrets(t *testing.T) {
 }
 
 // Regression test for kubernetes/ingress-nginx #2204.
+func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
+	name := Object{"Secret", "edge", "f"}
+	empty := ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "f"}})
+	options := Options{DefaultCertificate: Object{"Secret", "edge", "absent"}}
+	want := decide(t, &Input{}, options).Problems
+	options.FallbackCertificate = name
+	for state, secrets := range map[string][]*Secret{"missing": nil, "empty": {empty}, "issued": {secretOf(t, "edge/f", 2027, "fallback.invalid")}} {
+		got := decide(t, &Input{Secrets: secrets}, options)
+		if diff := cmp.Diff(want, got.Problems); diff != "" || len(want) == 0 || len(got.InvalidSecrets) > 0 {
+			t.Errorf("%s: invalid Secrets %v, problems (-want +got):\n%s", state, got.InvalidSecrets, diff)
+		}
+		if got.HasDefaultCertificate != (state == "issued") {
+			t.Errorf("%s: HasDefaultCertificate = %t", state, got.HasDefaultCertificate)
+		}
+	}
+}
+
 func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
 	in := inputOf(t, "1 a/one x.example tls:s; 2 b/two y.example tls:")
 	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}

@@ -26,6 +26,10 @@ type Options struct {
 	// DefaultCertificate is the Secret that is served when a client's SNI matches no other
 	// certificate.
 	DefaultCertificate Object `json:"defaultCertificate"`
+	// FallbackCertificate is a generated Secret, of any type, that is served if DefaultCertificate
+	// is unset or unusable. It may be missing or empty. No client trusts it, so it resolves no
+	// Problem.
+	FallbackCertificate Object `json:"fallbackCertificate"`
 	// PublishService is the Service through which clients reach the proxies. Its addresses are
 	// written to the status of all served Ingresses.
 	PublishService Object `json:"publishService"`
@@ -88,7 +92,9 @@ func (o *Options) Complete() error {
 			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
 	}
-	o.PublishService.Kind, o.DefaultCertificate.Kind = "Service", "Secret"
+	o.PublishService.Kind = "Service"
+	o.DefaultCertificate.Kind = "Secret"
+	o.FallbackCertificate.Kind = "Secret"
 	return nil
 }
 

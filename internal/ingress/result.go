@@ -30,7 +30,7 @@ type Result struct {
 	Exact, Prefixes []Route
 	Backends        []Backend
 	Certificates    []Certificate
-	// HasDefaultCertificate is true if the first of Certificates is the default certificate.
+	// HasDefaultCertificate is true if the first of Certificates is the default or the fallback certificate.
 	// Otherwise a template must set strict-sni, or HAProxy would present a tenant's certificate
 	// for unknown hosts.
 	HasDefaultCertificate bool

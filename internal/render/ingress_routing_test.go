@@ -22,7 +22,7 @@ import (
 )
 
 // handoverSocket is the address at which an old worker reaches the current one.
-const handoverSocket = `"abns@holdfast-${POD_UID}"`
+const handoverSocket = "unix@/var/lib/holdfast/run/handover.sock"
 
 // ingressProxy is a running HAProxy that serves the Ingress library's output on Unix sockets.
 type ingressProxy struct {

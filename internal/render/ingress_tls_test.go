@@ -90,6 +90,42 @@ func TestIngressLibrary_UnusableDefaultCertificateAffectsOnlyItsUsers(t *testing
 	}
 }
 
+func TestIngressLibrary_HostWithoutCertificateGetsFallback(t *testing.T) {
+	const fallbackName = "fallback.holdfast.invalid"
+	secretFor := func(namespace, name, host string) *unstructured.Unstructured {
+		certificate, key := keyPair(t, host)
+		return tlsSecret(namespace, name, certificate, key)
+	}
+	generated := secretFor("edge", "holdfast-fallback-certificate", fallbackName)
+	generated.Object["type"] = "Opaque" // as the issuer stores it
+	own := secretFor("shop", "tls", "shop.example")
+	objects := tlsIngressYAML("shop", "shop.example", "tls") + tlsIngressYAML("new", "new.example", "absent") +
+		ingressYAML(1, "plain", "site", "plain.example", rootToWeb+"}")
+	for name, tc := range map[string]struct {
+		defaultCertificate string
+		secrets            []*unstructured.Unstructured
+		// wantShop and wantOthers are the names in the certificates that are presented.
+		wantShop, wantOthers string
+	}{
+		"no other certificate":        {`{}`, nil, fallbackName, fallbackName},
+		"no default certificate":      {`{}`, []*unstructured.Unstructured{own}, "shop.example", fallbackName},
+		"missing default certificate": {`{"namespace":"edge","name":"d"}`, []*unstructured.Unstructured{own}, "shop.example", fallbackName},
+		"default certificate":         {`{"namespace":"edge","name":"d"}`, []*unstructured.Unstructured{own, secretFor("edge", "d", "*.example")}, "shop.example", "*.example"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := startWithOmitted(t, `"defaultCertificate":`+tc.defaultCertificate, objects, append(tc.secrets, generated)...)
+			for host, want := range map[string][2]string{
+				"shop.example": {"shop_web_80", tc.wantShop}, "new.example": {"new_web_80", tc.wantOthers}, "plain.example": {"plain_web_80", tc.wantOthers},
+				"unknown.example": {"no_route", tc.wantOthers}, "192.0.2.1": {"no_route", tc.wantOthers},
+			} {
+				if backend, certificate := p.get(t, "https://"+host+"/"); [2]string{backend, certificate} != want {
+					t.Errorf("%s: got %s with the certificate %s, want %q", host, backend, certificate, want)
+				}
+			}
+		})
+	}
+}
+
 // Regression test for kubernetes/ingress-nginx #2972.
 func TestIngressLibrary_RedirectsWithoutUsableCertificate(t *testing.T) {
 	certificate, key := keyPair(t, "omitted.example", "invalid.example")

@@ -24,7 +24,8 @@ var builtInEnvVars = []string{
 }
 
 // agentDir is where the agent keeps file sets and sockets. A configuration must not reference a
-// path below it, because each output gets a new directory.
+// file below it, because each output gets a new directory. It may put a socket of its own into
+// the subdirectory "run", with an address that starts with "unix@".
 const agentDir = "/var/lib/holdfast"
 
 var (

@@ -19,6 +19,8 @@ spec:
     terminating: {apiVersion: v1, resources: namespaces, fieldSelector: status.phase=Terminating}
     # Watch only TLS Secrets, because the controller caches every watched object in memory.
     certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
+    # The issuer's Secrets have no type, so the line above does not select this one.
+    fallback: {apiVersion: v1, resources: secrets, fieldSelector: "metadata.name=holdfast-fallback-certificate,type!=kubernetes.io/tls"}
   # A change to this template is rejected if it breaks one of these probes on the first pod. If you
   # move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
   rollout:
@@ -35,12 +37,21 @@ spec:
         # The namespace and name of the Secret to serve when a client's SNI matches no other
         # certificate. Use {} for none, not null, which kubectl apply treats as an absent field.
         defaultCertificate: {}
+        # The generated certificate that is served if there is no usable default certificate. No
+        # client trusts it. With an empty name, the TLS handshake fails instead.
+        fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}
         # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
       # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
       redirectToHTTPS: true
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
+      # The addresses for probes (port 8404) and metrics (port 8405). Empty means listenAddresses.
+      statusAddresses: []
+      metricsAddresses: []
+      # The ports for traffic. They must match the pods' ports and spec.rollout.probes.
+      httpPort: 8080
+      httpsPort: 8443
       # IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed on. Source lists
       # then apply to the client that X-Forwarded-For names.
       trustedProxies: []
@@ -142,7 +153,7 @@ spec:
           option httpclose
           # HTTP/2 connections would stay open while idle.
           option disable-h2-upgrade
-      {{- range .listenAddresses }}
+      {{- range or .statusAddresses .listenAddresses }}
           bind "{{ . }}:8404" v6only
       {{- end }}
           option dontlog-normal
@@ -156,7 +167,7 @@ spec:
           timeout http-request 1s
           option httpclose
           option disable-h2-upgrade
-      {{- range .listenAddresses }}
+      {{- range or .metricsAddresses .listenAddresses }}
           bind "{{ . }}:8405" v6only
       {{- end }}
           option dontlog-normal
@@ -172,16 +183,17 @@ spec:
           no log
       {{- end }}
       {{- range .listenAddresses }}
-          bind "{{ . }}:8080" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
+          bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
-          bind "{{ . }}:8443" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
+          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
       {{- end }}
       {{- end }}
-          # Only processes in the pod's network namespace can connect to an abstract socket.
-          bind "abns@holdfast-${POD_UID}" accept-proxy{{ if .proxyProtocol }} name handover
+          # This socket trusts the client address that it is told. Only the pod's user can open its
+          # directory. With hostNetwork, the whole node could reach an abstract or loopback socket.
+          bind unix@/var/lib/holdfast/run/handover.sock accept-proxy{{ if .proxyProtocol }} name handover
           # The header names the load balancer's port, but the rules below recognize HTTPS by ours.
-          tcp-request session set-dst-port int(8443) if { ssl_fc }
-          tcp-request session set-dst-port int(8080) unless { ssl_fc } || { so_name handover }
+          tcp-request session set-dst-port int({{ .httpsPort }}) if { ssl_fc }
+          tcp-request session set-dst-port int({{ .httpPort }}) unless { ssl_fc } || { so_name handover }
       {{- end }}
           # After a reload, an old worker skips all rules and passes its requests on.
           http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
@@ -202,7 +214,7 @@ spec:
           http-request add-header Connection upgrade if { req.hdr(Upgrade) -m found }
           # A request from an old worker is already decrypted, but keeps its destination port.
           acl arrived_over_tls ssl_fc
-          acl arrived_over_tls dst_port 8443
+          acl arrived_over_tls dst_port {{ .httpsPort }}
           # Only a request from a trusted proxy can still have these headers, and it keeps them.
           http-request add-header X-Forwarded-Proto https if arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
           http-request add-header X-Forwarded-Proto http if !arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
@@ -278,8 +290,8 @@ spec:
           timeout tunnel 24h
           http-reuse never
           use-server http2 if { fc_http_major 2 }
-          server http1 "abns@holdfast-${POD_UID}" send-proxy-v2
-          server http2 "abns@holdfast-${POD_UID}" send-proxy-v2 proto h2 weight 0
+          server http1 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2
+          server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 weight 0
 
       backend requests
           stick-table type string len 100 size 10k expire 1m store conn_cur

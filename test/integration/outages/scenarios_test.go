@@ -159,7 +159,6 @@ func defaultCertificateDeleted(s *scenario) (repair func()) {
 	return func() {
 		s.putSecret(tenant, "default", certificate, key)
 		s.await("the default certificate is served again", s.served(user))
-		// Without the other site's certificate, this would close the HTTPS port and fail its canary.
 		s.restoreTemplate()
 	}
 }

@@ -102,7 +102,7 @@ func (p *proxy) socket(site, port int) string {
 func (p *proxy) addSite(t *testing.T, site string, output *checkpoint.Output) (configuration string) {
 	_, text, _ := strings.Cut(string(output.Configuration), "\nfrontend web\n")
 	text = strings.NewReplacer("maps/", site+"/maps/", "files/", site+"/files/", "use_backend ", "use_backend "+site+".",
-		" table ", " table "+site+".", "conn_cur(", "conn_cur("+site+".", `"abns@holdfast-${POD_UID}"`, "unix@"+filepath.Join(p.dir, site, "handover")).Replace(text)
+		" table ", " table "+site+".", "conn_cur(", "conn_cur("+site+".", "unix@/var/lib/holdfast/run/handover.sock", "unix@"+filepath.Join(p.dir, site, "handover")).Replace(text)
 	text = backendLine.ReplaceAllString(text, "backend "+site+".$1$2\n    http-request return status 200 content-type text/plain string \"$1\"")
 	text = bindLine.ReplaceAllString(otherBind.ReplaceAllString(text, ""), "bind unix@"+filepath.Join(p.dir, site)+"/$1")
 	for _, a := range output.Artifacts {

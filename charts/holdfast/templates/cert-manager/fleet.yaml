@@ -74,5 +74,24 @@ spec:
   usages: [server auth]
   issuerRef:
     name: holdfast-fleet-ca
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: holdfast-fallback-certificate
+  namespace: {{ $namespace | quote }}
+spec:
+  secretName: holdfast-fallback-certificate
+  duration: 2160h
+  renewBefore: 720h
+  commonName: fallback.holdfast.invalid
+  dnsNames: [fallback.holdfast.invalid]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  usages: [server auth]
+  issuerRef:
+    name: holdfast-fleet-ca
 {{- end }}
 {{- end }}

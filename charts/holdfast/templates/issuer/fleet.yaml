@@ -15,7 +15,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: [holdfast-fleet-ca, holdfast-controller-identity, holdfast-agent-identity]
+  resourceNames: [holdfast-fleet-ca, holdfast-controller-identity, holdfast-agent-identity, holdfast-fallback-certificate]
   verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -55,7 +55,14 @@ metadata:
   name: holdfast-agent-identity
   namespace: {{ $namespace | quote }}
 ---
-{{- $args := list "--authority=holdfast-fleet-ca" "--client=holdfast-controller-identity=controller.holdfast.internal" "--server=holdfast-agent-identity=agent.holdfast.internal" }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: holdfast-fallback-certificate
+  namespace: {{ $namespace | quote }}
+---
+{{- $args := list "--authority=holdfast-fleet-ca" "--client=holdfast-controller-identity=controller.holdfast.internal" "--server=holdfast-agent-identity=agent.holdfast.internal"
+  "--server=holdfast-fallback-certificate=fallback.holdfast.invalid" }}
 {{ include "holdfast.issuer" (dict "root" $ "name" "holdfast-fleet-issuer" "namespace" $namespace "args" $args) }}
 {{- end }}
 {{- end }}

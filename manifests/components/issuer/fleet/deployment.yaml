@@ -31,6 +31,7 @@ spec:
         - --authority=holdfast-fleet-ca
         - --client=holdfast-controller-identity=controller.holdfast.internal
         - --server=holdfast-agent-identity=agent.holdfast.internal
+        - --server=holdfast-fallback-certificate=fallback.holdfast.invalid
         env:
         - name: POD_NAMESPACE
           valueFrom:

@@ -10,7 +10,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  resourceNames: [holdfast-fleet-ca, holdfast-controller-identity, holdfast-agent-identity]
+  resourceNames: [holdfast-fleet-ca, holdfast-controller-identity, holdfast-agent-identity, holdfast-fallback-certificate]
   verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

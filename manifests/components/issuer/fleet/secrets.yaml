@@ -17,3 +17,8 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: holdfast-agent-identity
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: holdfast-fallback-certificate

@@ -21,6 +21,9 @@ spec:
       # All pods in the development cluster share one network namespace, so each must bind its own
       # address.
       listenAddresses: ["${POD_IP}"]
+      # Every demo host has a certificate. One file less keeps the tutorials' output short.
+      ingress:
+        fallbackCertificate: {name: ""}
   # A map is replaced without a reload.
   maps:
     denied.map:
