@@ -12,6 +12,15 @@ certificates: issuer
 # A prefix for every image repository.
 imageRegistry: ""
 
+# Labels of every object and pod of the release. They never replace a label that the chart sets.
+commonLabels: {}
+
+logging:
+  # The verbosity of all Holdfast programs, from 0 to 10.
+  level: 0
+  # `text` or `json`. It does not apply to HAProxy's own logs.
+  format: text
+
 global:
   # Pull secrets of all pods. They must exist in the release namespace and in every fleet namespace.
   imagePullSecrets: []
@@ -32,6 +41,10 @@ ingress:
   spec: {}
 
 proxy:
+  # `Deployment`, or `DaemonSet` for one proxy on each node that matches `nodeSelector`. A DaemonSet
+  # ignores `replicaCount`, `podDisruptionBudget`, `nodeFailureTolerationSeconds` and
+  # `topologySpreadConstraints`.
+  kind: Deployment
   # The number of proxies in each fleet. Set it to null if you bring your own autoscaler.
   replicaCount: 2
   autoscaling:
@@ -53,7 +66,8 @@ proxy:
     annotations: {}
     # Additional labels of the Service.
     labels: {}
-    # `Local` preserves the client's address. It requires the type `LoadBalancer` or `NodePort`.
+    # `Local` preserves the client's address. It requires `externalIPs`, or the type `LoadBalancer`
+    # or `NodePort`.
     externalTrafficPolicy: ""
     # The load balancer implementation.
     loadBalancerClass: ""
@@ -61,6 +75,39 @@ proxy:
     loadBalancerSourceRanges: []
     # Fixed node ports, with the keys `http` and `https`.
     nodePorts: {}
+    # The address to request from the load balancer, if its implementation supports that.
+    loadBalancerIP: ""
+    # Addresses that you route to the nodes yourself.
+    externalIPs: []
+    # `SingleStack`, `PreferDualStack` or `RequireDualStack`.
+    ipFamilyPolicy: ""
+    # The Service's IP families, such as `[IPv6, IPv4]`. The first cannot be changed later.
+    ipFamilies: []
+  # Ports of the node that are forwarded to its proxy, with the keys `http` and `https`.
+  hostPorts: {}
+  # Use the node's network. The proxies then listen on `containerPorts` of the node, and
+  # NetworkPolicies do not apply to them.
+  hostNetwork: false
+  # With `hostNetwork`, serve metrics on the node's address instead of 127.0.0.1. They list every
+  # backend. The default is `monitoring.enabled`.
+  hostNetworkMetrics: null
+  containerPorts:
+    # The port on which HAProxy accepts HTTP. A change interrupts traffic until the pods are replaced.
+    http: 8080
+    # The same for HTTPS.
+    https: 8443
+  # The update strategy of the Deployment or DaemonSet. By default, a new pod is Ready before an old
+  # one stops. With `hostPorts` or `hostNetwork`, one old pod stops first, to free its ports.
+  updateStrategy: {}
+  # How long a new pod must be Ready before a rollout continues.
+  minReadySeconds: 0
+  podDisruptionBudget:
+    # Install a PodDisruptionBudget.
+    enabled: true
+    # The number or percentage of pods that evictions may make unavailable.
+    maxUnavailable: 1
+    # If set, it is used instead of `maxUnavailable`.
+    minAvailable: null
   # Require a PROXY protocol header on the HTTP and HTTPS ports. Anyone who can connect to them can
   # then claim any client address. Requires `ingress.enabled`.
   proxyProtocol: false
@@ -96,6 +143,10 @@ proxy:
   extraArgs: []
   # Additional environment variables. An entry replaces the chart's variable of the same name.
   extraEnv: []
+  # Additional volumes of the pod.
+  extraVolumes: []
+  # Additional volume mounts of the container.
+  extraVolumeMounts: []
   # Pull secrets, in addition to `global.imagePullSecrets`.
   imagePullSecrets: []
   # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
@@ -155,10 +206,21 @@ proxy:
     extraArgs: []
     # Additional environment variables. An entry replaces the chart's variable of the same name.
     extraEnv: []
+    # Additional volume mounts of the agent and the init container.
+    extraVolumeMounts: []
 
 controller:
   # The number of controllers in each fleet.
   replicaCount: 2
+  # The update strategy of the Deployment.
+  updateStrategy: {}
+  podDisruptionBudget:
+    # Install a PodDisruptionBudget.
+    enabled: true
+    # The number or percentage of pods that evictions may make unavailable.
+    maxUnavailable: 1
+    # If set, it is used instead of `maxUnavailable`.
+    minAvailable: null
   # The image of the controller. A release sets `tag` and `digest`. Clear `digest` when you change
   # `tag`.
   image:
@@ -179,6 +241,10 @@ controller:
   extraArgs: []
   # Additional environment variables. An entry replaces the chart's variable of the same name.
   extraEnv: []
+  # Additional volumes of the pod.
+  extraVolumes: []
+  # Additional volume mounts of the container.
+  extraVolumeMounts: []
   # Pull secrets, in addition to `global.imagePullSecrets`.
   imagePullSecrets: []
   # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
@@ -261,6 +327,10 @@ apiserver:
   extraArgs: []
   # Additional environment variables. An entry replaces the chart's variable of the same name.
   extraEnv: []
+  # Additional volumes of the pod.
+  extraVolumes: []
+  # Additional volume mounts of the container.
+  extraVolumeMounts: []
   # Pull secrets, in addition to `global.imagePullSecrets`.
   imagePullSecrets: []
   # The pod's security context. On OpenShift, set `runAsUser` and `fsGroup` to null.
@@ -321,6 +391,10 @@ issuer:
   extraArgs: []
   # Additional environment variables. An entry replaces the chart's variable of the same name.
   extraEnv: []
+  # Additional volumes of the issuers. The Jobs do not get them.
+  extraVolumes: []
+  # Additional volume mounts of the container.
+  extraVolumeMounts: []
   # Pull secrets, in addition to `global.imagePullSecrets`.
   imagePullSecrets: []
   # The pod's security context. On OpenShift, set `runAsUser` to null.

@@ -37,6 +37,9 @@ spec:
   {{- if not (kindIs "invalid" $replicas) }}
   replicas: {{ $replicas }}
   {{- end }}
+  {{- with .values.minReadySeconds }}
+  minReadySeconds: {{ int . }}
+  {{- end }}
   {{- with .strategy }}
   strategy: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -84,7 +87,7 @@ spec:
 
 {{- /*
 A container's common fields. Arguments: root, values (of the container), and optionally args, env
-(a list) and fields (variables from the downward API, by name).
+(a list), fields (variables from the downward API, by name) and isHAProxy.
 */}}
 {{- define "holdfast.container" -}}
 {{- $v := .values -}}
@@ -94,7 +97,13 @@ image: {{ list (trimSuffix "/" (.root.Values.imageRegistry | default "")) $v.ima
 {{- with $v.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}
-{{- with concat (.args | default list) ($v.extraArgs | default list) }}
+{{- $args := .args | default list }}
+{{- if not .isHAProxy }}
+{{- $logging := .root.Values.logging | default dict }}
+{{- with $logging.level }}{{ $args = append $args (printf "--v=%d" (int .)) }}{{ end }}
+{{- if eq (toString $logging.format) "json" }}{{ $args = append $args "--logging-format=json" }}{{ end }}
+{{- end }}
+{{- with concat $args ($v.extraArgs | default list) }}
 args: {{- toYaml . | nindent 0 }}
 {{- end }}
 {{- $env := .env | default list }}
@@ -130,6 +139,29 @@ OOM-killed. Arguments: values, and perGiB, the MiB that Go may use of each GiB.
 {{- end }}
 {{- end }}
 
+{{- /* A workload's PodDisruptionBudget, if it is enabled. Arguments: root, values, name, namespace, app. */}}
+{{- define "holdfast.disruptionBudget" }}
+{{- $v := .values.podDisruptionBudget | default dict }}
+{{- if dig "enabled" true $v }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .name }}
+  namespace: {{ .namespace | quote }}
+spec:
+  {{- if kindIs "invalid" $v.minAvailable }}
+  maxUnavailable: {{ dig "maxUnavailable" 1 $v | toJson }}
+  {{- else }}
+  minAvailable: {{ toJson $v.minAvailable }}
+  {{- end }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ .app }}
+{{- end }}
+{{- end }}
+
 {{- /* The probes of the controller and the issuer. */}}
 {{- define "holdfast.healthProbes" -}}
 ports:
@@ -155,6 +187,12 @@ livenessProbe:
         command: [holdfast-issuer]
         {{- include "holdfast.container" (dict "root" .root "values" $v "args" .args "fields" (list "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
         {{- include "holdfast.healthProbes" . | nindent 8 }}
+        {{- with $v.extraVolumeMounts }}
+        volumeMounts: {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $v.extraVolumes }}
+      volumes: {{- toYaml . | nindent 6 }}
+      {{- end }}
 {{- if ne (toJson .root.Values.networkPolicy.enabled) "false" }}
 ---
 {{ include "holdfast.healthOnlyPolicy" . }}

@@ -1,4 +1,5 @@
 {{- $v := .Values.networkPolicy }}
+{{- $ports := include "holdfast.proxyPorts" . | fromJson }}
 {{- if ternary (eq .Values.mode "full") $v.enabled (kindIs "invalid" $v.enabled) }}
 {{- if .Values.apiserver.enabled }}
 # Ingress is open to all addresses, because a NetworkPolicy cannot select control plane nodes.
@@ -39,10 +40,10 @@ spec:
     ports: [{port: 9444}]
   {{- with $v.trafficFrom }}
   - from: {{- toYaml . | nindent 4 }}
-    ports: [{port: 8080}, {port: 8443}]
+    ports: [{port: {{ $ports.http }}}, {port: {{ $ports.https }}}]
   - ports: [{port: 8404}, {port: 9445}]
   {{- else }}
-  - ports: [{port: 8080}, {port: 8443}, {port: 8404}, {port: 9445}]
+  - ports: [{port: {{ $ports.http }}}, {port: {{ $ports.https }}}, {port: 8404}, {port: 9445}]
   {{- end }}
   {{- with $v.metricsFrom }}
   - from: {{- toYaml . | nindent 4 }}

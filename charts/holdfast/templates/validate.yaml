@@ -9,7 +9,7 @@
 {{- if not (or $full $apiserver.enabled) }}
 {{- fail "apiserver.enabled=false installs only a fleet, so it needs mode=full" }}
 {{- end }}
-{{- if and (eq $proxy.service.type "ClusterIP") (or $proxy.service.externalTrafficPolicy $proxy.service.nodePorts) }}
+{{- if and (eq $proxy.service.type "ClusterIP") (or (and $proxy.service.externalTrafficPolicy (not $proxy.service.externalIPs)) $proxy.service.nodePorts) }}
 {{- fail "proxy.service.externalTrafficPolicy and nodePorts need proxy.service.type LoadBalancer or NodePort" }}
 {{- end }}
 {{- if le (int $proxy.terminationGracePeriodSeconds) (int $proxy.preStopSleepSeconds) }}

@@ -59,6 +59,7 @@ description: The Holdfast API server. Namespace deletion stalls while it is unav
         {{- if $v.auditLog }}
         - {name: audit, mountPath: /etc/holdfast/audit, readOnly: true}
         {{- end }}
+        {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
       - name: serving
         secret:
@@ -67,6 +68,7 @@ description: The Holdfast API server. Namespace deletion stalls while it is unav
           items:
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
+      {{- with $v.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
       {{- if $v.auditLog }}
       - name: audit
         configMap:

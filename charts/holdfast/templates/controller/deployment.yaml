@@ -6,7 +6,7 @@
   (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 320))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
-{{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount) }}
+{{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount "strategy" $v.updateStrategy) }}
       serviceAccountName: holdfast-controller
       terminationGracePeriodSeconds: 30
       containers:
@@ -18,6 +18,7 @@
         volumeMounts:
         - {name: agent-tls, mountPath: /etc/holdfast/agent-tls, readOnly: true}
         - {name: tmp, mountPath: /tmp}
+        {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
       - name: agent-tls
         secret:
@@ -30,16 +31,6 @@
       - name: tmp
         emptyDir:
           medium: Memory
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: holdfast-controller
-  namespace: {{ $namespace | quote }}
-spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast-controller
+      {{- with $v.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
+{{- include "holdfast.disruptionBudget" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace) }}
 {{- end }}

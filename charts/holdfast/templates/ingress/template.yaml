@@ -5,6 +5,8 @@
 {{- $context := $template.spec.templatingSettings.extraContext }}
 {{- $_ := set $context.ingress "class" (include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace)) }}
 {{- $_ := set $context.ingress.publishService "namespace" $namespace }}
+{{- $_ := set $context.ingress.fallbackCertificate "namespace" $namespace }}
+{{- include "holdfast.setListeners" (dict "root" $ "spec" $template.spec) }}
 {{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
 {{- $_ := mergeOverwrite $template.spec (deepCopy ($.Values.ingress.spec | default dict)) }}
 ---

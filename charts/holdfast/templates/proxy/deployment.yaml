@@ -2,13 +2,17 @@
 {{- $v := .Values.proxy }}
 {{- $fields := list "POD_NAME" "POD_NAMESPACE" "POD_UID" "POD_IP" }}
 {{- $agentArgs := list "--dir=/var/lib/holdfast" "--tls-dir=/etc/holdfast/tls" "--max-old-workers=8" }}
+{{- if include "holdfast.localMetrics" . }}
+{{- $agentArgs = append $agentArgs "--health-listen=127.0.0.1:9445" }}
+{{- end }}
+{{- $isDaemonSet := eq (toString $v.kind) "DaemonSet" }}
 {{- $tolerations := list }}
 {{- if not (kindIs "invalid" $v.nodeFailureTolerationSeconds) }}
 {{- $tolerations = list (dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" $v.nodeFailureTolerationSeconds) }}
 {{- end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $deployment := dict "root" $ "values" $v "name" "proxy" "app" "holdfast-proxy" "namespace" $namespace
-  "tolerations" $tolerations "strategy" (dict "rollingUpdate" (dict "maxUnavailable" 0)) }}
+  "tolerations" $tolerations "strategy" (include "holdfast.proxyStrategy" $ | fromJson) }}
 {{- if $v.autoscaling.enabled }}
 {{- $_ := set $deployment "initialReplicas" $v.autoscaling.minReplicas }}
 {{- else }}
@@ -22,7 +26,11 @@ metadata:
   namespace: {{ $namespace | quote }}
 automountServiceAccountToken: false
 ---
-{{ include "holdfast.deployment" $deployment }}
+{{ include (ternary "holdfast.daemonSet" "holdfast.deployment" $isDaemonSet) $deployment }}
+      {{- if $v.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       serviceAccountName: holdfast-proxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ int $v.terminationGracePeriodSeconds }}
@@ -32,6 +40,7 @@ automountServiceAccountToken: false
         {{- include "holdfast.container" (dict "root" $ "values" (omit $v.agent "extraArgs") "args" (list "--dir=/var/lib/holdfast") "fields" $fields) | nindent 8 }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast}
+        {{- with $v.agent.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       containers:
       - name: haproxy
         command:
@@ -44,10 +53,11 @@ automountServiceAccountToken: false
         - /var/lib/holdfast/current/haproxy.cfg
         - -f
         - /var/lib/holdfast/nonce.cfg
-        {{- include "holdfast.container" (dict "root" $ "values" $v "fields" $fields) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "values" $v "fields" $fields "isHAProxy" true) | nindent 8 }}
         ports:
-        - {name: http, containerPort: 8080}
-        - {name: https, containerPort: 8443}
+        {{- range $name, $port := include "holdfast.proxyPorts" $ | fromJson }}
+        - {name: {{ $name }}, containerPort: {{ $port }}{{ with get ($v.hostPorts | default dict) $name }}, hostPort: {{ . }}{{ end }}}
+        {{- end }}
         - {name: status, containerPort: 8404}
         - {name: metrics, containerPort: 8405}
         readinessProbe:
@@ -66,6 +76,7 @@ automountServiceAccountToken: false
               seconds: {{ int $v.preStopSleepSeconds }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast}
+        {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       - name: agent
         command: [holdfast-agent, run]
         {{- include "holdfast.container" (dict "root" $ "values" $v.agent "args" $agentArgs "fields" $fields) | nindent 8 }}
@@ -91,6 +102,7 @@ automountServiceAccountToken: false
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast}
         - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
+        {{- with $v.agent.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
       - name: state
         emptyDir: {}
@@ -101,16 +113,9 @@ automountServiceAccountToken: false
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
           - {key: ca.crt, path: ca.crt}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: proxy
-  namespace: {{ $namespace | quote }}
-spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast-proxy
+      {{- with $v.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
+{{- /* A drain does not evict the pods of a DaemonSet. */}}
+{{- if not $isDaemonSet }}
+{{- include "holdfast.disruptionBudget" $deployment }}
+{{- end }}
 {{- end }}

@@ -23,6 +23,18 @@ spec:
   {{- with $v.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{- toYaml . | nindent 2 }}
   {{- end }}
+  {{- with $v.loadBalancerIP }}
+  loadBalancerIP: {{ quote . }}
+  {{- end }}
+  {{- with $v.externalIPs }}
+  externalIPs: {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- with $v.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
+  {{- with $v.ipFamilies }}
+  ipFamilies: {{- toYaml . | nindent 2 }}
+  {{- end }}
   selector:
     app.kubernetes.io/name: holdfast-proxy
   ports:
