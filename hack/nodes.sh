@@ -63,17 +63,17 @@ download() (
 		micromamba create -qy -p "$PWD/$version" --override-channels -c conda-forge kubernetes-{server,node,client}="$version" coredns
 		touch "$version/complete"
 	fi
-	[[ ! -d deb ]] || return 0
+	[[ ! -f deb/usr/sbin/xtables-nft-multi ]] || return 0
 	rm -rf apt && mkdir -p apt/lists/partial && cd apt
 	local apt=(apt-get -qq -o APT::Sandbox::User=root) file
-	"${apt[@]}" download containerd runc containernetworking-plugins busybox-static nftables libnftables1 libnftnl11 libjansson4 libedit2
+	"${apt[@]}" download containerd runc containernetworking-plugins busybox-static iptables nftables libnftables1 libnftnl11 libjansson4 libedit2
 	# Debian 12 has etcd 3.4, on which kube-apiserver cannot stream lists.
 	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $("${self%/*}/debian-mirror.sh")/debian trixie main" >etcd.list
 	apt+=(-o Dir::Etc::sourcelist="$PWD/etcd.list" -o Dir::Etc::sourceparts=/dev/null -o Dir::State::lists="$PWD/lists" -o Dir::Cache="$PWD" -o Acquire::Languages=none)
 	"${apt[@]}" update
 	"${apt[@]}" download etcd-server
 	for file in *.deb; do dpkg -x "$file" deb; done
-	mv deb .. && rm -rf ../apt
+	rm -rf ../deb && mv deb .. && rm -rf ../apt
 )
 
 certificate() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -keyout "$1.key" -out "$1.crt" -subj "$2" "${@:3}" 2>/dev/null; }
@@ -140,8 +140,17 @@ configure_network() {
 	for other in "${nodes[@]}"; do [[ $other == "$node" ]] || ip route add "10.244.${other#n}.0/24" via "$net.${other#n}"; done
 	cat >/run/cni/pods.conflist <<-END
 		{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp",
-		  "ipam": {"type": "host-local", "subnet": "10.244.${node#n}.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]}
+		  "ipam": {"type": "host-local", "subnet": "10.244.${node#n}.0/24", "routes": [{"dst": "0.0.0.0/0"}]}},
+		  {"type": "portmap", "capabilities": {"portMappings": true}}]}
 	END
+	# The portmap plugin implements hostPort by running iptables.
+	mkdir /run/iptables
+	cat >/run/iptables/iptables <<-END
+		#!/bin/sh
+		libraries=$packages/deb/usr/lib/$(uname -m)-linux-gnu
+		LD_LIBRARY_PATH=\$libraries XTABLES_LIBDIR=\$libraries/xtables exec $packages/deb/usr/sbin/xtables-nft-multi iptables "\$@"
+	END
+	chmod +x /run/iptables/iptables
 }
 
 start_control_plane() {
@@ -192,7 +201,7 @@ node_main() {
 		imageGCHighThresholdPercent: 100
 		evictionHard: {nodefs.available: 0%}
 	END
-	daemon containerd -c /run/containerd.toml
+	PATH=/run/iptables:$PATH daemon containerd -c /run/containerd.toml
 	if [[ $node == n1 ]]; then start_control_plane; else await api_ready; fi
 	await ctr -n k8s.io images import pause.tar
 	daemon kubelet --config=/run/kubelet.yaml --kubeconfig="$node.conf" --node-ip="$net.${node#n}"

@@ -14,6 +14,8 @@ var (
 		{"HelmUpgrade", helmUpgrade},
 		{"RollingRestart", rollingRestart},
 		{"WrongImageTag", wrongImageTag},
+		{"DaemonSetWithHostPort", daemonSetWithHostPort},
+		{"HostNetworkRollout", hostNetworkRollout},
 	}
 	nodeScenarios = []namedScenario{
 		{"NodeDrained", nodeDrained},
