@@ -239,11 +239,15 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	if err := c.allowExistingFleet(ctx, checkNoHAPTICController(pods)); err != nil {
 		return err
 	}
+	if err := c.recoverAfterCrash(ctx); err != nil || ctx.Err() != nil {
+		return err
+	}
+	c.inputs.open(processCtx)
 	return c.runElections(ctx)
 }
 
 // startWatches starts the informers and fetchers that outlive terms. They run until processCtx
-// ends.
+// ends. The template's own resources are read only after inputs.open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup) error {
 	c.inputs = &inputs{
 		watches: render.NewInputs(processCtx, render.InputsConfig{

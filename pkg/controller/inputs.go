@@ -27,6 +27,16 @@ type inputs struct {
 
 	mu               sync.Mutex
 	newest, lastGood v1alpha1.HAProxyTemplateConfigSpec
+	// opened is false until open is called. Until then, nothing is watched or fetched.
+	opened bool
+}
+
+// open starts the watches and fetches.
+func (in *inputs) open(ctx context.Context) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.opened = true
+	in.update(ctx)
 }
 
 // setNewest watches and fetches the inputs of the newest template. spec is nil if there is none.
@@ -45,6 +55,13 @@ func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplate
 	if *field = (v1alpha1.HAProxyTemplateConfigSpec{}); spec != nil {
 		*field = *spec
 	}
+	if in.opened {
+		in.update(ctx)
+	}
+}
+
+// update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
+func (in *inputs) update(ctx context.Context) {
 	err := errors.Join(
 		in.watches.Update(in.newest.WatchedResources, in.lastGood.WatchedResources),
 		in.documents.Update(in.newest.HTTPResources, in.lastGood.HTTPResources))

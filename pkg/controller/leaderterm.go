@@ -57,18 +57,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	secrets := c.kubernetes.CoreV1().Secrets(template.Namespace)
 	deltaKeys := deltakey.NewStore(secrets, template, term.Check)
-	dataplane, none := template.Spec.Dataplane, metav1.Duration{}
-	t.fleet = fleet.New(fleet.Settings{
-		Template:          settings.Template,
-		MinReloadInterval: ptr.Deref(dataplane.MinDeploymentInterval, none).Duration,
-		DriftInterval:     ptr.Deref(dataplane.DriftPreventionInterval, none).Duration,
-		Timeout:           ptr.Deref(dataplane.DeploymentTimeout, none).Duration,
-		PublishInterval:   settings.Interval,
-	}, fleet.Dependencies{
-		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: observer, Pods: c.pods.Pods, Selector: c.pods.Selector,
-		Check: c.checker.Check, Promoted: t.publisher.Promoted, Addresses: c.inputs.addresses, DeltaKey: deltaKeys.Read,
-		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
-	}, c.fleetMetrics)
+	t.fleet = c.newFleet(template, term, observer, t.publisher.Promoted)
 
 	t.reconciler = &reconciler{
 		templates: c.templates, templateClient: c.templateClient, inputs: c.inputs, checker: c.checker, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
@@ -76,6 +65,24 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 		intent: &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
 	return t
+}
+
+// newFleet returns the Fleet of a term. promoted may be nil if the term publishes no checkpoints.
+func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *election.Term, sink fleet.Sink, promoted <-chan struct{}) *fleet.Fleet {
+	settings := publish.SettingsFor(template)
+	deltaKeys := deltakey.NewStore(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term.Check)
+	dataplane := template.Spec.Dataplane
+	return fleet.New(fleet.Settings{
+		Template:          settings.Template,
+		MinReloadInterval: ptr.Deref(dataplane.MinDeploymentInterval, metav1.Duration{}).Duration,
+		DriftInterval:     ptr.Deref(dataplane.DriftPreventionInterval, metav1.Duration{}).Duration,
+		Timeout:           ptr.Deref(dataplane.DeploymentTimeout, metav1.Duration{}).Duration,
+		PublishInterval:   settings.Interval,
+	}, fleet.Dependencies{
+		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
+		Check: c.checker.Check, Promoted: promoted, Addresses: c.inputs.addresses, DeltaKey: deltaKeys.Read,
+		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
+	}, c.fleetMetrics)
 }
 
 // run works until ctx ends and all goroutines have stopped.

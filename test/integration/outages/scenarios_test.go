@@ -52,6 +52,7 @@ var scenarios = []namedScenario{
 	{"RenderBlockedAfterCrash", renderBlockedAfterCrash},
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy},
+	{"ControllersCrashInLoop", controllersCrashInLoop},
 }
 
 func TestOutages_KeepServing(t *testing.T) {

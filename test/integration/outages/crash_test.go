@@ -1,0 +1,117 @@
+//go:build integration
+
+package outages
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+)
+
+// crashInterval is how often the scenario looks for controllers that watch the Ingresses.
+const crashInterval = 200 * time.Millisecond
+
+// Both controllers are killed whenever they list the Ingresses, as if they ran out of memory. An
+// added proxy must still start.
+func controllersCrashInLoop(s *scenario) (repair func()) {
+	if *kubeContext != "" {
+		s.requireOwnNodes()
+	}
+	s.serve(s.newHTTPSSite(bystander, "shop"))
+	s.awaitRecoverable()
+	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
+	served := s.served(s.traffic.watched()...)
+	s.await("the newest endpoints are served", served)
+
+	stop := inBackground(s.t, func(ctx context.Context) {
+		wait.UntilWithContext(ctx, s.killControllersThatWatchIngresses, crashInterval)
+	})
+	s.await("both controllers have crashed", func(ctx context.Context) error {
+		pods, err := s.pods(ctx, controllerSelector)
+		for _, pod := range pods {
+			if pod.Status.ContainerStatuses[0].RestartCount == 0 {
+				return fmt.Errorf("%s has not restarted", pod.Name)
+			}
+		}
+		return err
+	})
+	began := time.Now()
+	must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
+	// The kubelet's restart backoff and the expiry of the Lease can together exceed the usual timeout.
+	err := wait.PollUntilContextTimeout(s.t.Context(), crashInterval, setupLimit, true, func(ctx context.Context) (bool, error) {
+		return s.checkRolledOut(ctx, proxyDeployment) == nil, nil
+	})
+	if err != nil {
+		s.t.Errorf("waiting for the added proxy: %v", err)
+	}
+	s.report("the added proxy was Ready after %.0f s", time.Since(began).Seconds())
+	s.await("the added proxy serves", served)
+	s.await("an event says that it was started after a crash", func(ctx context.Context) error {
+		events, err := s.core.Events(fleetNamespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=RetainedConfigActive"})
+		if err != nil {
+			return err
+		}
+		for _, event := range events.Items {
+			if strings.Contains(event.Message, "ControllerCrashed") {
+				return nil
+			}
+		}
+		return errors.New("there is none")
+	})
+
+	// Replace the pods, so that the repair does not wait for their restart backoff.
+	stop()
+	s.restartControllers(nil)
+	return func() {}
+}
+
+// killControllersThatWatchIngresses kills the process of each controller that has opened that watch.
+func (s *scenario) killControllersThatWatchIngresses(ctx context.Context) {
+	pods, _ := s.pods(ctx, controllerSelector) // the next round tries again
+	for i := range pods {
+		pod := &pods[i]
+		metrics, err := s.core.Pods(fleetNamespace).ProxyGet("http", pod.Name, controllerMetricsPort, "/metrics", nil).DoRaw(ctx)
+		if err != nil || !bytes.Contains(metrics, []byte(`holdfast_controller_stale_inputs{resource="ingresses"}`)) {
+			continue
+		}
+		if err := killProcess(pod); err != nil {
+			s.t.Logf("killing the process of %s: %v", pod.Name, err)
+		}
+	}
+}
+
+// killProcess sends SIGKILL to the process of a pod with one container. The pod stays, and restarts it.
+func killProcess(pod *corev1.Pod) error {
+	if *kubeContext != "" {
+		id := strings.TrimPrefix(pod.Status.ContainerStatuses[0].ContainerID, "containerd://")
+		return controlNode("on", pod.Spec.NodeName, "ctr", "-n", "k8s.io", "tasks", "kill", "--signal=SIGKILL", id)
+	}
+	// The development cluster runs pods as local processes. Pod names have a random suffix.
+	files, err := filepath.Glob("/proc/[0-9]*/environ")
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		environment, err := os.ReadFile(file)
+		if err != nil || !bytes.Contains(environment, []byte("POD_NAME="+pod.Name+"\x00")) {
+			continue
+		}
+		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+		if err != nil {
+			return err
+		}
+		return syscall.Kill(pid, syscall.SIGKILL)
+	}
+	return errors.New("it has no process")
+}
