@@ -245,7 +245,8 @@ func (m *Machine) planRound(in Inputs) *round {
 	}
 	r := newRound(*source, m.accepted)
 	r.newTemplate = m.template != "" && source.Template != m.template
-	r.override = in.Override && source.Template == in.Newest.Template
+	// The override ends when its template has been accepted with a complete record. The annotation usually stays.
+	r.override = in.Override && source.Template == in.Newest.Template && (r.newTemplate || m.versions == nil)
 	r.wasBlocked, r.cold = m.blocked != nil, !m.deployed
 
 	// Sort the changes into those of quarantined objects and all others.

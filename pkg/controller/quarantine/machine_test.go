@@ -234,7 +234,7 @@ func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
 					t.Errorf("a served route was removed: %v", h.served)
 				}
 
-				h.override = true
+				h.template, h.override = "v2", true
 				h.settle()
 				h.wantBlocked(false)
 				if _, served := h.served["a/route"]; served || h.served["b/route"] == "" {
@@ -510,4 +510,17 @@ func TestMachine_OverrideRetriesCorrectedObjectWhoseAcceptedRevisionFails(t *tes
 	h.wait(time.Minute)
 	h.wantServed("a/route:fixed", "b/route:y")
 	h.wantQuarantined("c/route")
+}
+
+func TestMachine_OverrideEndsWhenItsTemplateIsAccepted(t *testing.T) {
+	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
+		h := newHarness(t, "shared/config:1", "a/route:needs=shared/config")
+		h.settle()
+		h.template, h.override = "v2", true
+		h.settle()
+		handover(h)
+		delete(h.objects, "shared/config")
+		h.wait(time.Minute)
+		h.wantServed("shared/config:1", "a/route:needs=shared/config")
+	})
 }
