@@ -182,11 +182,11 @@ test-outages: build ## Run the outage scenarios that CI runs.
 
 # Without CONTEXT, e2e and e2e-smoke create their own nodes, of Kubernetes version K8S.
 .PHONY: e2e
-e2e: helm ## Test the chart and the images under real kubelets: make e2e [K8S=1.34.3] [RUN=regexp] [CONTEXT=name REGISTRY=host/path].
+e2e: check-push helm ## Test the chart and the images under real kubelets: make e2e [K8S=1.34.3] [RUN=regexp] [CONTEXT=name REGISTRY=host/path].
 	@hack/e2e.sh '$(RUN)'
 
 .PHONY: e2e-smoke
-e2e-smoke: helm ## Run the part of make e2e that CI runs. It is skipped if this machine cannot run nodes.
+e2e-smoke: check-push helm ## Run the part of make e2e that CI runs. It is skipped if this machine cannot run nodes.
 	@hack/e2e.sh --if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash'
 
 SAMPLE_FOR ?= 5m
@@ -223,6 +223,10 @@ man: ## Generate the plugin's man pages into bin/man.
 ARCHS ?= amd64 arm64
 REGISTRY ?=
 
+.PHONY: check-push
+check-push: # Fail before anything is built if REGISTRY would refuse the images or the chart.
+	@REGISTRY=$(REGISTRY) hack/check-push.sh charts/holdfast
+
 .PHONY: images
 images: ## Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
 	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
@@ -234,7 +238,7 @@ helm: # Helm, for releases and the chart tests.
 	@cd hack/release && $(GO) build -p $(JOBS) -ldflags=-w -o $(BIN)/ helm.sh/helm/v4/cmd/helm
 
 .PHONY: release
-release: helm ## Build images, chart and install files into _output/release: make release VERSION=v0.1.0 [REGISTRY=...].
+release: check-push helm ## Build images, chart and install files into _output/release: make release VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name].
 	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
@@ -249,12 +253,11 @@ test-plugin: man ## Build the plugin with GoReleaser for this platform and test 
 	$(GO) test -count=1 $(GOTESTFLAGS) ./hack/krew -as-released -goreleaser '$(GORELEASER)'
 
 .PHONY: registry-login
-registry-login: # Store REGISTRY_USERNAME and REGISTRY_PASSWORD where the image builder and Helm find them.
-	@: "$${REGISTRY:?}" "$${REGISTRY_USERNAME:?}" "$${REGISTRY_PASSWORD:?}"; \
-		docker login "$${REGISTRY%%/*}" --username "$$REGISTRY_USERNAME" --password-stdin <<<"$$REGISTRY_PASSWORD"
+registry-login: helm ## Log in to a registry, without Docker: make registry-login REGISTRY=host. It asks for the user name and password.
+	@REGISTRY=$(REGISTRY) hack/registry-login.sh
 
 .PHONY: publish
-publish: ## Push the images and the chart of the tag VERSION to REGISTRY, and draft its GitHub release.
+publish: check-push ## Push the images and the chart of the tag VERSION to REGISTRY, and draft its GitHub release.
 	@: "$${REGISTRY:?}" "$${GITHUB_TOKEN:?}"
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$$ ]] || { echo "publish: $(VERSION) is not a semantic version such as v0.1.0" >&2; exit 1; }
 	@git tag --points-at HEAD | grep -qxF '$(VERSION)' && [[ -z $$(git status --porcelain) ]] || { echo "publish: needs a clean checkout of the tag $(VERSION)" >&2; exit 1; }

@@ -4,7 +4,9 @@
 #	hack/e2e.sh [--if-possible] SCENARIO-REGEXP
 #
 # If CONTEXT names a kubeconfig context, the tests use that cluster and the images are pushed to
-# REGISTRY. Otherwise the script creates three nodes of version K8S, and deletes them when it ends.
+# REGISTRY. If pulling needs a login, PULL_CREDENTIALS is the absolute path of a Docker config.json.
+# Otherwise the script creates a private registry and three nodes of version K8S, and deletes them
+# when it ends.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -32,23 +34,28 @@ build() {
 run_tests() {
 	say "installing the chart and running the scenarios"
 	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=60m -test.run="^TestEndToEnd_/($scenarios)" \
-		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}")
+		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}" -pull-credentials="${PULL_CREDENTIALS:-}")
 	say "passed"
 }
 
-# load_images imports the images into every node, under the names that a kubelet looks up. On these
-# nodes, the tests install the chart with imageRegistry=localhost.
-load_images() {
-	local node image layout=$out/release/images/layout
-	# Prefix the image names with localhost/ before the import. containerd would expand a name that
-	# has no registry, and then not find the image.
-	sed 's|\(image\.ref\.name": *"\)|\1localhost/|' "$layout/index.json" >"$out/index.json"
-	for node in $("$nodes" run kubectl get nodes -o jsonpath='{.items[*].metadata.name}'); do
-		tar -c -C "$out" index.json -C "$layout" oci-layout blobs | "$nodes" on "$node" ctr -n k8s.io images import --no-unpack - >/dev/null
-		while read -r image; do
-			"$nodes" on "$node" ctr -n k8s.io images tag --force "localhost/${image%@*}" "localhost/${image%%:*}@${image#*@}" </dev/null >/dev/null
-		done <"$out/release/images/digests.txt"
+# start_registry starts a registry that requires a password, and logs in to it. Its directory is in
+# /tmp, which the nodes of hack/nodes.sh share with the host.
+start_registry() {
+	local listen=127.0.0.1
+	[[ $nodes != */kind.sh ]] || listen=0.0.0.0
+	registry=$(mktemp -d /tmp/holdfast-registry-XXXXXX)
+	LISTEN=$listen hack/registry.sh "$registry" &>"$out/registry.log" &
+	registry_pid=$!
+	until [[ -s $registry/address ]]; do
+		kill -0 "$registry_pid" 2>/dev/null || die "the registry did not start: $(<"$out/registry.log")"
+		sleep 0.1
 	done
+	PULL_CREDENTIALS=$registry/config.json
+}
+
+stop_registry() {
+	kill "$registry_pid" 2>/dev/null || true
+	rm -rf "$registry"
 }
 
 delete_nodes() {
@@ -58,6 +65,7 @@ delete_nodes() {
 		echo "e2e: the logs of the nodes are in $out/logs" >&2
 	fi
 	"$nodes" down
+	stop_registry
 }
 
 if [[ -n ${CONTEXT:-} ]]; then
@@ -70,7 +78,7 @@ fi
 
 nodes=$PWD/hack/nodes.sh
 if docker info &>/dev/null; then nodes=$PWD/hack/kind.sh; fi
-missing=$("$nodes" check)
+missing=$("$nodes" check && { command -v docker-registry >/dev/null || echo "the command docker-registry, which make deps installs"; })
 if [[ -n $missing ]]; then
 	message="hack/${nodes##*/} cannot create nodes here. It needs:"$'\n'"  ${missing//$'\n'/$'\n'  }"
 	[[ -n $optional ]] || die "$message"$'\n'"To use an existing cluster, set CONTEXT and REGISTRY."
@@ -86,10 +94,11 @@ fi
 echo $$ >"$out/pid"
 rm -rf "$out/logs"
 "$nodes" down # a run that was killed leaves its nodes behind
-build "$(go env GOHOSTARCH)" ''
+trap stop_registry EXIT
+start_registry
+DOCKER_CONFIG=$registry build "$(go env GOHOSTARCH)" "$(<"$registry/address")/e2e"
 trap delete_nodes EXIT
 trap 'exit 130' INT TERM
 say "creating three nodes with hack/${nodes##*/}"
-"$nodes" up
-load_images
+"$nodes" up "$registry"
 run_tests "$("$nodes" run kubectl config current-context)" "$nodes"

@@ -20,21 +20,24 @@ if ! command -v go >/dev/null 2>&1; then
 	echo "install: go is missing: install Go 1.26 or later and put it in PATH" >&2
 	exit 1
 fi
-# The alert tests need promtool. Debian ships it in the package of the Prometheus server, so
-# extract only that binary. Outside CI the tests are skipped without it.
-get_promtool() {
-	[[ $only != demo ]] || return 0
-	command -v promtool >/dev/null 2>&1 && return
+# extract COMMAND PACKAGE installs one binary of a package that would also set up a system service.
+extract() {
+	command -v "$1" >/dev/null 2>&1 && return
 	command -v apt-get >/dev/null 2>&1 || return 0
 	local dir
 	dir=$(mktemp -d)
-	if (cd "$dir" && apt-get download -qq prometheus && dpkg-deb -x prometheus_*.deb .) >/dev/null 2>&1; then
-		echo "install: promtool"
-		"${sudo[@]}" install -m 0755 "$dir/usr/bin/promtool" /usr/local/bin/promtool || true
+	if (cd "$dir" && apt-get download -qq "$2" && dpkg-deb -x ./*.deb .) >/dev/null 2>&1; then
+		echo "install: $1"
+		"${sudo[@]}" install -m 0755 "$dir/usr/bin/$1" "/usr/local/bin/$1" || true
 	else
-		echo "install: promtool could not be installed, so the alert tests cannot run" >&2
+		echo "install: $1 could not be installed, so the tests that need it cannot run" >&2
 	fi
 	rm -rf "$dir"
+}
+extract_test_tools() {
+	[[ $only != demo ]] || return 0
+	extract promtool prometheus
+	extract docker-registry docker-registry
 }
 
 sudo=()
@@ -42,7 +45,7 @@ if ((EUID != 0)) && command -v sudo >/dev/null 2>&1; then
 	sudo=(sudo)
 fi
 if ((${#missing[@]} == 0)); then
-	get_promtool
+	extract_test_tools
 	exit 0
 fi
 if ((EUID != 0 && ${#sudo[@]} == 0)); then
@@ -57,4 +60,4 @@ echo "install: ${missing[*]}"
 "${sudo[@]}" apt-get update -qq
 # RUNLEVEL=1 keeps the haproxy package from starting its system service.
 "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-get_promtool
+extract_test_tools

@@ -4,13 +4,15 @@
 # because the template needs the CRDs in install-full.yaml.
 #
 #	hack/install-files.sh CHART DIRECTORY
+#
+# If PULL_SECRET is set, all pods pull their images with the Secret of that name.
 set -euo pipefail
 
 readonly chart=$1 out=$2
 helm=$(dirname "${BASH_SOURCE[0]}")/../bin/helm
 
 render() {
-	"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks "$@"
+	"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks ${PULL_SECRET:+--set-string "global.imagePullSecrets[0].name=$PULL_SECRET"} "$@"
 }
 
 # install MODE renders one mode. It adds the release namespace, which Helm would create itself.

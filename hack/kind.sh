@@ -13,12 +13,23 @@ check() {
 	for name in kind kubectl; do command -v $name >/dev/null || echo "the command $name"; done
 }
 up() {
+	local node gateway address
 	mkdir -p "${KUBECONFIG%/*}"
 	kind create cluster --name "$cluster" --image "kindest/node:v${K8S:-1.34.3}" --config - <<-END
 		apiVersion: kind.x-k8s.io/v1alpha4
 		kind: Cluster
 		nodes: [{role: control-plane}, {role: worker}, {role: worker}]
+		containerdConfigPatches: ["[plugins.'io.containerd.grpc.v1.cri'.registry]\nconfig_path = '/etc/containerd/certs.d'"]
 	END
+	if [[ -n ${1:-} ]]; then
+		# Send requests for the registry's loopback address to the host.
+		address=$(<"$1/address")
+		for node in $(kind get nodes --name "$cluster"); do
+			gateway=$(docker exec "$node" ip -4 route show default | cut -d' ' -f3)
+			docker exec "$node" mkdir -p "/etc/containerd/certs.d/$address"
+			docker exec -i "$node" tee "/etc/containerd/certs.d/$address/hosts.toml" <<<"[host.\"http://$gateway:${address#*:}\"]" >/dev/null
+		done
+	fi
 	kubectl wait --for=condition=Ready --timeout=5m nodes --all
 }
 down() { kind delete cluster --name "$cluster"; }

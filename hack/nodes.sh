@@ -4,7 +4,8 @@
 # n1 runs the control plane and DNS. NetworkPolicies are not enforced.
 #
 #	hack/nodes.sh check              print the missing prerequisites
-#	hack/nodes.sh up | down          create or delete the cluster
+#	hack/nodes.sh up [REGISTRY]      create the cluster; REGISTRY is a directory of hack/registry.sh
+#	hack/nodes.sh down               delete the cluster
 #	hack/nodes.sh run COMMAND...     run a command with access to the cluster, its pods and Services
 #	hack/nodes.sh on NODE COMMAND... run a command on a node
 #	hack/nodes.sh lose | boot NODE   cut a node's network and power, or start it again
@@ -201,6 +202,8 @@ node_main() {
 		imageGCHighThresholdPercent: 100
 		evictionHard: {nodefs.available: 0%}
 	END
+	# A node cannot reach the host, so it serves the host's registry storage at the same loopback address.
+	[[ ! -f registry.yml ]] || daemon docker-registry serve registry.yml
 	PATH=/run/iptables:$PATH daemon containerd -c /run/containerd.toml
 	if [[ $node == n1 ]]; then start_control_plane; else await api_ready; fi
 	await ctr -n k8s.io images import pause.tar
@@ -251,6 +254,7 @@ up() {
 	[[ -z $missing ]] || die "missing prerequisites:"$'\n'"$missing"
 	download
 	mkdir -m700 "$state" || die "run $0 down first"
+	[[ -z ${1:-} ]] || cp "$1/config.yml" "$state/registry.yml"
 	cd "$state"
 	mkdir log && touch cgroups && echo "$version" >version
 	trap 'tail -n 5 log/* >&2; down' EXIT

@@ -33,5 +33,11 @@ hack/install-files.sh "$work/holdfast" "$out"
 if [[ -n ${REGISTRY:-} ]]; then
 	flags=()
 	[[ $REGISTRY != localhost:* && $REGISTRY != 127.* ]] || flags=(--plain-http)
+	# Helm prefers its own credentials. Use the ones that were checked and that pushed the images.
+	for file in "${DOCKER_CONFIG:-$HOME/.docker}/config.json" "${REGISTRY_AUTH_FILE:-}" "${XDG_RUNTIME_DIR:-}/containers/auth.json"; do
+		[[ -f $file ]] || continue
+		flags+=(--registry-config "$file")
+		break
+	done
 	"$helm" push "${flags[@]}" "$out/holdfast-${version#v}.tgz" "oci://$REGISTRY/charts"
 fi

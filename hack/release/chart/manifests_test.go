@@ -34,6 +34,11 @@ func TestChart_MatchesKustomize(t *testing.T) {
 			edits:  []string{components, add("high-availability", "audit-log", "without-secrets", "monitoring", "network-policies/apiserver")},
 		},
 		{
+			name: "full with a pull secret", overlay: "full",
+			values: "{mode: full, global: {imagePullSecrets: [{name: holdfast-registry}]}}",
+			edits:  []string{"- ../../components/network-policies/apiserver\n", "- ../../components/network-policies/apiserver\n- ../../components/pull-secret\n"},
+		},
+		{
 			name: "full with cert-manager and one API server", overlay: "full",
 			values: "{mode: full, certificates: cert-manager, apiserver: {replicaCount: 1}}",
 			edits:  []string{"components/issuer/", "components/cert-manager/", "- ../../components/high-availability\n", ""},

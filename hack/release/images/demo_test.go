@@ -3,9 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"log"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-containerregistry/pkg/name"
-	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
@@ -27,9 +23,7 @@ func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 	if bin == "" {
 		t.Skip("needs HOLDFAST_BIN: run make test-release")
 	}
-	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
-	defer server.Close()
-	repository := strings.TrimPrefix(server.URL, "http://") + "/test"
+	repository := startRegistry(t)
 	state := filepath.Join(t.TempDir(), "c")
 	t.Setenv("HOLDFAST_DEVCLUSTER", state)
 	t.Setenv("KUBECONFIG", filepath.Join(state, "kubeconfig"))
@@ -62,7 +56,7 @@ func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		if _, err := remote.Head(ref); err != nil {
+		if _, err := remote.Head(ref, loggedIn); err != nil {
 			t.Errorf("the cluster could not pull %s: %v", image, err)
 		}
 	}

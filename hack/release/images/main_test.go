@@ -2,9 +2,6 @@ package main
 
 import (
 	"bytes"
-	"io"
-	"log"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,22 +13,19 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-containerregistry/pkg/name"
-	"github.com/google/go-containerregistry/pkg/registry"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// TestRelease_ImagesRun pushes a release to a registry on loopback, pulls each image and runs it
+// TestRelease_ImagesRun pushes a release to a private registry on loopback, pulls each image and runs it
 // in a chroot as the image's user. It also checks that the chart and the install files reference
 // these images and that the build is reproducible.
 func TestRelease_ImagesRun(t *testing.T) {
 	if os.Getenv("HOLDFAST_BIN") == "" || os.Getuid() != 0 {
 		t.Skip("needs HOLDFAST_BIN with helm, and root for chroot: run make test-release")
 	}
-	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
-	defer server.Close()
-	repository := strings.TrimPrefix(server.URL, "http://") + "/test"
+	repository := startRegistry(t)
 	out := t.TempDir()
 	run(t, repository, "../../release.sh", "v0.0.1", out)
 	images := read(t, out, "images/digests.txt")
@@ -111,7 +105,7 @@ func read(t *testing.T, dir, file string) string {
 // pull unpacks an image into a directory.
 func pull(t *testing.T, ref name.Reference) (string, v1.Config) {
 	t.Helper()
-	image, err := remote.Image(ref, remote.WithPlatform(v1.Platform{OS: "linux", Architecture: runtime.GOARCH}))
+	image, err := remote.Image(ref, loggedIn, remote.WithPlatform(v1.Platform{OS: "linux", Architecture: runtime.GOARCH}))
 	if err != nil {
 		t.Fatal(err)
 	}

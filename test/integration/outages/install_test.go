@@ -43,8 +43,8 @@ func upgradeChart(t *testing.T, flags ...string) {
 		"upgrade", "--install", "holdfast", *chart, "--kube-context", *kubeContext, "--namespace", systemNamespace,
 		"--reset-values", "--set", "mode=full", "--wait", "--timeout", (2 * setupLimit).String(),
 	}, flags)
-	if *nodeScript != "" { // hack/e2e.sh has imported the images under this prefix
-		args = append(args, "--set", "imageRegistry=localhost")
+	if *credentials != "" {
+		args = append(args, "--set", "global.imagePullSecrets[0].name="+pullSecret)
 	}
 	_, err := owncluster.Output(exec.CommandContext(t.Context(), owncluster.Binary("helm"), args...))
 	must(t, err)
@@ -65,7 +65,11 @@ func installChart(t *testing.T) {
 		applyManifests(t, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
 			"name": name, "labels": object{installedLabel: "true", "pod-security.kubernetes.io/enforce": "restricted"},
 		}}.String())
+		createPullSecret(t, name)
 	}
+	// The backend runs the release's HAProxy image.
+	applyManifests(t, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": suiteNamespace}}.String())
+	createPullSecret(t, suiteNamespace)
 	if *nodeScript != "" {
 		defer connect(t).reserveCPU(t)()
 	}
@@ -98,6 +102,10 @@ func installation(s *scenario) (repair func()) {
 	s.serve(shop)
 	s.rollOut(shop)
 	s.await("the Service responds", func(ctx context.Context) error { return s.client.post(ctx, s.client.throughService(), s.background, 0) })
+
+	if *credentials != "" {
+		s.checkPullNeedsSecret()
+	}
 
 	// The pods run although Pod Security is enforced.
 	for _, namespace := range []string{systemNamespace, fleetNamespace} {

@@ -106,6 +106,9 @@ func (s *suite) fixtures(t *testing.T) string {
 	if *nodeScript != "" {
 		manifests = strings.Replace(manifests, "  containers:", "  nodeName: "+s.nodes(t, controlPlaneLabel)[0].Name+"\n  containers:", 1)
 	}
+	if *credentials != "" {
+		manifests = strings.Replace(manifests, "  containers:", "  imagePullSecrets: [{name: "+pullSecret+"}]\n  containers:", 1)
+	}
 	return manifests
 }
 

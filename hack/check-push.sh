@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Fails unless the current user may push the images, and any further repositories, to REGISTRY.
+# It does nothing if REGISTRY is empty.
+#
+#	hack/check-push.sh [REPOSITORY...]
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+[[ -n ${REGISTRY:-} ]] || exit 0
+commands=(cmd/*)
+repositories=("${commands[@]#cmd/}" holdfast-haproxy "$@")
+echo "registry: checking push access to $REGISTRY"
+CGO_ENABLED=0 go -C hack/release build -ldflags=-w -o "$PWD/_output/tools/" ./checkpush
+_output/tools/checkpush "${repositories[@]/#/$REGISTRY/}"
