@@ -31,6 +31,13 @@ checksum:
   - glob: _output/release/holdfast-*.tgz
   - glob: _output/release/install-*.yaml
 
+# checksums.txt is signed too. The Makefile skips this step unless COSIGN_KEY is set.
+signs:
+- cmd: hack/sign.sh
+  args: ['${artifact}']
+  signature: '${artifact}.sigstore.json'
+  artifacts: all
+
 krews:
 - name: retained
   homepage: https://github.com/holdfast-project/holdfast
@@ -65,5 +72,6 @@ release:
   - glob: _output/plugin/krew/retained.yaml
   - glob: _output/release/holdfast-*.tgz
   - glob: _output/release/install-*.yaml
+  - glob: _output/release/*.sigstore.json
   - glob: _output/release/images/digests.txt
   - glob: _output/release/images/sbom/*.cdx.json

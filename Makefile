@@ -56,7 +56,7 @@ test-unit test-race test-release test-integration test-install test-acceptance o
 .PHONY: nightly
 nightly: ## Run the tests that CI omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'nightly-acceptance nightly-strict outages recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin nightly-measure bench$(if $(FROM), test-upgrade)'
+		'nightly-acceptance nightly-strict outages recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 # TestAllAcceptanceParallel only repeats other tests.
 ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
@@ -246,19 +246,43 @@ GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
 
 .PHONY: plugin
 plugin: man ## Build the plugin's archives and Krew manifest into _output/plugin: make plugin VERSION=v0.1.0.
-	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1 --snapshot
+	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1 --snapshot $(if $(COSIGN_KEY),,--skip=sign)
+
+# The tests that need cosign.
+SIGNING := ^TestSigning_
 
 .PHONY: test-plugin
 test-plugin: man ## Build the plugin with GoReleaser for this platform and test the result.
-	$(GO) test -count=1 $(GOTESTFLAGS) ./hack/krew -as-released -goreleaser '$(GORELEASER)'
+	$(GO) test -count=1 $(GOTESTFLAGS) ./hack/krew -as-released -goreleaser '$(GORELEASER)' -skip '$(SIGNING)'
+
+.PHONY: test-signing
+test-signing: helm man ## Sign a release and the plugin with a new key pair, and verify them. It needs cosign.
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '$(SIGNING)' ./images
+	$(GO) test -count=1 $(GOTESTFLAGS) -run '$(SIGNING)' ./hack/krew -goreleaser '$(GORELEASER)'
+
+.PHONY: install-cosign install-grype
+install-cosign: # Compile cosign into GOBIN, for machines without a package of it.
+	$(GO) install github.com/sigstore/cosign/v3/cmd/cosign@v3.0.4
+install-grype: # The same for Grype.
+	$(GO) install github.com/anchore/grype/cmd/grype@v0.110.0
+
+GOVULNCHECK ?= $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
+
+.PHONY: vulncheck
+vulncheck: ## Report known vulnerabilities in the Go code that the released binaries call.
+	$(GOVULNCHECK) ./cmd/...
+
+.PHONY: scan-images
+scan-images: images ## Build the images and scan them for known vulnerabilities. It needs grype.
+	@hack/scan-images.sh _output/images/layout
 
 .PHONY: registry-login
 registry-login: helm ## Log in to a registry, without Docker: make registry-login REGISTRY=host. It asks for the user name and password.
 	@REGISTRY=$(REGISTRY) hack/registry-login.sh
 
 .PHONY: publish
-publish: check-push ## Push the images and the chart of the tag VERSION to REGISTRY, and draft its GitHub release.
-	@: "$${REGISTRY:?}" "$${GITHUB_TOKEN:?}"
+publish: check-push ## Push and sign the images and the chart of the tag VERSION to REGISTRY, and draft its GitHub release.
+	@: "$${REGISTRY:?}" "$${GITHUB_TOKEN:?}" "$${COSIGN_KEY:?}"
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$$ ]] || { echo "publish: $(VERSION) is not a semantic version such as v0.1.0" >&2; exit 1; }
 	@git tag --points-at HEAD | grep -qxF '$(VERSION)' && [[ -z $$(git status --porcelain) ]] || { echo "publish: needs a clean checkout of the tag $(VERSION)" >&2; exit 1; }
 	rm -rf _output/release
@@ -267,7 +291,7 @@ publish: check-push ## Push the images and the chart of the tag VERSION to REGIS
 
 .PHONY: test-release
 test-release: build helm ## Test the release images and compare the chart with the manifests.
-	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) ./...
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -skip '$(SIGNING)' ./...
 
 .PHONY: generate
 generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the chart's copied files and docs/reference.

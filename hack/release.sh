@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Builds a release: the images, the Helm chart and the install-*.yaml files. The
 # chart and the install files reference the images by digest. If REGISTRY is set, the images and
-# the chart are pushed to it. GoReleaser builds the kubectl plugin.
+# the chart are pushed to it. If COSIGN_KEY is set, they are signed; see hack/sign.sh. GoReleaser
+# builds the kubectl plugin.
 #
 #	hack/release.sh v0.1.0 DIRECTORY
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory} helm=$PWD/bin/helm
+[[ -z ${COSIGN_KEY:-} ]] || hack/sign.sh # check the key before building
 hack/images.sh "$version" "$out/images"
 
 # Write the image digests into a copy of the chart.
@@ -39,5 +41,14 @@ if [[ -n ${REGISTRY:-} ]]; then
 		flags+=(--registry-config "$file")
 		break
 	done
-	"$helm" push "${flags[@]}" "$out/holdfast-${version#v}.tgz" "oci://$REGISTRY/charts"
+	"$helm" push "${flags[@]}" "$out/holdfast-${version#v}.tgz" "oci://$REGISTRY/charts" 2>&1 | tee "$work/pushed"
+fi
+
+if [[ -n ${COSIGN_KEY:-} ]]; then
+	artifacts=("$out/holdfast-${version#v}.tgz" "$out"/install-*.yaml)
+	if [[ -n ${REGISTRY:-} ]]; then
+		mapfile -t images <"$out/images/digests.txt"
+		artifacts+=("${images[@]}" "$REGISTRY/charts/holdfast@$(sed -n 's/^Digest: //p' "$work/pushed")")
+	fi
+	hack/sign.sh "${artifacts[@]}"
 fi

@@ -73,7 +73,7 @@ jobs:
 
   plugin:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -83,3 +83,4 @@ jobs:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
     - run: make test-plugin
+    - run: make deps install-cosign test-signing

@@ -27,6 +27,7 @@ jobs:
         go-version: 1.26.x
         check-latest: true
         cache: false # Do not build a release from files that another run has written.
+    - run: make install-cosign
     - run: make registry-login
       env:
         REGISTRY_USERNAME: ${{ vars.REGISTRY_USERNAME }}
@@ -34,3 +35,6 @@ jobs:
     - run: make publish
       env:
         GITHUB_TOKEN: ${{ github.token }}
+        COSIGN_KEY: env://COSIGN_PRIVATE_KEY
+        COSIGN_PRIVATE_KEY: ${{ secrets.COSIGN_PRIVATE_KEY }}
+        COSIGN_PASSWORD: ${{ secrets.COSIGN_PASSWORD }}

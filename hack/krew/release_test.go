@@ -68,8 +68,8 @@ type platform struct {
 }
 
 // runRelease builds a snapshot from .goreleaser.yaml for this platform only. It returns the output
-// directory.
-func runRelease(t *testing.T) string {
+// directory. flags are passed to GoReleaser.
+func runRelease(t *testing.T, flags ...string) string {
 	t.Helper()
 	var config map[string]any
 	if err := yaml.Unmarshal(read(t, "../../.goreleaser.yaml"), &config); err != nil {
@@ -94,6 +94,7 @@ func runRelease(t *testing.T) string {
 	ctx, cancel := context.WithTimeout(t.Context(), buildTimeout)
 	defer cancel()
 	args := append(strings.Fields(*goreleaser), "release", "--snapshot", "--config", file)
+	args = append(args, flags...)
 	command := exec.CommandContext(ctx, args[0], args[1:]...)
 	command.Dir = "../.."
 	// Kill the whole process group on cancellation, or the compiler would keep running.
@@ -121,7 +122,7 @@ func TestRelease_ManifestMatchesArchive(t *testing.T) {
 	if *goreleaser == "" {
 		t.Skip("needs GoReleaser: run make test-plugin")
 	}
-	dir := runRelease(t)
+	dir := runRelease(t, "--skip=sign")
 	raw := read(t, dir, "krew", "retained.yaml")
 	var manifest plugin
 	if err := yaml.UnmarshalStrict(raw, &manifest); err != nil {
@@ -168,8 +169,29 @@ func TestRelease_ManifestMatchesArchive(t *testing.T) {
 		t.Errorf("completing %q printed %q, %v; want the verify command", "ver", out, err)
 	}
 	checkBuildSettings(t, filepath.Join(unpacked, p.Bin))
-	if !bytes.Equal(archive, read(t, runRelease(t), name)) {
+	if !bytes.Equal(archive, read(t, runRelease(t, "--skip=sign"), name)) {
 		t.Error("a second build produced a different archive")
+	}
+}
+
+func TestSigning_ArchiveAndChecksumsVerify(t *testing.T) {
+	if *goreleaser == "" {
+		t.Skip("needs GoReleaser: run make test-signing")
+	}
+	cosign := func(args ...string) {
+		t.Helper()
+		if out, err := exec.CommandContext(t.Context(), "cosign", args...).CombinedOutput(); err != nil {
+			t.Fatalf("cosign %s: %v\n%s", args[0], err, out)
+		}
+	}
+	key := filepath.Join(t.TempDir(), "cosign")
+	t.Setenv("COSIGN_PASSWORD", "test")
+	t.Setenv("COSIGN_KEY", key+".key")
+	cosign("generate-key-pair", "--output-key-prefix", key)
+	dir := runRelease(t)
+	for _, name := range []string{"checksums.txt", "kubectl-retained-" + release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"} {
+		file := filepath.Join(dir, name)
+		cosign("verify-blob", "--key", key+".pub", "--insecure-ignore-tlog", "--bundle", file+".sigstore.json", file)
 	}
 }
 
