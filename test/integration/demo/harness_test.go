@@ -147,26 +147,6 @@ func proxies(ctx context.Context) ([]pod, error) {
 	return found, nil
 }
 
-// agentCounters returns the agent's apply and reload counters. If they are unchanged, nothing was
-// applied to the pod.
-func agentCounters(t *testing.T, p pod) string {
-	t.Helper()
-	out, err := execInCluster(t.Context(), "curl", "-sS", "--fail", "--max-time", "5", "http://"+p.IP+":9445/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var counters []string
-	for line := range strings.Lines(out) {
-		if strings.HasPrefix(line, "holdfast_agent_apply_total") || strings.HasPrefix(line, "holdfast_agent_reloads_total") {
-			counters = append(counters, strings.TrimSpace(line))
-		}
-	}
-	if len(counters) == 0 {
-		t.Fatalf("the agent of pod %s reports no apply counter", p.Name)
-	}
-	return strings.Join(counters, "\n")
-}
-
 // fetch requests a host from a proxy, follows redirects to HTTPS, and returns the body.
 func fetch(ctx context.Context, p pod, host string) (string, error) {
 	return execInCluster(ctx, "curl", "-sS", "--fail", "--max-time", "5", "--insecure", "--location",

@@ -34,7 +34,6 @@ type namedScenario struct {
 // development cluster.
 var scenarios = []namedScenario{
 	{"TypoAndRestarts", typoAndRestarts},
-	{"TypoCorrectedAfterRollout", typoCorrectedAfterRollout},
 	{"TemplateErrorAndRollout", templateErrorAndRollout},
 	{"DefaultCertificateDeleted", defaultCertificateDeleted},
 	{"BadObjectsAmongMany", badObjectsAmongMany},
@@ -86,34 +85,21 @@ func (s *scenario) setBackendOption(option string) {
 	})
 }
 
-// makeTypoAndRestartTwice breaks the template, and restarts the controllers twice.
-func (s *scenario) makeTypoAndRestartTwice() {
-	s.t.Helper()
+// All routes must still be served, including the endpoints of an earlier rollout. The error must be
+// reported for the template, not for the Ingresses. A third revision of the template ends the outage.
+func typoAndRestarts(s *scenario) (repair func()) {
+	shop := s.newSite(bystander, "shop")
+	s.serve(shop, s.newSite(bystander, "blog"), s.newSite(tenant, "wiki"))
+	s.rollOut(shop)
 	s.setBackendOption(typo)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	for range 2 {
 		s.restartControllers(nil)
 		s.awaitLiveEndpoints()
 	}
-}
-
-// All routes must still be served, and the error must be reported for the template, not for the
-// Ingresses.
-func typoAndRestarts(s *scenario) (repair func()) {
-	s.serve(s.newSite(bystander, "shop"), s.newSite(bystander, "blog"), s.newSite(tenant, "wiki"))
-	s.makeTypoAndRestartTwice()
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionTrue)
 	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "template")
-	return s.restoreTemplate
-}
-
-// A third revision of the template ends the outage.
-func typoCorrectedAfterRollout(s *scenario) (repair func()) {
-	shop := s.newSite(bystander, "shop")
-	s.serve(shop, s.newSite(tenant, "wiki"))
-	s.rollOut(shop)
-	s.makeTypoAndRestartTwice()
 	return func() { s.setBackendOption(corrected) }
 }
 
