@@ -44,19 +44,32 @@ demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for m
 # The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
 # At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
+STAGES := build test-unit helm test-acceptance test-outages
+PARALLEL_STAGES := 'test-api' 'test-demo test-chart sim'
+
 .PHONY: test
-test: ## Run the unit tests, then the integration tests and the simulation. LANES=1 runs them serially.
-	@MAKE='$(MAKE)' hack/test.sh 'deps build test-unit helm definitions etcd-tools test-acceptance test-outages' \
-		'test-integration test-install' 'conformance test-release test-cluster' 'test-race tenants test-sim'
+test: ## Run the unit tests, the simulation and the most important integration tests. LANES=1 runs them serially.
+	@MAKE='$(MAKE)' hack/test.sh 'deps $(STAGES)' $(PARALLEL_STAGES)
+
+.PHONY: ci
+ci: # What .ci/run runs: the static checks, then the stages of "make test".
+	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint $(STAGES)' $(PARALLEL_STAGES)
+
+# Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
+.PHONY: test-all
+test-all: ## Run what make test runs, the slower integration tests, the race detector and make e2e-smoke.
+	@MAKE='$(MAKE)' hack/test.sh \
+		'deps build test-unit helm definitions etcd-tools lint-devcluster cross-check test-acceptance outages e2e-smoke' \
+		'test-integration test-install' 'conformance test-release test-cluster' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
-test-unit test-race test-release test-integration test-install test-acceptance outages: export GOGC := 400
+verify helm test-unit test-race test-chart test-release test-demo test-integration test-install acceptance outages: export GOGC := 400
 
 # The upgrade test runs only if FROM is set, because it needs the binaries of an older release.
 .PHONY: nightly
-nightly: ## Run the tests that CI omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
+nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'nightly-acceptance nightly-strict outages recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'nightly-acceptance nightly-strict recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 # TestAllAcceptanceParallel only repeats other tests.
 ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
@@ -114,11 +127,6 @@ fuzz: ## Run every fuzz target: make fuzz [FUZZTIME=10s] [RUN=regexp].
 SCHEDULES ?= 500
 SEED ?= 1
 
-.PHONY: test-sim
-test-sim: ## Run the simulation and its recorded scenarios, as CI does.
-	$(GO) test -count=1 $(GOTESTFLAGS) -run '^TestScenarios$$' ./test/simulation
-	@$(MAKE) --no-print-directory sim
-
 .PHONY: sim
 sim: ## Simulate controllers under faults: make sim SCHEDULES=100000 SEED=1. Failure traces go to _output/sim.
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
@@ -157,13 +165,17 @@ test-integration: build definitions etcd-tools ## Run the integration tests agai
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo
 
+.PHONY: test-demo
+test-demo: build ## Start the demo, and run the tutorials and the access checks of test-integration.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^Test(Tutorials|RBAC|Authentication|FakeAPIServer)_' ./test/integration/demo
+
 .PHONY: test-install
 test-install: build definitions ## Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration/demo -demo=false
 
 .PHONY: test-acceptance
-test-acceptance: build ## Run the acceptance tests that ADR-0033 names, in parallel on one cluster.
-	@$(MAKE) --no-print-directory acceptance RUN='^TestAllAcceptanceParallel$$'
+test-acceptance: override RUN := ^TestAllAcceptanceParallel$$
+test-acceptance: acceptance ## Run the acceptance tests that ADR-0033 names, in parallel on one cluster.
 
 .PHONY: acceptance
 acceptance: build ## Run selected acceptance tests: make acceptance [RUN=regexp] [COUNT=n] [STRICT=1].
@@ -178,7 +190,7 @@ outages: $(if $(CONTEXT),,build) ## Cause outages under traffic and print one ro
 
 .PHONY: test-outages
 test-outages: build ## Run the outage scenarios that CI runs.
-	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|TemplateErrorAndRollout|DefaultCertificate|BadObjectsAmongMany|RejectedRenewal|RequiredConfigMap|TemplateRecreated|HTTPResource|InputSecretsDamaged|RenderBlockedAfterCrash)'
+	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResource|RenderBlockedAfterCrash)'
 
 # Without CONTEXT, e2e and e2e-smoke create their own nodes, of Kubernetes version K8S.
 .PHONY: e2e
@@ -186,7 +198,7 @@ e2e: check-push helm ## Test the chart and the images under real kubelets: make 
 	@hack/e2e.sh '$(RUN)'
 
 .PHONY: e2e-smoke
-e2e-smoke: check-push helm ## Run the part of make e2e that CI runs. It is skipped if this machine cannot run nodes.
+e2e-smoke: check-push helm ## Run the part of make e2e that make test-all runs. It is skipped if this machine cannot run nodes.
 	@hack/e2e.sh --if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash'
 
 SAMPLE_FOR ?= 5m
@@ -289,6 +301,11 @@ publish: check-push ## Push and sign the images and the chart of the tag VERSION
 	FROZEN=1 $(MAKE) --no-print-directory man release
 	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1
 
+.PHONY: test-chart
+test-chart: helm ## Run the tests of test-release that build no image: the rendered chart, and registry access.
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) ./chart
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '^TestPush_' ./images
+
 .PHONY: test-release
 test-release: build helm ## Test the release images and compare the chart with the manifests.
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -skip '$(SIGNING)' ./...
@@ -302,8 +319,13 @@ verify: ## Check that generated files, formatting and go.mod files are up to dat
 	@hack/verify.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint on all modules, logcheck and shellcheck.
-	@hack/lint.sh
+lint: ## Run golangci-lint on the main and release modules, logcheck and shellcheck.
+	@hack/lint.sh . hack/release
+
+# This is separate because the linters analyze all dependencies, which here include Kubernetes' control plane.
+.PHONY: lint-devcluster
+lint-devcluster: ## Run golangci-lint on the development cluster.
+	@hack/lint.sh hack/devcluster
 
 ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
@@ -328,9 +350,16 @@ WINDOW ?= 1m
 bench-peers: build ## Compare Holdfast with a minimal HAProxy and the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.4].
 	@HAPROXY=$(HAPROXY) hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
 
+API_TESTS := ./test/integration/conformance ./test/integration/aggregation
+
 .PHONY: conformance
-conformance: build helm definitions ## Compare the API server with a built-in resource and test it behind the aggregator.
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v ./test/integration/conformance ./test/integration/aggregation
+conformance: build helm ## Compare the API server with a built-in resource and test it behind the aggregator.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v $(API_TESTS)
+
+# The skipped tests install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
+.PHONY: test-api
+test-api: build ## Run the faster tests of make conformance.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|Partition)_' $(API_TESTS)
 
 SOAK ?= 10m
 CHECKPOINTS ?= 100

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
 # Runs the static checks. .golangci.yaml configures golangci-lint, including the import rules.
+#
+#	hack/lint.sh MODULE-DIRECTORY...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,11 +19,11 @@ mkdir -p "$tools"
 GOBIN=$tools go install -p 2 "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$golangci_version"
 (cd hack/tools && GOBIN=$tools go install -p 2 sigs.k8s.io/logtools/logcheck)
 
-# hack/tools only pins tools and has no code.
-for module in . hack/devcluster hack/release; do
+for module; do
 	echo "lint: golangci-lint in $module"
 	(cd "$module" && "$tools/golangci-lint" run --config "$root/.golangci.yaml" ./...)
 done
 
+[[ " $* " == *" . "* ]] || exit 0
 echo "lint: contextual and structured logging"
 "$tools/logcheck" -check-contextual -check-structured ./cmd/... ./internal/... ./pkg/...

@@ -20,35 +20,48 @@ delete_clusters() {
 		{ HOLDFAST_DEVCLUSTER=${args[2]} bin/devcluster down && rmdir "${args[2]%/*}" 2>/dev/null; } || true
 	done < <(grep -slzx "HOLDFAST_TEST_RUN=$$" /proc/[0-9]*/environ)
 }
-trap delete_clusters EXIT
-trap 'exit 130' INT
+finish() {
+	delete_clusters
+	record all $SECONDS ""
+	cat "$logs/results"
+}
 
-export logs=_output/test built=$1
+export logs=_output/test built=''
+readonly first=$1
 shift
 rm -rf "$logs" && mkdir -p "$logs"
 
 record() { printf 'test: %-18s %5d s  %s\n' "$@" >>"$logs/results"; }
+trap finish EXIT
+trap 'exit 130' INT
+
+# run makes a target, without repeating the first targets that have already run.
+run() {
+	local target options=()
+	for target in $built; do options+=("--assume-old=$target"); done
+	"${MAKE:-make}" --no-print-directory "${options[@]}" "$1"
+}
 
 lane() {
 	local target began result
 	for target; do
 		echo "test: $target started; output in $logs/$target.log"
 		began=$SECONDS result=ok
-		# shellcheck disable=SC2046,SC2086 # one option for each word
-		"${MAKE:-make}" --no-print-directory $(printf -- '--assume-old=%s ' $built) "$target" >"$logs/$target.log" 2>&1 || result=FAILED
+		run "$target" >"$logs/$target.log" 2>&1 || result=FAILED
 		flock "$logs" cat "$logs/$target.log"
 		record "$target" $((SECONDS - began)) $result
 	done
 }
-export -f lane record
+export -f lane record run
 
-for target in $built; do
-	began=$SECONDS
-	"${MAKE:-make}" --no-print-directory "$target"
-	record "$target" $((SECONDS - began)) ok
+for target in $first; do
+	printf '\ntest: %s started (%d s so far)\n' "$target" $SECONDS
+	began=$SECONDS result=ok
+	run "$target" || result=FAILED
+	record "$target" $((SECONDS - began)) $result
+	[[ $result == ok ]] || exit 1
+	built+=" $target"
 done
 # xargs is used because its children stop on Ctrl-C, unlike a script's background jobs.
 printf '%s\n' "$@" | xargs -L 1 -P "${LANES:-0}" bash -c 'lane "$@"' lane
-record all $SECONDS ""
-cat "$logs/results"
 ! grep -q FAILED "$logs/results"

@@ -31,7 +31,7 @@ jobs:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
     - run: make verify
-    - run: make lint lint-workflows
+    - run: make lint lint-devcluster lint-workflows
     - run: make cross-check
 
   unit:
@@ -48,6 +48,7 @@ jobs:
     # The tests of the manifests and documents need bin/kubectl.
     - run: make deps build
     - run: make test-unit
+    - run: make test-chart
     - run: make test-race
 
   # The runner provides Docker, kind and kubectl.
