@@ -200,13 +200,11 @@ func (f *nodeFleet) expectFallbackCertificate() {
 	f.t.Helper()
 	address := net.JoinHostPort(f.awaitProxies()[0].Status.HostIP, "443")
 	f.await("an unknown host gets the fallback certificate", func(ctx context.Context) error {
-		dialer := &tls.Dialer{Config: &tls.Config{ServerName: "unknown.example", InsecureSkipVerify: true}} // the name is checked below
-		connection, err := dialer.DialContext(ctx, "tcp", address)
+		connection, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err != nil {
 			return err
 		}
-		defer connection.Close()
-		return connection.(*tls.Conn).ConnectionState().PeerCertificates[0].VerifyHostname("fallback.holdfast.invalid")
+		return checkFallbackCertificate(ctx, connection, "unknown.example")
 	})
 }
 

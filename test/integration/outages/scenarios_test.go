@@ -142,6 +142,17 @@ func defaultCertificateDeleted(s *scenario) (repair func()) {
 		}
 		return ctx.Err()
 	})
+	if *chart != "" || *kubeContext == "" { // the demo has no fallback certificate
+		s.await("the fallback certificate is served", func(ctx context.Context) error {
+			return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+				connection, err := s.client.dial(ctx, proxy, httpsPort)
+				if err != nil {
+					return err
+				}
+				return checkFallbackCertificate(ctx, connection, user.host())
+			})
+		})
+	}
 	s.rollOut(mill)
 	return func() {
 		s.putSecret(tenant, "default", certificate, key)

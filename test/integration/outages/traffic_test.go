@@ -130,6 +130,17 @@ func (c *client) servedRevision(ctx context.Context, proxy *corev1.Pod, s *site)
 	return s.app.revisionOf(port, got.sent)
 }
 
+// checkFallbackCertificate returns an error unless a TLS handshake for the host gets the issuer's
+// fallback certificate. It closes the connection.
+func checkFallbackCertificate(ctx context.Context, connection net.Conn, host string) error {
+	secure := tls.Client(connection, &tls.Config{ServerName: host, InsecureSkipVerify: true}) // the name is checked below
+	defer secure.Close()
+	if err := secure.HandshakeContext(ctx); err != nil {
+		return err
+	}
+	return secure.ConnectionState().PeerCertificates[0].VerifyHostname("fallback.holdfast.invalid")
+}
+
 var errNoProxy = errors.New("no proxy is Ready")
 
 // everyProxy calls f for each Ready proxy, and returns the first error.
