@@ -111,6 +111,9 @@ func portName(b *networkingv1.IngressBackend) string {
 	return cmp.Or(b.Service.Port.Name, strconv.Itoa(int(b.Service.Port.Number)))
 }
 
+// shortenedPrefixBytes is how much of a long name shorten keeps.
+const shortenedPrefixBytes = 60
+
 // shorten limits a name to 100 bytes, so that it is a valid HAProxy and file name and stays
 // readable. A shortened name contains "__", so it cannot collide with a name built from Kubernetes
 // object names.
@@ -118,7 +121,7 @@ func shorten(name string) string {
 	if len(name) <= 100 {
 		return name
 	}
-	return fmt.Sprintf("%s__%x", name[:60], sha256.Sum256([]byte(name)))[:93]
+	return fmt.Sprintf("%s__%x", name[:shortenedPrefixBytes], sha256.Sum256([]byte(name)))[:93]
 }
 
 // findPort returns the Service's TCP port that matches want, or nil. A headless Service that

@@ -20,6 +20,8 @@ import (
 type KeyPair struct {
 	// PEM is re-encoded from the parsed blocks, so that HAProxy loads exactly what Go validated.
 	PEM []byte
+	// secretID identifies the Secret that the pair came from, if any. See secretIDPrefix.
+	secretID string
 	// The fields below describe the first certificate. Keeping the parsed certificate instead would
 	// take several times as much memory.
 	names               []string
@@ -81,6 +83,10 @@ func (k *KeyPair) covers(host string) bool {
 	})
 }
 
+func (k *KeyPair) isValidAt(now time.Time) bool {
+	return !now.Before(k.notBefore) && !now.After(k.notAfter)
+}
+
 // isBetter prefers a CA-signed certificate to a self-signed one, and then the one that expires
 // later.
 func (k *KeyPair) isBetter(than *KeyPair) bool {
@@ -92,78 +98,127 @@ func (k *KeyPair) isBetter(than *KeyPair) bool {
 
 // defaultFile is the file name of the default certificate. It cannot collide with a Secret's file,
 // because no namespace starts with an underscore.
-const defaultFile = "_default.pem"
+const (
+	defaultStem = "_default"
+	defaultFile = defaultStem + ".pem"
+)
 
 // Secret is a parsed TLS Secret. Parsing is expensive, so callers should cache the result until
 // the Secret changes.
 type Secret struct {
 	Object
+	// id is a digest of the namespace, name and UID, so it changes if the Secret is recreated.
+	id   string
 	pair *KeyPair
-	// invalidReason explains why pair is nil, or why an Ingress may not use it.
+	// pairOfAnyType is also set if the Secret has the wrong type, which the fallback certificate may have.
+	pairOfAnyType *KeyPair
+	// invalidReason explains why pair is nil.
 	invalidReason string
+	heldBack      bool
 }
 
 // ParseSecret parses a TLS Secret. If the Secret is invalid, Decide reports a Problem on each
 // Ingress that references it.
 func ParseSecret(s *corev1.Secret) *Secret {
-	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}}
+	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}, id: digest(s.Namespace, s.Name, string(s.UID))}
 	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
+	if err == nil {
+		pair.setSecretID(out.id)
+		out.pairOfAnyType = pair
+	}
 	switch {
 	case s.Type != corev1.SecretTypeTLS:
 		out.invalidReason = fmt.Sprintf("is of type %q, expected %q", s.Type, corev1.SecretTypeTLS)
 	case err != nil:
 		// Do not include err, which may quote the Secret's content.
 		out.invalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
+	default:
+		out.pair = pair
 	}
-	out.pair = pair
 	return out
+}
+
+// secretsByName returns all existing Secrets. Those that are held back have no usable content.
+func (d *decision) secretsByName() map[Object]*Secret {
+	secrets := make(map[Object]*Secret, len(d.in.Secrets))
+	for _, s := range d.in.Secrets {
+		secrets[s.Object] = s
+	}
+	for _, s := range d.in.RejectedSecrets {
+		// An accepted revision stands in for a rejected one, unless the Secret was recreated.
+		if accepted := secrets[s.Object]; accepted == nil || accepted.id != s.id {
+			secrets[s.Object] = &Secret{Object: s.Object, id: s.id, heldBack: true, invalidReason: cmp.Or(s.invalidReason, "was rejected; see its InputRejected event")}
+		}
+	}
+	return secrets
 }
 
 // assignCertificates chooses, for each TLS host, the best of the certificates that its owner
 // references (see isBetter). A host without a usable certificate is still listed in Result.Secure,
 // so that losing a Secret never exposes the host over plain HTTP.
 func (d *decision) assignCertificates(ingresses []*ingressInfo) {
-	secrets := make(map[Object]*Secret, len(d.in.Secrets))
-	for _, s := range d.in.Secrets {
-		secrets[s.Object] = s
-	}
-	// Earlier results share the previous map.
+	// Earlier results share the previous maps.
 	d.result.InvalidSecrets = map[Object]string{}
-	chosen, secure := map[string]*Secret{}, sets.New[string]()
-	var fallback *Secret
+	d.result.KeptCertificates = map[Object]string{}
+	d.result.RenderAgainAt = time.Time{}
+	secrets, chosen := d.secretsByName(), map[string]candidate{}
+	// unusable has the hosts for which an existing Secret provides no certificate.
+	secure, unusable := sets.New[string](), sets.New[string]()
+	var defaultSecret *Secret
 	if name := d.options.DefaultCertificate; name.Name != "" {
-		if secret := d.usableSecret(name, name, "defaultCertificate: ", secrets); secret != nil {
-			fallback = &Secret{Object: secret.Object, pair: secret.pair}
-		}
+		defaultSecret = d.checkSecret(name, name, "defaultCertificate: ", secrets)
 	}
+	fallback := d.candidateFor(defaultSecret, "", true)
 	for _, c := range ingresses {
 		for i := range c.Spec.TLS {
-			secret := fallback
-			if c.Spec.TLS[i].SecretName != "" {
-				if own := d.usableSecret(Object{"Secret", c.Namespace, c.Spec.TLS[i].SecretName}, c.object(), "", secrets); own != nil {
-					secret = own
-				}
-			} else if fallback == nil {
+			var secret *Secret
+			if name := c.Spec.TLS[i].SecretName; name != "" {
+				secret = d.checkSecret(Object{"Secret", c.Namespace, name}, c.object(), "", secrets)
+			} else if fallback.pair == nil {
 				d.reportNoDefaultCertificate(c, i)
 			}
 			for _, host := range d.tlsHosts(c, i) {
 				secure.Insert(host)
+				own := d.candidateFor(secret, host, false)
 				switch before := chosen[host]; {
-				case secret == nil || secret == fallback && before != nil:
-				case secret != fallback && !secret.pair.covers(host):
+				case own.pair == nil:
+					if secret != nil || defaultSecret != nil && fallback.pair == nil {
+						unusable.Insert(host)
+					}
+					if before.pair == nil && fallback.pair != nil {
+						chosen[host] = d.defaultFor(host, fallback)
+					}
+				case !own.pair.covers(host):
+					unusable.Insert(host)
+				case before.pair == nil || before.isDefault || own.pair.isBetter(before.pair):
+					chosen[host] = own
+				}
+				if secret != nil && secret.pair != nil && !secret.pair.covers(host) {
 					d.report(c.object(), ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
-				case before == nil || before == fallback || secret.pair.isBetter(before.pair):
-					chosen[host] = secret
 				}
 			}
 		}
 	}
-	if generated := secrets[d.options.FallbackCertificate]; fallback == nil && generated != nil && generated.pair != nil {
-		fallback = &Secret{Object: generated.Object, pair: generated.pair}
+	if generated := secrets[d.options.FallbackCertificate]; fallback.pair == nil && generated != nil {
+		fallback = candidate{secret: generated, pair: generated.pairOfAnyType, isDefault: true}
 	}
 	d.result.Secure = sets.List(secure)
-	d.result.HasDefaultCertificate = fallback != nil
+	d.result.HasDefaultCertificate = fallback.pair != nil
+	d.result.NamesWithoutCertificate = nil
+	for _, host := range sets.List(unusable) {
+		if pair := chosen[host].pair; pair == nil || !pair.covers(host) {
+			d.result.NamesWithoutCertificate = append(d.result.NamesWithoutCertificate, host)
+		}
+	}
 	d.groupByCertificate(chosen, fallback)
+}
+
+// defaultFor returns the default certificate, or the earlier one that the host keeps.
+func (d *decision) defaultFor(host string, fallback candidate) candidate {
+	if c := d.candidateFor(fallback.secret, host, true); c.kept != nil {
+		return c
+	}
+	return fallback
 }
 
 func (d *decision) reportNoDefaultCertificate(c *ingressInfo, i int) {
@@ -174,19 +229,18 @@ func (d *decision) reportNoDefaultCertificate(c *ingressInfo, i int) {
 	d.report(c.object(), ReasonSecretNotFound, "spec.tls[%d] has no secretName, and %s", i, cause)
 }
 
-// usableSecret returns the named Secret, or nil if it is missing or invalid. Problems are reported
-// on subject, with prefix before the message. A certificate outside its validity period is
-// reported but still returned.
-func (d *decision) usableSecret(name, subject Object, prefix string, secrets map[Object]*Secret) *Secret {
+// checkSecret returns the named Secret, or nil if it is missing. Problems are reported on subject,
+// with prefix before the message.
+func (d *decision) checkSecret(name, subject Object, prefix string, secrets map[Object]*Secret) *Secret {
 	secret := secrets[name]
 	switch {
 	case secret == nil:
 		d.report(subject, ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
-		return nil
-	case secret.invalidReason != "":
-		d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
+	case secret.pair == nil:
+		if !secret.heldBack {
+			d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
+		}
 		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
-		return nil
 	case d.in.Now.Before(secret.pair.notBefore):
 		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.notBefore.UTC().Format(time.RFC3339))
 	case d.in.Now.After(secret.pair.notAfter):
@@ -267,17 +321,30 @@ func (d *decision) sniFilter(host string) string {
 	return out.String()
 }
 
-// groupByCertificate sets Result.Certificates. The default certificate comes first,
-// because HAProxy uses the first entry as its default. It may have no hosts.
-func (d *decision) groupByCertificate(chosen map[string]*Secret, fallback *Secret) {
-	bySecret := map[*Secret]*Certificate{}
-	if fallback != nil {
-		bySecret[fallback] = &Certificate{File: defaultFile, Secret: fallback.Object, KeyPair: fallback.pair}
+// groupByCertificate sets Result.Certificates and what the Report says about them. The default
+// certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
+func (d *decision) groupByCertificate(chosen map[string]candidate, fallback candidate) {
+	groups := map[candidate]*Certificate{}
+	var order []candidate
+	add := func(c candidate, host, filter string) {
+		if groups[c] == nil {
+			groups[c] = &Certificate{Secret: c.secret.Object, KeyPair: c.pair}
+			order = append(order, c)
+		}
+		if host != "" {
+			groups[c].Hosts = append(groups[c].Hosts, host)
+		}
+		groups[c].addFilter(filter)
+		if c.kept != nil {
+			d.reportKept(c, host)
+		}
+	}
+	if fallback.pair != nil {
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
-		bySecret[fallback].addFilter(defaultFilter)
+		add(fallback, "", defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {
-		secret, filter := chosen[host], d.sniFilter(host)
+		secret, filter := chosen[host].secret, d.sniFilter(host)
 		if len(filter) > maxFilterBytes {
 			subject := secret.Object
 			if c := d.owners.oldest[host]; c != nil && c.Namespace == secret.Namespace {
@@ -286,16 +353,59 @@ func (d *decision) groupByCertificate(chosen map[string]*Secret, fallback *Secre
 			d.report(subject, ReasonCertificateInvalid, "host %s has no certificate: too many matching hosts belong to other namespaces for HAProxy to exclude them", host)
 			continue
 		}
-		if bySecret[secret] == nil {
-			bySecret[secret] = &Certificate{File: shorten(secret.Namespace+"_"+secret.Name) + ".pem", Secret: secret.Object, KeyPair: secret.pair}
+		add(chosen[host], host, filter)
+	}
+
+	suffixed := suffixedFiles(order, fallback)
+	served := &servedCertificates{byHost: make(map[string]*certificateFile, len(chosen))}
+	d.result.Certificates = make([]Certificate, 0, len(order))
+	for _, c := range order {
+		certificate, hasSuffix, pair := groups[c], suffixed[c], c.pair
+		certificate.File = c.fileStem() + ".pem"
+		if hasSuffix {
+			certificate.File = c.fileStem() + fileSuffix(pair.PEM)
 		}
-		bySecret[secret].Hosts = append(bySecret[secret].Hosts, host)
-		bySecret[secret].addFilter(filter)
+		d.result.Certificates = append(d.result.Certificates, *certificate)
+		file := &certificateFile{pair: func() *KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
+		if c == fallback {
+			served.fallback = file
+		}
+		for _, host := range certificate.Hosts {
+			if !c.isDefault || pair.covers(host) {
+				served.byHost[host] = file
+			}
+		}
 	}
-	d.result.Certificates = make([]Certificate, 0, len(bySecret))
-	for _, c := range bySecret {
-		d.result.Certificates = append(d.result.Certificates, *c)
-	}
+	d.result.ServedCertificates = ServedCertificates{served}
 	sortKey := func(c Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
 	slices.SortFunc(d.result.Certificates, func(a, b Certificate) int { return cmp.Compare(sortKey(a), sortKey(b)) })
+}
+
+func (c candidate) fileStem() string {
+	if c.isDefault {
+		return defaultStem
+	}
+	return shorten(c.secret.Namespace + "_" + c.secret.Name)
+}
+
+// suffixedFiles returns the certificates that cannot have their Secret's plain file name. A kept certificate stays
+// in its file, so that its hosts are not affected while the agent updates the others.
+func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
+	type stem struct {
+		secret    *Secret
+		isDefault bool
+	}
+	suffixed, taken := map[candidate]bool{}, map[stem]bool{{fallback.secret, true}: true}
+	for _, c := range all {
+		if key := (stem{c.secret, c.isDefault}); c.kept != nil && c != fallback {
+			suffixed[c] = taken[key] || c.kept.suffixed()
+			taken[key] = taken[key] || !suffixed[c]
+		}
+	}
+	for _, c := range all {
+		if c.kept == nil && c != fallback && taken[stem{c.secret, c.isDefault}] {
+			suffixed[c] = true
+		}
+	}
+	return suffixed
 }

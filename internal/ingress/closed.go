@@ -10,11 +10,13 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routing"
 )
 
 // Forbidden is the backend of closed routes. It responds with 403, and is in Result.Backends only
 // if a route needs it.
-const Forbidden = "closed_route"
+const Forbidden = routing.ClosedBackend
 
 // maxRejectedBytes bounds the total size of the closed routes that are added for the quarantined Ingresses of one
 // namespace. These Ingresses may have been quarantined for their size, and their closed routes must not make the

@@ -39,7 +39,7 @@ type Decider struct {
 func (dec *Decider) Decide(in *Input) *Result {
 	d := dec.last
 	dec.last = nil
-	secretsChanged := d != nil && !sameElements(d.in.Secrets, in.Secrets)
+	secretsChanged := d != nil && d.certificatesOutdated(in)
 	created, incremental := d.tryIncremental(in)
 	if !incremental {
 		// 1. Apply the operator's options, which take precedence over Ingresses.
@@ -83,6 +83,14 @@ func (dec *Decider) Decide(in *Input) *Result {
 	}
 	dec.last = d
 	return d.withinLimits(dec.MaxServers)
+}
+
+// certificatesOutdated reports whether the certificates must be chosen again. A decision does not change if it is
+// given its own certificates, which is what follows each deployment.
+func (d *decision) certificatesOutdated(in *Input) bool {
+	due := d.result.RenderAgainAt
+	return !sameElements(d.in.Secrets, in.Secrets) || !sameElements(d.in.RejectedSecrets, in.RejectedSecrets) ||
+		in.Served != d.in.Served && in.Served != d.result.ServedCertificates || !due.IsZero() && !in.Now.Before(due)
 }
 
 // tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds

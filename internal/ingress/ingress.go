@@ -32,7 +32,12 @@ type Input struct {
 	Services       []*corev1.Service
 	EndpointSlices []*discoveryv1.EndpointSlice
 	Secrets        []*Secret
-	// Now is used to report certificates outside their validity period. It does not affect routes.
+	// RejectedSecrets are the newest revisions of the Secrets that are quarantined or held back. Unless Secrets has an
+	// earlier revision with the same UID, such a Secret exists but is unusable.
+	RejectedSecrets []*Secret
+	// Served are the certificates that hosts keep if the content of their Secret is unusable.
+	Served ServedCertificates
+	// Now is used to find certificates outside their validity period. It does not affect routes.
 	Now time.Time
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -54,6 +55,17 @@ type Report struct {
 	// served Ingress or the default certificate references. Each has a message that never quotes
 	// its data. Certificates that have expired or are for other hosts are not listed.
 	InvalidSecrets map[Object]string `json:"-"`
+	// ServedCertificates are the certificates of this result. Once it is served, pass them as Input.Served.
+	ServedCertificates ServedCertificates `json:"-"`
+	// KeptCertificates are the Secrets whose content is not used for some name, which keeps an earlier
+	// certificate instead. Each has a message that never quotes its data.
+	KeptCertificates map[Object]string `json:"-"`
+	// NamesWithoutCertificate are the TLS names whose Secret exists but is unusable for them, and that have no
+	// other certificate. Their Ingresses have a Problem.
+	NamesWithoutCertificate []string `json:"-"`
+	// RenderAgainAt is when a kept certificate is due to be replaced although no object changes, because it expires
+	// or its successor becomes valid. It is zero if there is no such time.
+	RenderAgainAt time.Time `json:"-"`
 	// Usage counts the routes, certificates and servers.
 	Usage Usage `json:"-"`
 }
@@ -157,12 +169,11 @@ const (
 	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
 	// or has no such TCP port.
 	ReasonServiceNotFound Reason = "ServiceNotFound"
-	// ReasonSecretNotFound means that a TLS Secret does not exist, is omitted because it is
-	// invalid, or has another type. It also reports an empty secretName if there is no usable
-	// default certificate.
+	// ReasonSecretNotFound means that a TLS Secret does not exist or has another type. It also
+	// reports an empty secretName if there is no usable default certificate.
 	ReasonSecretNotFound Reason = "SecretNotFound"
-	// ReasonCertificateInvalid means that a Secret has no valid key pair, or that its certificate
-	// does not match the host or is outside its validity period.
+	// ReasonCertificateInvalid means that a Secret has no valid key pair or was rejected, or that its
+	// certificate does not match the host or is outside its validity period.
 	ReasonCertificateInvalid Reason = "CertificateInvalid"
 	// ReasonAnnotationIgnored means that the annotations in the message have no effect, because
 	// they are safe to ignore or were waived.

@@ -33,7 +33,7 @@ const configTemplate = "haproxyConfig"
 const reservedValue = "template"
 
 // Renderer is a compiled HAProxyTemplateConfig. It is not safe for concurrent use. It caches data
-// between renders, but its output depends only on the snapshot and on LimitServers.
+// between renders, but its output depends only on the snapshot and the Options.
 type Renderer struct {
 	templates *template.Template
 	values    map[string]any

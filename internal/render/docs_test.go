@@ -109,7 +109,7 @@ func (e *docExample) check(t *testing.T) {
 		for name, omitted := range readObjects(t, e.omitted, template) {
 			snapshot[name] = Kind{Objects: snapshot[name].Objects, HeldBack: omitted.Objects}
 		}
-		out, renderErr := r.Render(t.Context(), snapshot.withDocuments(e.http))
+		out, renderErr := r.Render(t.Context(), snapshot.withDocuments(e.http), Options{})
 		err = renderErr
 		if err == nil {
 			got["haproxy"] = strings.TrimPrefix(string(out.Configuration), docHead)

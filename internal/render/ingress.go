@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
@@ -62,19 +63,21 @@ func trustedProxies(context map[string]any) (entries []string) {
 func (r *renderState) ingresses() (*ingress.Result, error) {
 	var err error
 	if r.routes == nil {
-		r.routes, err = r.decideRoutes(r.snapshot)
+		r.routes, err = r.decideRoutes(r.snapshot, r.options)
 	}
 	return r.routes, err
 }
 
-// LimitServers sets how many servers the "ingress" function returns in later renders. Each backend
-// keeps at least one. Zero means no limit.
-func (r *Renderer) LimitServers(maxServers int) { r.ingress.MaxServers = maxServers }
+// CertificatesOf returns the value of Options.Certificates for an output whose Report is not known, such as a
+// checkpoint. o may be nil.
+func CertificatesOf(o *checkpoint.Output) ingress.ServedCertificates {
+	return ingress.CertificatesOf(o)
+}
 
 // decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
 // their names in watchedResources. Typed conversions are cached by pointer: an informer replaces
 // an object when it changes, and most objects are unchanged in the next render.
-func (r *Renderer) decideRoutes(s Snapshot) (_ *ingress.Result, err error) {
+func (r *Renderer) decideRoutes(s Snapshot, options Options) (_ *ingress.Result, err error) {
 	var in, heldBack, rejected ingress.Input
 	known := make(map[*unstructured.Unstructured]any, len(r.typedObjects))
 	for _, kind := range s {
@@ -96,7 +99,13 @@ func (r *Renderer) decideRoutes(s Snapshot) (_ *ingress.Result, err error) {
 		}
 	}
 	r.typedObjects = known
-	in.HeldBack, in.RejectedIngresses, in.RejectedServices, in.Now = heldBack.Ingresses, rejected.Ingresses, rejected.Services, time.Now()
+	in.HeldBack = heldBack.Ingresses
+	in.RejectedIngresses = rejected.Ingresses
+	in.RejectedServices = rejected.Services
+	in.RejectedSecrets = append(heldBack.Secrets, rejected.Secrets...)
+	in.Served = options.Certificates
+	in.Now = time.Now()
+	r.ingress.MaxServers = options.MaxServers
 	return r.ingress.Decide(&in), nil
 }
 

@@ -32,7 +32,7 @@ func BenchmarkIngressLibrary(b *testing.B) {
 				b.Fatal(err)
 			}
 			snapshot := manyRoutes(3000, template)
-			if _, err := renderer.Render(b.Context(), snapshot); err != nil {
+			if _, err := renderer.Render(b.Context(), snapshot, Options{}); err != nil {
 				b.Fatal(err)
 			}
 			b.ReportAllocs()
@@ -41,7 +41,7 @@ func BenchmarkIngressLibrary(b *testing.B) {
 				if c.fresh {
 					renderer.typedObjects = nil
 				}
-				if _, err := renderer.Render(b.Context(), snapshot); err != nil {
+				if _, err := renderer.Render(b.Context(), snapshot, Options{}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -121,7 +121,7 @@ func startCorpus(t *testing.T, entries []corpusEntry) (ingressProxy, []ingress.P
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

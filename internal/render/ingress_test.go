@@ -296,11 +296,11 @@ func TestRender_CachesDoNotAffectOutput(t *testing.T) {
 			back[key] = nil
 		}
 		snapshot[name] = Kind{Objects: objects}
-		got, err := used.Render(t.Context(), snapshot.With(back))
+		got, err := used.Render(t.Context(), snapshot.With(back), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := new(unused).Render(t.Context(), snapshot.With(back))
+		want, err := new(unused).Render(t.Context(), snapshot.With(back), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -321,7 +321,7 @@ func TestRender_SharesUnchangedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	artifacts := func(comment string, pem []byte) []checkpoint.Artifact {
-		output, err := renderer.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}))
+		output, err := renderer.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

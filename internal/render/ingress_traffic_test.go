@@ -46,7 +46,7 @@ func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), obje
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,8 +26,8 @@ func (p Location) String() string { return fmt.Sprintf("%s line %d", p.Template,
 // Locate returns the template line that produced a line of the rendered configuration. It renders
 // the snapshot again with location marks. It returns false if the result, without the marks,
 // differs from configuration, so it never reports a wrong location.
-func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration []byte, line int) (Location, bool) {
-	state := r.newRenderState(ctx, snapshot)
+func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration []byte, line int, options Options) (Location, bool) {
+	state := r.newRenderState(ctx, snapshot, options)
 	for _, t := range state.templates.Templates() {
 		tree := t.Tree.Copy()
 		insertLocationMarks(tree, r.sources[tree.ParseName])
@@ -97,8 +97,8 @@ func insertLocationMarks(tree *parse.Tree, source string) {
 
 // withTemplateLocation changes an error's location from a rendered line to the template line that
 // produced it, if Locate finds one.
-func (r *Renderer) withTemplateLocation(ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error) *Error {
-	if location, ok := r.Locate(ctx, snapshot, configuration, problem.Line); ok {
+func (r *Renderer) withTemplateLocation(ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error, options Options) *Error {
+	if location, ok := r.Locate(ctx, snapshot, configuration, problem.Line, options); ok {
 		problem.Err = fmt.Errorf("rendered line %d: %w", problem.Line, problem.Err)
 		problem.Template, problem.Line, problem.Output = location.Template, location.Line, false
 	}

@@ -25,7 +25,7 @@ func TestRedactor_KeepsOnlyTemplateTextInHAProxyErrors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		output, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "alice:Hunter2_pass"}))
+		output, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "alice:Hunter2_pass"}), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,13 +26,23 @@ type Output struct {
 	ingress.Report
 }
 
-// Render renders a snapshot. Equal snapshots produce equal outputs, regardless of the order of
-// their objects. Every error is an *Error that quotes only the template's own text and the names
+// Options are the inputs of a render that are not objects. They affect only the "ingress" function.
+type Options struct {
+	// MaxServers bounds the servers of all backends together, except that each backend keeps one.
+	// Zero means no limit.
+	MaxServers int
+	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
+	// name keeps its certificate if the new content of its Secret is unusable for it.
+	Certificates ingress.ServedCertificates
+}
+
+// Render renders a snapshot. Equal arguments produce equal outputs, regardless of the order of
+// the objects. Every error is an *Error that quotes only the template's own text and the names
 // of objects. Outputs share memory, so they must not be modified.
-func (r *Renderer) Render(ctx context.Context, snapshot Snapshot) (*Output, error) {
+func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, errTimeout)
 	defer cancel()
-	output, err := r.render(ctx, snapshot)
+	output, err := r.render(ctx, snapshot, options)
 	if err == nil {
 		return output, nil
 	}
@@ -49,8 +59,8 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot) (*Output, erro
 	return nil, &clean
 }
 
-func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, error) {
-	state := r.newRenderState(ctx, snapshot)
+func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
+	state := r.newRenderState(ctx, snapshot, options)
 	state.inMainConfig = true
 	text, err := state.renderFile(configTemplate)
 	if err != nil {
@@ -64,7 +74,7 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 	configuration := assembled.text.Bytes()
 	if problem := r.validateConfiguration(configuration); problem != nil {
 		problem.Objects = snapshot.likelySources(problem.Value)
-		return nil, r.withTemplateLocation(ctx, snapshot, configuration, problem)
+		return nil, r.withTemplateLocation(ctx, snapshot, configuration, problem, options)
 	}
 	files, err := state.renderAuxiliaryFiles(configuration)
 	if err != nil {
@@ -86,9 +96,9 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot) (*Output, erro
 }
 
 // newRenderState creates the state for one render and binds the template functions to it.
-func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot) *renderState {
+func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot, options Options) *renderState {
 	state := &renderState{
-		Renderer: r, ctx: ctx, snapshot: snapshot, documents: snapshot.Documents(), views: map[string]*resourceView{},
+		Renderer: r, ctx: ctx, snapshot: snapshot, options: options, documents: snapshot.Documents(), views: map[string]*resourceView{},
 		shared: map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
 		backends: make(map[string]*backendSection, len(r.lastBackends)),
 	}

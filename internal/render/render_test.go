@@ -80,7 +80,7 @@ func renderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot
 	if len(template.Spec.HTTPResources) > 0 {
 		snapshot = snapshot.withDocuments(smallDocuments)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func TestRender_IndependentOfObjectOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, err := r.Render(t.Context(), smallSnapshot(t).withDocuments(smallDocuments))
+	first, err := r.Render(t.Context(), smallSnapshot(t).withDocuments(smallDocuments), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestRender_IndependentOfObjectOrder(t *testing.T) {
 		if r, err = Compile(loadTemplate(t, smallTemplate)); err != nil {
 			t.Fatal(err)
 		}
-		again, err := r.Render(t.Context(), snapshot)
+		again, err := r.Render(t.Context(), snapshot, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +229,7 @@ func TestRender_StopsWhenContextIsCanceled(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := r.Render(ctx, nil); err == nil {
+	if _, err := r.Render(ctx, nil, Options{}); err == nil {
 		t.Error("Render() succeeded with a canceled context")
 	}
 }
@@ -241,7 +241,7 @@ func TestRender_TemplateCannotAffectNextRender(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		out, err := r.Render(t.Context(), Snapshot{"c": {Objects: objects}})
+		out, err := r.Render(t.Context(), Snapshot{"c": {Objects: objects}}, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -281,7 +281,7 @@ func TestLookup_MatchesLeadingIndexValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

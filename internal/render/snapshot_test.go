@@ -73,7 +73,7 @@ func TestSnapshotWith_RendersAndIndexesOverrides(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			out, err := r.Render(t.Context(), newest.With(tc.revisions))
+			out, err := r.Render(t.Context(), newest.With(tc.revisions), Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

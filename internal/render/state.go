@@ -33,6 +33,7 @@ type renderState struct {
 	// templates are the Renderer's templates with the functions bound to this render.
 	templates *template.Template
 	snapshot  Snapshot
+	options   Options
 	// documents are the texts of the httpResources, keyed by name.
 	documents map[string]string
 	// views are the watched resources that templates have read so far.

@@ -50,7 +50,7 @@ func (r *renderState) currentObjects() []ObjectRef {
 // Suspects returns the inputs that may have produced a line of an output file. Lines count from 1;
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
-func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int) []ObjectRef {
+func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
 	text, word := "", path.Base(file)
 	if file == output.ConfigurationPath {
 		text, word = lineOf(string(output.Configuration), line), backendAt(output, line)
@@ -64,7 +64,7 @@ func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, 
 			word, _, _ = strings.Cut(strings.TrimPrefix(text, certsDir), " ")
 		}
 	}
-	if routes, err := r.decideRoutes(s); err == nil {
+	if routes, err := r.decideRoutes(s, options); err == nil {
 		if found := routes.Origins(word); len(found) > 0 {
 			return found
 		}

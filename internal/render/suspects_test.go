@@ -25,7 +25,7 @@ func wantSuspects(t *testing.T, r *Renderer, s Snapshot, out *checkpoint.Output,
 	if err == nil || !strings.Contains(string(output), file) {
 		t.Fatalf("haproxy did not reject %s: %s", file, output)
 	}
-	if diff := cmp.Diff([]ObjectRef{want}, r.Suspects(s, out, file, line)); diff != "" {
+	if diff := cmp.Diff([]ObjectRef{want}, r.Suspects(s, out, file, line, Options{})); diff != "" {
 		t.Errorf("Suspects() (-want +got):\n%s\n%s", diff, output)
 	}
 }
@@ -52,7 +52,7 @@ frontend f
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestSuspects_TracesLineToDocument(t *testing.T) {
 				t.Fatal(err)
 			}
 			snapshot := Snapshot{}.withDocuments(map[string]string{"blocklist": tc.document, "other": "198.51.100.7\n"})
-			out, err := r.Render(t.Context(), snapshot)
+			out, err := r.Render(t.Context(), snapshot, Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -104,7 +104,7 @@ func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := r.Render(t.Context(), snapshot)
+	out, err := r.Render(t.Context(), snapshot, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff([]ObjectRef{tc.want}, r.Suspects(snapshot, out.Output, tc.file, tc.line)); diff != "" {
+			if diff := cmp.Diff([]ObjectRef{tc.want}, r.Suspects(snapshot, out.Output, tc.file, tc.line, Options{})); diff != "" {
 				t.Errorf("Suspects() (-want +got):\n%s", diff)
 			}
 		})
@@ -136,7 +136,7 @@ func TestRender_MissingObjectBlamesNoBystander(t *testing.T) {
 	certificate, key := keyPair(t, "a.example.org")
 	_, err = r.Render(t.Context(), Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
 		tlsSecret("a", "settings", certificate, key), tlsSecret("b", "site", certificate, key),
-	}}})
+	}}}, Options{})
 	if want := "no settings (see Secret b/site)"; err == nil || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("Render() error = %v, want the suffix %q", err, want)
 	}

@@ -125,7 +125,7 @@ func TestAddresses_ParsesBlocklists(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			out, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"blocklist": tc.text}))
+			out, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"blocklist": tc.text}), Options{})
 			got, problem := "", ""
 			if err != nil {
 				problem = err.Error()
@@ -144,7 +144,7 @@ func TestRender_RedactsDocumentsInErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "AccessKeyId: ASIA5EXAMPLE"}))
+	_, err = r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "AccessKeyId: ASIA5EXAMPLE"}), Options{})
 	want := `haproxyConfig: line 3: at <fail (printf "cannot use %s" (http "d"))>: error calling fail: cannot use [redacted]: [redacted] (see httpResource d)`
 	if diff := cmp.Diff(want, fmt.Sprint(err)); diff != "" {
 		t.Errorf("Render() error (-want +got):\n%s", diff)

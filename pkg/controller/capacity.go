@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
@@ -89,7 +89,6 @@ func (r *reconciler) renderWithinCapacity(ctx context.Context, rev *revision, at
 			c.budget = capacity.BudgetFor(result.size)
 			klog.FromContext(ctx).Info("Changed the server budget to fit the size limit", "servers", result.size.Servers, "omitted", result.output.ingresses.Usage.OmittedServers)
 		}
-		rev.renderer.LimitServers(c.budget.MaxServers)
 	}
 	if result.failure != nil {
 		return nil, result.failure
@@ -103,8 +102,7 @@ func (r *reconciler) renderWithinCapacity(ctx context.Context, rev *revision, at
 
 // renderAndMeasure renders an attempt with at most maxServers servers, or with all if it is 0.
 func (r *reconciler) renderAndMeasure(ctx context.Context, rev *revision, attempt quarantine.Attempt, maxServers, exactAbove int) sizedOutput {
-	rev.renderer.LimitServers(maxServers)
-	rendered, err := rev.renderer.Render(ctx, attempt.Objects)
+	rendered, err := rev.renderer.Render(ctx, attempt.Objects, render.Options{MaxServers: maxServers})
 	if err != nil {
 		if e, ok := errors.AsType[*render.Error](err); ok {
 			logUnredacted(ctx, e.Unredacted())
@@ -163,7 +161,7 @@ func (r *reconciler) admitRoutes(ctx context.Context, attempt quarantine.Attempt
 	for _, i := range report.Served {
 		served[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}] = i
 	}
-	outputRoutes := sync.OnceValue(func() sets.Set[string] { return fleet.RouteKeys(result.plan) })
+	outputRoutes := sync.OnceValue(func() sets.Set[string] { return routing.New(result.plan, nil, nil).Keys() })
 	used := r.capacity.usedBytes(result.size.Bytes, result.plan)
 	refused := map[quarantine.Key]*quarantine.Failure{}
 	for _, change := range attempt.Changes {
@@ -200,7 +198,10 @@ func acceptedIngress(change render.Change) *networkingv1.Ingress {
 func (r *reconciler) mayBeServed(ctx context.Context, i *networkingv1.Ingress, outputRoutes func() sets.Set[string]) bool {
 	c := &r.capacity
 	c.readInherited.Do(func() {
-		if c.inheritedRoutes, c.inheritedErr = r.fleet.ServedRouteKeys(ctx); c.inheritedErr != nil {
+		served, err := r.fleet.Served(ctx, r.intent.canary)
+		c.inheritedRoutes = served.Table.Keys()
+		c.inheritedErr = err
+		if err != nil {
 			klog.FromContext(ctx).Error(c.inheritedErr, "Admitting all Ingresses that fit, because the served routes are unknown")
 		}
 	})

@@ -47,7 +47,7 @@ func measureUsedBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, ob
 	if err != nil {
 		b.Fatal(err)
 	}
-	rendered, err := renderer.Render(b.Context(), objects)
+	rendered, err := renderer.Render(b.Context(), objects, render.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -43,6 +44,8 @@ type intentWriter struct {
 	// may have changed it.
 	canary            *fencing.Canary
 	canaryUnconfirmed bool
+	// table is that of the last described output.
+	table *routing.Table
 	// checked means that `haproxy -c` has run since the last output was recorded.
 	checked bool
 }
@@ -142,13 +145,8 @@ func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, d
 	if checksum := w.observer.rejected.Load(); checksum != nil {
 		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
 	}
-	for _, m := range output.Plan.Maps {
-		for _, row := range m.Entries {
-			if _, isBackend := output.Plan.Backends[row.Value]; isBackend {
-				o.Routes++
-			}
-		}
-	}
+	w.table = routing.Of(output.Output, w.table)
+	o.Routes = int32(w.table.Counts().Routes)
 	return o
 }
 

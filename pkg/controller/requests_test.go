@@ -129,7 +129,7 @@ func outputOf(t *testing.T, spec v1alpha1.HAProxyTemplateConfigSpec) *checkpoint
 	if err != nil {
 		t.Fatal(err)
 	}
-	output, err := renderer.Render(t.Context(), render.Snapshot{})
+	output, err := renderer.Render(t.Context(), render.Snapshot{}, render.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/klog/v2"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
@@ -32,9 +32,6 @@ const (
 	// unknown, and leaving out the invalid objects would remove routes that are being served.
 	reasonWouldRemoveRoutes = "WouldRemoveRoutes"
 )
-
-// maxListedRoutes bounds the routes that a WouldRemoveRoutes message names.
-const maxListedRoutes = 3
 
 // validOutput is an output that HAProxy accepts.
 type validOutput struct {
@@ -135,7 +132,8 @@ func (r *reconciler) check(ctx, renderCtx context.Context, rev *revision, attemp
 	if verdict.Unsafe {
 		summary = "the configuration is not safe to validate"
 	}
-	suspects := rev.renderer.Suspects(attempt.Objects, output.Output, verdict.File, verdict.Line)
+	options := render.Options{MaxServers: r.capacity.budget.MaxServers}
+	suspects := rev.renderer.Suspects(attempt.Objects, output.Output, verdict.File, verdict.Line, options)
 	failure := &quarantine.Failure{
 		Reason:   reasonCheckFailed,
 		Message:  summary + ": " + redact(verdict.Message),
@@ -144,7 +142,7 @@ func (r *reconciler) check(ctx, renderCtx context.Context, rev *revision, attemp
 	// Locating the template line needs another render, so skip it while searching for an invalid
 	// input.
 	if verdict.File == plan.ConfigPath && !attempt.Searching {
-		if location, ok := rev.renderer.Locate(renderCtx, attempt.Objects, output.Configuration, verdict.Line); ok {
+		if location, ok := rev.renderer.Locate(renderCtx, attempt.Objects, output.Configuration, verdict.Line, options); ok {
 			failure.Message += fmt.Sprintf(" (from %s)", location)
 		}
 	}
@@ -156,20 +154,17 @@ func (r *reconciler) check(ctx, renderCtx context.Context, rev *revision, attemp
 
 // checkRoutesKept returns a failure if deploying the output would remove a served route.
 func (r *reconciler) checkRoutesKept(ctx context.Context, output *validOutput) *quarantine.Failure {
-	missing, err := r.fleet.MissingRoutes(ctx, output.Plan)
+	served, err := r.fleet.Served(ctx, r.intent.canary)
+	loss := routing.Lost(served.Table, routing.Of(output.Output, served.Table))
 	switch {
 	case err != nil:
 		return &quarantine.Failure{Reason: reasonWouldRemoveRoutes, Message: "cannot tell which routes are being served: " + err.Error(), Transient: true}
-	case len(missing) == 0:
+	case loss.IsEmpty():
 		return nil
-	}
-	listed := strings.Join(missing[:min(len(missing), maxListedRoutes)], ", ")
-	if more := len(missing) - maxListedRoutes; more > 0 {
-		listed += fmt.Sprintf(" and %d more", more)
 	}
 	return &quarantine.Failure{
 		Reason:  reasonWouldRemoveRoutes,
-		Message: "the last known good inputs are not available, and leaving out the invalid objects would remove " + listed,
+		Message: "the last known good inputs are not available, and leaving out the invalid objects would remove " + loss.String(),
 	}
 }
 

@@ -82,7 +82,7 @@ func (o *outputs) render(ctx context.Context, generation int) (*checkpoint.Outpu
 	if err != nil {
 		return nil, fmt.Errorf("compiling the template: %w", err)
 	}
-	output, err := renderer.Render(ctx, nil)
+	output, err := renderer.Render(ctx, nil, render.Options{})
 	if err != nil {
 		return nil, fmt.Errorf("rendering generation %d: %w", generation, err)
 	}

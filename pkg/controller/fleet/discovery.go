@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -166,4 +167,11 @@ func TrimPod(object any) (any, error) {
 		pod.Spec, pod.Annotations, pod.ManagedFields = corev1.PodSpec{}, nil, nil
 	}
 	return object, nil
+}
+
+func printable(r rune) rune {
+	if unicode.IsPrint(r) {
+		return r
+	}
+	return '?'
 }

@@ -80,7 +80,7 @@ func (f *Fleet) servedPlans(ctx context.Context, fleet []observation) (plans []*
 		if o.state == nil || o.state.AppliedPlanID == "" || seen.Has(o.state.AppliedPlanID) {
 			continue
 		}
-		p, err := f.podPlan(ctx, o.pod)
+		p, err := f.appliedPlan(ctx, f.readPod(ctx, o.pod))
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Could not read a pod's plan to count its stale endpoints", "pod", o.pod.Name, "err", err)
 		} else if p != nil {

@@ -91,12 +91,12 @@ func TestTakeover_NeverByRecovery(t *testing.T) {
 	})
 }
 
-func TestMissingRoutes_IgnoresPodsOfAnotherTemplate(t *testing.T) {
+func TestServed_IgnoresPodsOfAnotherTemplate(t *testing.T) {
 	env := newTestEnv(t)
 	env.addForeign("other", siteOutput(t, "1"), 3)
 	inTerm(t, env, func(t *testing.T, f *Fleet) {
-		if missing, err := f.MissingRoutes(t.Context(), routingPlan("")); len(missing) > 0 || err != nil {
-			t.Errorf("MissingRoutes() = %q, %v, want nothing", missing, err)
+		if served, err := f.Served(t.Context(), nil); served != (Served{}) || err != nil {
+			t.Errorf("Served() = %+v, %v, want nothing", served, err)
 		}
 	})
 }

@@ -48,7 +48,7 @@ func (s *scenario) renderTemplate(template *v1alpha1.HAProxyTemplateConfig, inpu
 	output, err := renderer.Render(s.t.Context(), render.Snapshot{
 		"inputs": s.kind(read), "certificates": s.kind(secret),
 		render.DocumentResource: {Objects: []*unstructured.Unstructured{render.NewDocument(sourceName, sourceText)}},
-	})
+	}, render.Options{})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -77,7 +77,7 @@ func forEachParallel(sets []*tenantSet, do func(at int, s *tenantSet)) {
 
 func (s *tenantSet) render(t *testing.T) {
 	var err error
-	if s.output, err = s.victim.renderer.Render(t.Context(), s.inputs); err != nil {
+	if s.output, err = s.victim.renderer.Render(t.Context(), s.inputs, render.Options{}); err != nil {
 		s.failure = "render failed: " + err.Error()
 	}
 }
@@ -90,7 +90,7 @@ func (s *tenantSet) holdBackSuspects(t *testing.T) {
 		t.Fatalf("seed %d: HAProxy rejected the output in a batch, but checking it alone returned %+v, %v", s.seed, found, err)
 	}
 	without := map[render.ObjectKey]*unstructured.Unstructured{}
-	for _, suspect := range s.victim.renderer.Suspects(s.inputs, s.output.Output, found.File, found.Line) {
+	for _, suspect := range s.victim.renderer.Suspects(s.inputs, s.output.Output, found.File, found.Line, render.Options{}) {
 		if suspect.Kind == "Secret" && suspect.Namespace != victimNamespace && suspect.Namespace != operatorNamespace {
 			without[render.ObjectKey{Resource: resources["Secret"], Namespace: suspect.Namespace, Name: suspect.Name}] = nil
 		}
