@@ -1831,6 +1831,13 @@ func schema_pkg_apis_haptic_v1alpha1_Rollout(ref common.ReferenceCallback) commo
 							},
 						},
 					},
+					"maxRemovedPercent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "maxRemovedPercent is how far a changed template may lower the number of routes, of backends with servers, or of TLS names, compared with the last known good template for the same objects. A template that removes more is refused. One removal is always allowed, unless it is the last. Only counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit does not apply in strict mode.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
 				},
 			},
 		},

@@ -283,6 +283,17 @@ spec:
                   rollout configures how a change to this template is tested on one pod, the canary, before
                   the other pods receive it.
                 properties:
+                  maxRemovedPercent:
+                    description: |-
+                      maxRemovedPercent is how far a changed template may lower the number of routes, of backends
+                      with servers, or of TLS names, compared with the last known good template for the same objects.
+                      A template that removes more is refused. One removal is always allowed, unless it is the last.
+                      Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
+                      The limit does not apply in strict mode.
+                    format: int32
+                    maximum: 100
+                    minimum: 0
+                    type: integer
                   probes:
                     description: |-
                       probes are requests that the canary pod sends to itself just before and just after it loads

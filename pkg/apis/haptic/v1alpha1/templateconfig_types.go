@@ -137,7 +137,19 @@ type Rollout struct {
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=16
 	Probes []RolloutProbe `json:"probes,omitempty"`
+	// maxRemovedPercent is how far a changed template may lower the number of routes, of backends
+	// with servers, or of TLS names, compared with the last known good template for the same objects.
+	// A template that removes more is refused. One removal is always allowed, unless it is the last.
+	// Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
+	// The limit does not apply in strict mode.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=100
+	MaxRemovedPercent *int32 `json:"maxRemovedPercent,omitempty"`
 }
+
+// DefaultMaxRemovedPercent applies if Rollout.MaxRemovedPercent is not set.
+const DefaultMaxRemovedPercent = 30
 
 // ProbeProtocol is the kind of request that a probe sends.
 //

@@ -857,6 +857,11 @@ func (in *Rollout) DeepCopyInto(out *Rollout) {
 		*out = make([]RolloutProbe, len(*in))
 		copy(*out, *in)
 	}
+	if in.MaxRemovedPercent != nil {
+		in, out := &in.MaxRemovedPercent, &out.MaxRemovedPercent
+		*out = new(int32)
+		**out = **in
+	}
 	return
 }
 
