@@ -12,7 +12,8 @@ readonly chart=$1 out=$2
 helm=$(dirname "${BASH_SOURCE[0]}")/../bin/helm
 
 render() {
-	"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks ${PULL_SECRET:+--set-string "global.imagePullSecrets[0].name=$PULL_SECRET"} "$@"
+	"$helm" template holdfast "$chart" --namespace holdfast-system --no-hooks --set setupJob.enabled=false \
+		${PULL_SECRET:+--set-string "global.imagePullSecrets[0].name=$PULL_SECRET"} "$@"
 }
 
 # install MODE renders one mode. It adds the release namespace, which Helm would create itself.

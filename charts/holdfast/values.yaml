@@ -9,6 +9,11 @@ namespaces: null
 # Who issues the internal certificates: `issuer` (holdfast-issuer) or `cert-manager`.
 certificates: issuer
 
+setupJob:
+  # Apply the CRDs, the fleets' namespaces and the templates with a Job, so that Helm never owns or
+  # deletes them. If false, they are ordinary objects, which only `helm template` may render.
+  enabled: true
+
 # A prefix for every image repository.
 imageRegistry: ""
 
@@ -371,8 +376,8 @@ apiserver:
   deploymentAnnotations: {}
 
 issuer:
-  # The image of the issuers, and of the Jobs that register and unregister the APIService. A release
-  # sets `tag` and `digest`. Clear `digest` when you change `tag`.
+  # The image of the issuers and of the chart's Jobs. A release sets `tag` and `digest`. Clear
+  # `digest` when you change `tag`.
   image:
     repository: holdfast-issuer
     tag: ""

@@ -49,7 +49,7 @@ func newCommand() *cobra.Command {
 	}
 	options.AddFlags(command.Flags(), os.Getenv)
 	logging.AddFlags(command)
-	command.AddCommand(newRegisterCommand(), newUnregisterCommand())
+	command.AddCommand(newRegisterCommand(), newUnregisterCommand(), newSetupCommand())
 	return command
 }
 
@@ -81,5 +81,18 @@ func newUnregisterCommand() *cobra.Command {
 		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Unregister(command.Context(), cluster) },
 	}
 	cluster.AddFlags(command.Flags(), os.Getenv)
+	return command
+}
+
+func newSetupCommand() *cobra.Command {
+	var options issuer.SetupOptions
+	command := &cobra.Command{
+		Use:   "setup",
+		Short: "Prepare the cluster for a Helm installation, upgrade or rollback",
+		Args:  cobra.NoArgs,
+		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Setup(command.Context(), options) },
+	}
+	command.Flags().StringVar(&options.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
+	command.Flags().StringVar(&options.File, "file", "", "path to a YAML file with the CRDs, Namespaces and templates to apply, in that order")
 	return command
 }

@@ -20,6 +20,9 @@
 {{- end }}
 
 {{- if include "holdfast.connected" . }}
+{{- if not .Values.setupJob.enabled }}
+{{- fail "setupJob.enabled=false is only for helm template, because a release that contains the fleet's namespace can delete it; remove the value" }}
+{{- end }}
 {{- $binding := lookup "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "" "holdfast-apiserver:auth-delegator" }}
 {{- $installedIn := "" }}
 {{- with $binding }}{{ $installedIn = (first .subjects).namespace }}{{ end }}
@@ -44,7 +47,8 @@
 {{- end }}
 {{- end }}
 {{- /* Reject a reordering of namespaces that would rename a fleet's IngressClass and so drop its routes. Only the first namespace's class has no suffix. */}}
-{{- if and .Values.ingress.enabled (not (include "holdfast.bootstrap" .)) (not (dig "ingress" "class" "" (.Values.ingress.extraContext | default dict))) }}
+{{- $hasTemplates := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "haproxytemplateconfigs.haproxy-haptic.org" }}
+{{- if and .Values.ingress.enabled $hasTemplates (not (dig "ingress" "class" "" (.Values.ingress.extraContext | default dict))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $template := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" }}
 {{- $live := dig "spec" "templatingSettings" "extraContext" "ingress" "class" "" $template | toString }}
@@ -53,10 +57,6 @@
 {{- fail (printf "namespaces: this order would change the IngressClass of the fleet in namespace %s from %s to %s, and drop its routes; keep the first namespace first, and add new ones at the end" $namespace $live $class) }}
 {{- end }}
 {{- end }}
-{{- end }}
-{{- /* Helm 3 ignores the changes to a custom resource in the upgrade that adopts it. */}}
-{{- if and (include "holdfast.bootstrap" .) (hasPrefix "v3." .Capabilities.HelmVersion.Version) }}
-{{- fail "installing the CRDs and the template in one step needs Helm 4; with Helm 3, install with ingress.enabled=false and then upgrade with ingress.enabled=true" }}
 {{- end }}
 {{- else }}
 {{- /* Helm resets omitted values to their defaults, so an upgrade that forgets mode=full would delete the fleet. */}}

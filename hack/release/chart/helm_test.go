@@ -3,8 +3,10 @@ package chart
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,14 +19,15 @@ const manifests, chart = "../../../manifests", "../../../charts/holdfast"
 type objects map[string]map[string]any
 
 // tryRender renders the chart for the oldest supported Kubernetes version. values is YAML.
-func tryRender(t *testing.T, values string) ([]byte, error) {
+func tryRender(t *testing.T, values string, flags ...string) ([]byte, error) {
 	t.Helper()
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		t.Skip("needs HOLDFAST_BIN with helm: run make test-release")
 	}
 	var stderr bytes.Buffer
-	command := exec.CommandContext(t.Context(), bin+"/helm", "template", "holdfast", chart, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-")
+	args := []string{"template", "holdfast", chart, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-"}
+	command := exec.CommandContext(t.Context(), bin+"/helm", append(args, flags...)...)
 	command.Stdin, command.Stderr = strings.NewReader(values), &stderr
 	out, err := command.Output()
 	if err != nil {
@@ -33,13 +36,20 @@ func tryRender(t *testing.T, values string) ([]byte, error) {
 	return out, nil
 }
 
+// render returns the objects of a release, including those that its setup Job applies.
 func render(t *testing.T, values string) objects {
 	t.Helper()
 	text, err := tryRender(t, values)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return decode(t, text)
+	all := decode(t, text)
+	for _, key := range slices.Collect(maps.Keys(all)) {
+		if data, _ := all[key]["data"].(map[string]any); data["objects.yaml"] != nil {
+			maps.Copy(all, decode(t, []byte(strings.TrimSpace(data["objects.yaml"].(string)))))
+		}
+	}
+	return all
 }
 
 func decode(t *testing.T, text []byte) objects {

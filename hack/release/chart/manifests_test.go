@@ -45,7 +45,7 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			text, err := tryRender(t, tc.values)
+			text, err := tryRender(t, tc.values, "--set=setupJob.enabled=false")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -68,7 +68,7 @@ func TestChart_WorkloadValuesReachEveryPod(t *testing.T) {
 		"apiserver":  {apiserver},
 		"controller": {controller},
 		"proxy":      {proxy},
-		"issuer":     {"Deployment/holdfast-system/holdfast-issuer", "Deployment/edge/holdfast-fleet-issuer", "Job/holdfast-system/holdfast-uninstall"},
+		"issuer":     {"Deployment/holdfast-system/holdfast-issuer", "Deployment/edge/holdfast-fleet-issuer", "Job/holdfast-system/holdfast-uninstall", "Job/holdfast-system/holdfast-setup"},
 	} {
 		t.Run(workload, func(t *testing.T) {
 			t.Parallel()
@@ -94,7 +94,9 @@ func TestChart_WorkloadValuesReachEveryPod(t *testing.T) {
 					key + " spec.template.metadata.annotations":                "{c: d}",
 				})
 				if strings.HasPrefix(key, "Job/") {
-					check(t, all, map[string]string{key + container + "args": "null"})
+					if strings.Contains(fmt.Sprint(all[key]), "--extra") {
+						t.Errorf("%s has the issuer's extraArgs", key)
+					}
 					continue
 				}
 				app := strings.Replace(key[strings.LastIndex(key, "/")+1:], "proxy", "holdfast-proxy", 1)
@@ -163,7 +165,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			proxy + pod + "terminationGracePeriodSeconds":         "90",
 			proxy + pod + "tolerations":                           "null",
 		}},
-		{"each fleet has its own class", "namespaces: [a, '1']\ningress: {className: web, defaultClass: true}\napiserver: {extraNamespaces: [c]}", map[string]string{
+		{"each fleet has its own class", "setupJob: {enabled: false}\nnamespaces: [a, '1']\ningress: {className: web, defaultClass: true}\napiserver: {extraNamespaces: [c]}", map[string]string{
 			"IngressClass//web metadata.annotations":                               "{ingressclass.kubernetes.io/is-default-class: 'true'}",
 			"IngressClass//web-1 metadata.annotations":                             "null",
 			"HAProxyTemplateConfig/1/edge" + settings + "ingress":                  "{class: web-1, defaultCertificate: {}, fallbackCertificate: {namespace: '1', name: holdfast-fallback-certificate}, publishService: {namespace: '1', name: proxy}}",

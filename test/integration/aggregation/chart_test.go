@@ -56,10 +56,13 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	eventually(t, "the Ingress is served", settleTimeout, responds(edge, "shop.example", "shop says hello"))
 	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
 
-	// 2. An upgrade adopts the CRDs and the template, and a rollback restores the same template.
+	// 2. An upgrade keeps a namespace whose metadata was replaced, and a rollback restores the same
+	// template.
+	upgrade()
+	kube(t, "patch", "namespace", edge, "--type=json", "-p", `[{"op": "add", "path": "/metadata/annotations", "value": {}}]`)
 	upgrade("--set=proxy.maxConnections=4000")
+	check("Active", ".status.phase", "namespace/"+edge)
 	check("4000", limit, template)
-	check("", `.metadata.annotations.helm\.sh/hook`, "crd/haproxytemplateconfigs.haproxy-haptic.org")
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("5000", limit, template)
 	check(uid, ".metadata.uid", template)

@@ -5,9 +5,16 @@ apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
   name: {{ include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace) | quote }}
+  {{- $annotations := dict }}
   {{- if and $.Values.ingress.defaultClass (eq $i 0) }}
-  annotations:
-    ingressclass.kubernetes.io/is-default-class: "true"
+  {{- $_ := set $annotations "ingressclass.kubernetes.io/is-default-class" "true" }}
+  {{- end }}
+  {{- /* Argo CD does not compare hooks, so without this it would not notice a change of the template. */}}
+  {{- if $.Values.setupJob.enabled }}
+  {{- $_ := set $annotations "checksum/template" (include "holdfast.templates" $ | sha256sum) }}
+  {{- end }}
+  {{- with $annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   controller: github.com/holdfast-project/holdfast

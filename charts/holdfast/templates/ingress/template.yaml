@@ -1,3 +1,4 @@
+{{- define "holdfast.templates" }}
 {{- if .Values.ingress.enabled }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $template := $.Files.Get "files/ingress.yaml" | fromYaml }}
@@ -10,6 +11,12 @@
 {{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
 {{- $_ := mergeOverwrite $template.spec (deepCopy ($.Values.ingress.spec | default dict)) }}
 ---
-{{ include "holdfast.kept" (dict "root" $ "object" $template "weight" 3) }}
+{{ include "holdfast.kept" $template }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Otherwise the Job in setup.yaml applies the templates. */}}
+{{- if not .Values.setupJob.enabled }}
+{{- include "holdfast.templates" . }}
 {{- end }}

@@ -1,0 +1,102 @@
+{{- /*
+Deleting a CRD, a fleet's namespace or a template also deletes checkpoints. Helm deletes every
+object that leaves its manifest, unless the live object still has an annotation that forbids it.
+These objects are therefore never in the manifest. A Job applies them before Helm changes anything.
+
+The crds/ directory is no alternative: Helm never upgrades it, and Helm 4 applies it over HAPTIC's
+CRDs before the chart can refuse.
+*/}}
+{{- define "holdfast.prerequisites" }}
+{{- if and (eq .Values.mode "full") .Values.apiserver.enabled }}
+{{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
+---
+{{ include "holdfast.kept" ($.Files.Get $path | fromYaml) }}
+{{- end }}
+{{- end }}
+{{- range without (include "holdfast.fleets" . | fromJsonArray) .Release.Namespace }}
+---
+{{ include "holdfast.kept" (dict "apiVersion" "v1" "kind" "Namespace" "metadata" (dict "name" .)) }}
+{{- end }}
+{{- end }}
+
+{{- if not .Values.setupJob.enabled }}
+{{- include "holdfast.prerequisites" . }}
+{{- else if eq .Values.mode "full" }}
+{{- $name := ternary "holdfast-setup" (printf "holdfast-setup-%s" (include "holdfast.fleets" . | fromJsonArray | first) | trunc 63 | trimSuffix "-") .Values.apiserver.enabled }}
+{{- $hook := dict
+  "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback"
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $args := list "--file=/etc/holdfast/setup/objects.yaml" }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  annotations: {{- toYaml $hook | nindent 4 }}
+data:
+  objects.yaml: | {{- print (include "holdfast.prerequisites" .) (include "holdfast.templates" .) | trim | nindent 4 }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  annotations: {{- toYaml $hook | nindent 4 }}
+---
+# This is a ClusterRole because the fleets' namespaces may not exist yet. It cannot delete anything,
+# and Helm removes it when the Job has succeeded.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  annotations: {{- toYaml $hook | nindent 4 }}
+rules:
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
+  - {{ ($.Files.Get $path | fromYaml).metadata.name }}
+  {{- end }}
+  verbs: [create, patch]
+- apiGroups: [""]
+  resources: [namespaces]
+  resourceNames: {{ include "holdfast.fleets" . }}
+  verbs: [get, create, patch]
+- apiGroups: [haproxy-haptic.org]
+  resources: [haproxytemplateconfigs]
+  resourceNames: [edge]
+  verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  annotations: {{- toYaml $hook | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+- kind: ServiceAccount
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  annotations: {{- toYaml $hook | nindent 4 }}
+    helm.sh/hook-weight: "1"
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 2
+  template:
+    {{- include "holdfast.issuerJobPod" (dict "root" $ "name" "setup" "serviceAccount" $name "restartPolicy" "Never" "args" $args) | nindent 4 }}
+        volumeMounts:
+        - {name: objects, mountPath: /etc/holdfast/setup, readOnly: true}
+      volumes:
+      - name: objects
+        configMap:
+          name: {{ $name }}
+{{- end }}

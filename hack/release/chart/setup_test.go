@@ -1,0 +1,44 @@
+package chart
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func holdsCheckpoints(key string) bool {
+	kind, _, _ := strings.Cut(key, "/")
+	return kind == "Namespace" || kind == "CustomResourceDefinition" || kind == "HAProxyTemplateConfig"
+}
+
+// Helm deletes objects that leave the manifest, and it deletes hooks before it runs them again.
+func TestChart_HelmCannotDeleteCheckpoints(t *testing.T) {
+	text, err := tryRender(t, "{mode: full, namespaces: [a, b]}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key := range decode(t, text) {
+		if holdsCheckpoints(key) {
+			t.Errorf("the release contains %s", key)
+		}
+	}
+}
+
+func TestChart_SetupJobAppliesTheSameObjectsAsHelmTemplate(t *testing.T) {
+	const values = "mode: full\nnamespaces: [a, b]\n"
+	byJob := render(t, values)
+	for key, want := range render(t, values+"setupJob: {enabled: false}") {
+		if diff := cmp.Diff(want, byJob[key]); holdsCheckpoints(key) && diff != "" {
+			t.Errorf("%s (-without the Job +with it):\n%s", key, diff)
+		}
+	}
+}
+
+// Argo CD starts a sync only if an object that is not a hook has changed.
+func TestChart_TemplateChangeIsVisibleWithoutHooks(t *testing.T) {
+	const class = "IngressClass//holdfast"
+	if cmp.Equal(render(t, "mode: full")[class], render(t, "{mode: full, ingress: {extraContext: {redirectToHTTPS: false}}}")[class]) {
+		t.Errorf("%s does not change with the template", class)
+	}
+}

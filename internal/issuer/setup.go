@@ -1,0 +1,130 @@
+package issuer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/util/yaml"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
+)
+
+const (
+	// setupManager is also the field manager of the documented kubectl commands, so that either
+	// method can follow the other.
+	setupManager = "holdfast"
+	// setupTimeout bounds the whole setup, which mostly waits until a new CRD is served.
+	setupTimeout = time.Minute
+	// crdPollInterval is the delay between attempts to use a new CRD.
+	crdPollInterval = 500 * time.Millisecond
+)
+
+// Setup does not use discovery, which fails in part while the aggregated API is unavailable.
+var (
+	namespaces = schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}
+	crds       = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+	templates  = schema.GroupVersionResource{Group: "haproxy-haptic.org", Version: "v1alpha1", Resource: "haproxytemplateconfigs"}
+)
+
+// SetupOptions holds the command-line flags of Setup.
+type SetupOptions struct {
+	Kubeconfig string
+	// File is the path of a YAML stream of CRDs, Namespaces and templates.
+	File string
+}
+
+// Setup prepares the cluster for a Helm operation. It applies the objects whose deletion would also
+// delete checkpoints. They are not part of the release, so Helm cannot delete them.
+func Setup(ctx context.Context, options SetupOptions) error {
+	config, err := kubeconfig.Load(options.Kubeconfig)
+	if err != nil {
+		return fmt.Errorf("loading kubeconfig: %w", err)
+	}
+	client, err := dynamic.NewForConfig(config)
+	if err != nil {
+		return fmt.Errorf("creating dynamic client: %w", err)
+	}
+	file, err := os.Open(options.File)
+	if err != nil {
+		return fmt.Errorf("reading --file: %w", err)
+	}
+	defer func() { _ = file.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+	return applyAll(ctx, client, file)
+}
+
+// applyAll applies the objects of a YAML stream in order, and stops at the first error.
+func applyAll(ctx context.Context, client dynamic.Interface, stream io.Reader) error {
+	decoder := yaml.NewYAMLToJSONDecoder(stream)
+	for {
+		var object *unstructured.Unstructured
+		err := decoder.Decode(&object)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("decoding --file: %w", err)
+		}
+		if object == nil { // an empty document
+			continue
+		}
+		switch object.GetKind() {
+		case "CustomResourceDefinition":
+			err = applyCRD(ctx, client, object)
+		case "Namespace":
+			err = ensureNamespace(ctx, client, object)
+		case "HAProxyTemplateConfig":
+			err = applyTemplate(ctx, client, object)
+		default:
+			err = errors.New("expected a CustomResourceDefinition, a Namespace or an HAProxyTemplateConfig")
+		}
+		if err != nil {
+			return fmt.Errorf("applying %s %s: %w", object.GetKind(), klog.KObj(object), err)
+		}
+		klog.FromContext(ctx).Info("Object is up to date", "kind", object.GetKind(), "object", klog.KObj(object))
+	}
+}
+
+// applyCRD does not force conflicts, because HAPTIC's CRDs have the same names.
+func applyCRD(ctx context.Context, client dynamic.Interface, crd *unstructured.Unstructured) error {
+	_, err := client.Resource(crds).Apply(ctx, crd.GetName(), crd, metav1.ApplyOptions{FieldManager: setupManager})
+	if apierrors.IsConflict(err) {
+		return fmt.Errorf("another tool manages this CRD; beside HAPTIC, install with --set mode=audit; otherwise apply Holdfast's CRDs "+
+			"once with kubectl apply --server-side --field-manager=%s --force-conflicts: %w", setupManager, err)
+	}
+	return err
+}
+
+// ensureNamespace creates a missing namespace, and never modifies an existing one.
+func ensureNamespace(ctx context.Context, client dynamic.Interface, namespace *unstructured.Unstructured) error {
+	_, err := client.Resource(namespaces).Get(ctx, namespace.GetName(), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		// Use apply, because RBAC can restrict it to one name, unlike create.
+		_, err = client.Resource(namespaces).Apply(ctx, namespace.GetName(), namespace, metav1.ApplyOptions{FieldManager: setupManager})
+	}
+	return err
+}
+
+// applyTemplate waits until the template's CRD is served. It overwrites manual edits of the fields
+// that the chart sets, so that they cannot block a rollback.
+func applyTemplate(ctx context.Context, client dynamic.Interface, template *unstructured.Unstructured) error {
+	var applyErr error
+	waitErr := wait.PollUntilContextCancel(ctx, crdPollInterval, true, func(ctx context.Context) (bool, error) {
+		_, applyErr = client.Resource(templates).Namespace(template.GetNamespace()).
+			Apply(ctx, template.GetName(), template, metav1.ApplyOptions{FieldManager: setupManager, Force: true})
+		return !apierrors.IsNotFound(applyErr), nil
+	})
+	return errors.Join(applyErr, waitErr)
+}

@@ -1,0 +1,72 @@
+package issuer
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/google/go-cmp/cmp"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	dynamicfake "k8s.io/client-go/dynamic/fake"
+	clienttesting "k8s.io/client-go/testing"
+)
+
+func TestSetup_AppliesObjectsInOrder(t *testing.T) {
+	const stream = `
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: crd}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: existing}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: missing}}
+---
+{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyTemplateConfig, metadata: {namespace: missing, name: edge}}
+`
+	for _, tc := range []struct {
+		name string
+		// failOnce has the error of the first attempt to apply an object, by name.
+		failOnce map[string]error
+		want     []string
+		wantErr  string
+	}{
+		{name: "an existing namespace is not written", want: []string{"crd", "missing", "edge"}},
+		{
+			name:     "the template waits for its CRD",
+			failOnce: map[string]error{"edge": apierrors.NewNotFound(templates.GroupResource(), "")},
+			want:     []string{"crd", "missing", "edge", "edge"},
+		},
+		{
+			name:     "a foreign CRD stops the setup",
+			failOnce: map[string]error{"crd": apierrors.NewConflict(crds.GroupResource(), "crd", errors.New("conflict with helm"))},
+			want:     []string{"crd"},
+			wantErr:  "--set mode=audit",
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := dynamicfake.NewSimpleDynamicClient(runtime.NewScheme(),
+					&unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "Namespace", "metadata": map[string]any{"name": "existing"}}})
+				var got []string
+				client.PrependReactor("patch", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+					name := action.(clienttesting.PatchAction).GetName()
+					got = append(got, name)
+					err := tc.failOnce[name]
+					delete(tc.failOnce, name)
+					return true, &unstructured.Unstructured{}, err
+				})
+				err := applyAll(t.Context(), client, strings.NewReader(stream))
+				if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
+					t.Errorf("error = %v, want %q", err, tc.wantErr)
+				}
+				if diff := cmp.Diff(tc.want, got); diff != "" {
+					t.Errorf("applied objects (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+}
