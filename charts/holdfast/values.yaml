@@ -50,7 +50,8 @@ proxy:
   # ignores `replicaCount`, `podDisruptionBudget`, `nodeFailureTolerationSeconds` and
   # `topologySpreadConstraints`.
   kind: Deployment
-  # The number of proxies in each fleet. Set it to null if you bring your own autoscaler.
+  # The number of proxies in each fleet, which every upgrade and rollback restores. Set it to null if
+  # you scale by hand or bring your own autoscaler.
   replicaCount: 2
   autoscaling:
     # Scale the proxies with a HorizontalPodAutoscaler instead of `replicaCount`.

@@ -94,5 +94,6 @@ func newSetupCommand() *cobra.Command {
 	}
 	command.Flags().StringVar(&options.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
 	command.Flags().StringVar(&options.File, "file", "", "path to a YAML file with the CRDs, Namespaces and templates to apply, in that order")
+	command.Flags().StringArrayVar(&options.Deployments, "deployment", nil, "name of a Deployment whose replica count Helm may overwrite, as NAMESPACE/NAME; can be repeated")
 	return command
 }

@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
@@ -32,9 +36,10 @@ const (
 
 // Setup does not use discovery, which fails in part while the aggregated API is unavailable.
 var (
-	namespaces = schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}
-	crds       = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
-	templates  = schema.GroupVersionResource{Group: "haproxy-haptic.org", Version: "v1alpha1", Resource: "haproxytemplateconfigs"}
+	namespaces  = schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}
+	crds        = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+	deployments = schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}
+	templates   = schema.GroupVersionResource{Group: "haproxy-haptic.org", Version: "v1alpha1", Resource: "haproxytemplateconfigs"}
 )
 
 // SetupOptions holds the command-line flags of Setup.
@@ -42,10 +47,13 @@ type SetupOptions struct {
 	Kubeconfig string
 	// File is the path of a YAML stream of CRDs, Namespaces and templates.
 	File string
+	// Deployments are the release's Deployments, as NAMESPACE/NAME. They need not exist.
+	Deployments []string
 }
 
 // Setup prepares the cluster for a Helm operation. It applies the objects whose deletion would also
-// delete checkpoints. They are not part of the release, so Helm cannot delete them.
+// delete checkpoints. They are not part of the release, so Helm cannot delete them. It then
+// releases the replica counts of the Deployments.
 func Setup(ctx context.Context, options SetupOptions) error {
 	config, err := kubeconfig.Load(options.Kubeconfig)
 	if err != nil {
@@ -62,7 +70,19 @@ func Setup(ctx context.Context, options SetupOptions) error {
 	defer func() { _ = file.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
-	return applyAll(ctx, client, file)
+	if err := applyAll(ctx, client, file); err != nil {
+		return err
+	}
+	for _, given := range options.Deployments {
+		name, err := cache.ParseObjectName(given)
+		if err != nil || name.Namespace == "" {
+			return fmt.Errorf("--deployment is %q, expected NAMESPACE/NAME", given)
+		}
+		if err := releaseReplicas(ctx, client.Resource(deployments).Namespace(name.Namespace), name.Name); err != nil {
+			return fmt.Errorf("releasing spec.replicas of Deployment %s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // applyAll applies the objects of a YAML stream in order, and stops at the first error.
@@ -127,4 +147,41 @@ func applyTemplate(ctx context.Context, client dynamic.Interface, template *unst
 		return !apierrors.IsNotFound(applyErr), nil
 	})
 	return errors.Join(applyErr, waitErr)
+}
+
+// releaseReplicas removes spec.replicas from all field managers of a Deployment, and leaves its value
+// unchanged. A server-side apply can then set the field without a conflict with kubectl scale, or
+// omit it without resetting it to 1.
+func releaseReplicas(ctx context.Context, client dynamic.ResourceInterface, name string) error {
+	// The Deployment's status changes often during a rollout, and so does its resource version.
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		deployment, err := client.Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		managers, _, err := unstructured.NestedSlice(deployment.Object, "metadata", "managedFields")
+		if err != nil {
+			return err
+		}
+		for _, manager := range managers {
+			entry, _ := manager.(map[string]any)
+			unstructured.RemoveNestedField(entry, "fieldsV1", "f:spec", "f:replicas")
+			// An empty set would mean that the manager owns spec itself.
+			if spec, _, _ := unstructured.NestedMap(entry, "fieldsV1", "f:spec"); len(spec) == 0 {
+				unstructured.RemoveNestedField(entry, "fieldsV1", "f:spec")
+			}
+		}
+		patch, err := json.Marshal(map[string]any{
+			"metadata": map[string]any{"resourceVersion": deployment.GetResourceVersion(), "managedFields": managers},
+		})
+		if err != nil {
+			return err
+		}
+		_, err = client.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: setupManager})
+		return err
+	})
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
 }

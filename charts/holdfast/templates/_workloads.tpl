@@ -2,40 +2,22 @@
 The start of a Deployment, up to the pod's common fields. The caller continues the pod's spec.
 
 Arguments: root, values (of the workload), name, namespace, app (the name label), replicas (null if
-an autoscaler decides), and optionally strategy, initialReplicas and tolerations.
-
-An upgrade keeps the current number of replicas unless the configured number has changed, which an
-annotation records. It therefore does not conflict with "kubectl scale" or an autoscaler. A missing
-annotation counts as unchanged, except for the API server, whose arguments depend on the number.
+an autoscaler decides), and optionally strategy and tolerations.
 */}}
 {{- define "holdfast.deployment" -}}
-{{- $selector := dict "app.kubernetes.io/name" .app }}
-{{- $annotations := deepCopy (.values.deploymentAnnotations | default dict) }}
-{{- $replicas := .replicas }}
-{{- if include "holdfast.connected" .root }}
-{{- $key := "haproxy-haptic.org/configured-replicas" }}
-{{- $autoscaled := kindIs "invalid" .replicas }}
-{{- $_ := set $annotations $key (toJson .replicas) }}
-{{- $current := lookup "apps/v1" "Deployment" .namespace .name }}
-{{- $assumed := ternary "" (toJson .replicas) (eq .app "holdfast-apiserver") }}
-{{- if and $current (or $autoscaled (eq (dig "metadata" "annotations" $key $assumed $current) (toJson .replicas))) }}
-{{- $replicas = $current.spec.replicas }}
-{{- else if $autoscaled }}
-{{- $replicas = .initialReplicas }}
-{{- end }}
-{{- end -}}
+{{- $selector := dict "app.kubernetes.io/name" .app -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ .name }}
   namespace: {{ .namespace | quote }}
   labels: {{- merge dict $selector (.values.deploymentLabels | default dict) | toYaml | nindent 4 }}
-  {{- with $annotations }}
+  {{- with .values.deploymentAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- if not (kindIs "invalid" $replicas) }}
-  replicas: {{ $replicas }}
+  {{- if not (kindIs "invalid" .replicas) }}
+  replicas: {{ .replicas }}
   {{- end }}
   {{- with .values.minReadySeconds }}
   minReadySeconds: {{ int . }}

@@ -5,6 +5,9 @@ These objects are therefore never in the manifest. A Job applies them before Hel
 
 The crds/ directory is no alternative: Helm never upgrades it, and Helm 4 applies it over HAPTIC's
 CRDs before the chart can refuse.
+
+The Job also clears the field managers of the replica counts. Otherwise Helm 4 would stop half-way
+at a Deployment that was scaled by hand.
 */}}
 {{- define "holdfast.prerequisites" }}
 {{- if and (eq .Values.mode "full") .Values.apiserver.enabled }}
@@ -21,12 +24,23 @@ CRDs before the chart can refuse.
 
 {{- if not .Values.setupJob.enabled }}
 {{- include "holdfast.prerequisites" . }}
-{{- else if eq .Values.mode "full" }}
+{{- else }}
+{{- $full := eq .Values.mode "full" }}
 {{- $name := ternary "holdfast-setup" (printf "holdfast-setup-%s" (include "holdfast.fleets" . | fromJsonArray | first) | trunc 63 | trimSuffix "-") .Values.apiserver.enabled }}
 {{- $hook := dict
-  "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback"
+  "helm.sh/hook" (ternary "pre-install,pre-upgrade,pre-rollback" "pre-upgrade,pre-rollback" $full)
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $args := list "--file=/etc/holdfast/setup/objects.yaml" }}
+{{- if .Values.apiserver.enabled }}
+{{- range list "holdfast-apiserver" "holdfast-issuer" }}
+{{- $args = append $args (printf "--deployment=%s/%s" $.Release.Namespace .) }}
+{{- end }}
+{{- end }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- range list "proxy" "holdfast-controller" "holdfast-fleet-issuer" }}
+{{- $args = append $args (printf "--deployment=%s/%s" $namespace .) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -51,6 +65,11 @@ metadata:
   name: {{ $name }}
   annotations: {{- toYaml $hook | nindent 4 }}
 rules:
+- apiGroups: [apps]
+  resources: [deployments]
+  resourceNames: [holdfast-apiserver, holdfast-issuer{{ if $full }}, proxy, holdfast-controller, holdfast-fleet-issuer{{ end }}]
+  verbs: [get, patch]
+{{- if $full }}
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames:
@@ -66,6 +85,7 @@ rules:
   resources: [haproxytemplateconfigs]
   resourceNames: [edge]
   verbs: [create, patch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

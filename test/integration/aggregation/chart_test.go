@@ -69,12 +69,17 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	// An upgrade that forgets mode=full must not delete the fleet.
 	checkHelmFails(t, "mode=audit would delete", "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--set=namespaces={"+edge+"}")
 
-	// 3. An upgrade keeps a scaled replica count until the value changes.
-	kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0")
-	upgrade()
-	check("0", ".spec.replicas", "deployment/proxy")
+	// 3. Scaling by hand blocks neither an upgrade nor a rollback, and both restore replicaCount.
+	// Without that value, the current count stays.
+	scaleToZero := func() { kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0") }
+	scaleToZero()
+	helm(t, "rollback", "holdfast", "1", "--namespace", system)
+	check("1", ".spec.replicas", "deployment/proxy")
+	scaleToZero()
 	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false"
-	upgrade(twoProxies, "--force-conflicts")
+	upgrade(twoProxies)
+	check("2", ".spec.replicas", "deployment/proxy")
+	upgrade("--set=proxy.replicaCount=null,ingress.extraContext.redirectToHTTPS=false")
 	check("2", ".spec.replicas", "deployment/proxy")
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
@@ -84,7 +89,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	// The API server can read the second fleet's namespace only while the second release exists.
 	upgradeAPIServer := func(args ...string) {
 		t.Helper()
-		upgrade(append(args, twoProxies, "--force-conflicts")...)
+		upgrade(append(args, twoProxies)...)
 		kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=2m")
 		eventually(t, "requests succeed", settleTimeout, func(ctx context.Context) error { return listSucceeds(ctx, t) })
 	}

@@ -13,9 +13,7 @@
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $deployment := dict "root" $ "values" $v "name" "proxy" "app" "holdfast-proxy" "namespace" $namespace
   "tolerations" $tolerations "strategy" (include "holdfast.proxyStrategy" $ | fromJson) }}
-{{- if $v.autoscaling.enabled }}
-{{- $_ := set $deployment "initialReplicas" $v.autoscaling.minReplicas }}
-{{- else }}
+{{- if not $v.autoscaling.enabled }}
 {{- $_ := set $deployment "replicas" $v.replicaCount }}
 {{- end }}
 ---
