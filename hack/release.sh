@@ -16,18 +16,12 @@ hack/images.sh "$version" "$out/images"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp -r charts/holdfast "$work/"
-values=$work/holdfast/values.yaml
-[[ -z ${REGISTRY:-} ]] || sed -i "s|^imageRegistry: .*|imageRegistry: $REGISTRY|" "$values"
-while IFS= read -r image; do
-	image=${image#"${REGISTRY:+$REGISTRY/}"}
-	name=${image%%:*} tag=${image%@*}
-	tag=${tag#*:}
-	sed -i -E "/^ +repository: (holdfast-)?${name#holdfast-}\$/,/^ +digest:/ {
-		s|^( +repository: ).*|\1$name|
-		s|^( +tag: ).*|\1\"$tag\"|
-		s|^( +digest: ).*|\1${image#*@}|
-	}" "$values"
-done <"$out/images/digests.txt"
+{
+	printf 'registry: "%s"\nimages:\n' "${REGISTRY:-}"
+	while IFS=':@' read -r name tag digest; do
+		printf '  %s: {repository: %s, tag: "%s", digest: "%s"}\n' "${name#holdfast-}" "$name" "$tag" "$digest"
+	done < <(sed 's|.*/||' "$out/images/digests.txt")
+} >"$work/holdfast/images.yaml"
 "$helm" package "$work/holdfast" --version "${version#v}" --app-version "$version" --destination "$out"
 
 hack/install-files.sh "$work/holdfast" "$out"

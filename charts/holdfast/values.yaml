@@ -14,7 +14,8 @@ setupJob:
   # deletes them. If false, they are ordinary objects, which only `helm template` may render.
   enabled: true
 
-# A prefix for every image repository.
+# A prefix for every image repository, for example a mirror. The default is the registry to which
+# the release was pushed.
 imageRegistry: ""
 
 # Labels of every object and pod of the release. They never replace a label that the chart sets.
@@ -129,11 +130,11 @@ proxy:
   # How long a proxy stays on a node that is unreachable. Null leaves it to
   # `tolerations` or the cluster's default.
   nodeFailureTolerationSeconds: 2
-  # The image of HAProxy, which must have the version that is in the controller's image. A release
-  # sets `tag` and `digest`. Clear `digest` when you change `tag`.
+  # The image of HAProxy, which must have the version that is in the controller's image. Empty
+  # fields follow the chart's version.
   image:
-    repository: haproxy
-    tag: "3.2"
+    repository: ""
+    tag: ""
     digest: ""
     pullPolicy: ""
   # Resource requests and limits.
@@ -192,10 +193,9 @@ proxy:
   # Annotations of the Deployment.
   deploymentAnnotations: {}
   agent:
-    # The image of the agent and the init container. A release sets `tag` and `digest`. Clear
-    # `digest` when you change `tag`.
+    # The image of the agent and the init container. Empty fields follow the chart's version.
     image:
-      repository: holdfast-agent
+      repository: ""
       tag: ""
       digest: ""
       pullPolicy: ""
@@ -227,10 +227,9 @@ controller:
     maxUnavailable: 1
     # If set, it is used instead of `maxUnavailable`.
     minAvailable: null
-  # The image of the controller. A release sets `tag` and `digest`. Clear `digest` when you change
-  # `tag`.
+  # The image of the controller. Empty fields follow the chart's version.
   image:
-    repository: holdfast-controller
+    repository: ""
     tag: ""
     digest: ""
     pullPolicy: ""
@@ -313,10 +312,9 @@ apiserver:
   # Write the API server's audit log to its standard output. It does not record reads of the stored
   # objects. See `docs/tasks/audit-a-fleet.md`.
   auditLog: false
-  # The image of the API server. A release sets `tag` and `digest`. Clear `digest` when you change
-  # `tag`.
+  # The image of the API server. Empty fields follow the chart's version.
   image:
-    repository: holdfast-apiserver
+    repository: ""
     tag: ""
     digest: ""
     pullPolicy: ""
@@ -377,10 +375,9 @@ apiserver:
   deploymentAnnotations: {}
 
 issuer:
-  # The image of the issuers and of the chart's Jobs. A release sets `tag` and `digest`. Clear
-  # `digest` when you change `tag`.
+  # The image of the issuers and of the chart's Jobs. Empty fields follow the chart's version.
   image:
-    repository: holdfast-issuer
+    repository: ""
     tag: ""
     digest: ""
     pullPolicy: ""

@@ -68,19 +68,34 @@ spec:
 {{- end }}
 
 {{- /*
-A container's common fields. Arguments: root, values (of the container), and optionally args, env
-(a list), fields (variables from the downward API, by name) and isHAProxy.
+An image reference: an entry of images.yaml with the user's overrides. A tag or a digest replaces
+both, because the chart's digest would take precedence over the user's tag.
+
+Arguments: root, image (the key in images.yaml), values (of the container).
+*/}}
+{{- define "holdfast.image" }}
+{{- $release := .root.Files.Get "images.yaml" | fromYaml }}
+{{- $default := get $release.images .image }}
+{{- $given := .values.image }}
+{{- $version := ternary $default $given (empty (or $given.tag $given.digest)) }}
+{{- $registry := .root.Values.imageRegistry | default $release.registry | trimSuffix "/" }}
+{{- list $registry ($given.repository | default $default.repository) | compact | join "/" }}
+{{- with $version.tag }}:{{ . }}{{ end }}
+{{- with $version.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{- /*
+A container's common fields. Arguments: root, image, values (of the container), and optionally args,
+env (a list) and fields (variables from the downward API, by name).
 */}}
 {{- define "holdfast.container" -}}
 {{- $v := .values -}}
-image: {{ list (trimSuffix "/" (.root.Values.imageRegistry | default "")) $v.image.repository | compact | join "/" }}
-{{- with $v.image.tag }}:{{ . }}{{ end }}
-{{- with $v.image.digest }}@{{ . }}{{ end }}
+image: {{ include "holdfast.image" . }}
 {{- with $v.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}
 {{- $args := .args | default list }}
-{{- if not .isHAProxy }}
+{{- if ne .image "haproxy" }}
 {{- $logging := .root.Values.logging | default dict }}
 {{- with $logging.level }}{{ $args = append $args (printf "--v=%d" (int .)) }}{{ end }}
 {{- if eq (toString $logging.format) "json" }}{{ $args = append $args "--logging-format=json" }}{{ end }}
@@ -167,7 +182,7 @@ livenessProbe:
       containers:
       - name: issuer
         command: [holdfast-issuer]
-        {{- include "holdfast.container" (dict "root" .root "values" $v "args" .args "fields" (list "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" .root "image" "issuer" "values" $v "args" .args "fields" (list "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
         {{- include "holdfast.healthProbes" . | nindent 8 }}
         {{- with $v.extraVolumeMounts }}
         volumeMounts: {{- toYaml . | nindent 8 }}
@@ -193,7 +208,7 @@ Arguments: root, name, serviceAccount, restartPolicy, args. The caller can conti
   containers:
   - name: {{ .name }}
     command: [holdfast-issuer, {{ .name }}]
-    {{- include "holdfast.container" (dict "root" .root "values" $v "args" .args "fields" (list "POD_NAMESPACE")) | nindent 4 }}
+    {{- include "holdfast.container" (dict "root" .root "image" "issuer" "values" $v "args" .args "fields" (list "POD_NAMESPACE")) | nindent 4 }}
 {{- end }}
 
 {{- /* A NetworkPolicy that allows only probes and scrapes. Arguments: name, namespace. */}}

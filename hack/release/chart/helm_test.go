@@ -21,12 +21,17 @@ type objects map[string]map[string]any
 // tryRender renders the chart for the oldest supported Kubernetes version. values is YAML.
 func tryRender(t *testing.T, values string, flags ...string) ([]byte, error) {
 	t.Helper()
+	return renderChart(t, chart, values, flags...)
+}
+
+func renderChart(t *testing.T, dir, values string, flags ...string) ([]byte, error) {
+	t.Helper()
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		t.Skip("needs HOLDFAST_BIN with helm: run make test-release")
 	}
 	var stderr bytes.Buffer
-	args := []string{"template", "holdfast", chart, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-"}
+	args := []string{"template", "holdfast", dir, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-"}
 	command := exec.CommandContext(t.Context(), bin+"/helm", append(args, flags...)...)
 	command.Stdin, command.Stderr = strings.NewReader(values), &stderr
 	out, err := command.Output()

@@ -73,6 +73,12 @@ func TestRelease_ImagesRun(t *testing.T) {
 		t.Error("the pushed chart and install-audit.yaml differ")
 	}
 
+	// "helm upgrade --reuse-values" keeps the previous chart's defaults, so they must not name images.
+	defaults := run(t, repository, os.Getenv("HOLDFAST_BIN")+"/helm", "show", "values", filepath.Join(out, "holdfast-0.0.1.tgz"))
+	if diff := cmp.Diff(strings.TrimSpace(read(t, "../../../charts/holdfast", "values.yaml")), strings.TrimSpace(defaults)); diff != "" {
+		t.Errorf("the release changed the chart's default values (-source +release):\n%s", diff)
+	}
+
 	again := t.TempDir()
 	run(t, repository, "../../images.sh", "v0.0.1", again)
 	if diff := cmp.Diff(images, read(t, again, "digests.txt")); diff != "" {

@@ -41,7 +41,7 @@ description: The Holdfast API server. Namespace deletion stalls while it is unav
       containers:
       - name: apiserver
         command: [holdfast-apiserver]
-        {{- include "holdfast.container" (dict "root" $ "values" $v "args" $args "env" $env "fields" $fields) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "apiserver" "values" $v "args" $args "env" $env "fields" $fields) | nindent 8 }}
         ports:
         - name: https
           containerPort: {{ $v.containerPort }}

@@ -13,7 +13,7 @@
       - name: controller
         command: [holdfast-controller]
         terminationMessagePolicy: FallbackToLogsOnError
-        {{- include "holdfast.container" (dict "root" $ "values" $v "args" $args "env" $env "fields" (list "POD_NAME" "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "controller" "values" $v "args" $args "env" $env "fields" (list "POD_NAME" "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
         {{- include "holdfast.healthProbes" . | nindent 8 }}
         volumeMounts:
         - {name: agent-tls, mountPath: /etc/holdfast/agent-tls, readOnly: true}

@@ -35,7 +35,7 @@ automountServiceAccountToken: false
       initContainers:
       - name: init
         command: [holdfast-agent, init]
-        {{- include "holdfast.container" (dict "root" $ "values" (omit $v.agent "extraArgs") "args" (list "--dir=/var/lib/holdfast") "fields" $fields) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" (omit $v.agent "extraArgs") "args" (list "--dir=/var/lib/holdfast") "fields" $fields) | nindent 8 }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast}
         {{- with $v.agent.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -51,7 +51,7 @@ automountServiceAccountToken: false
         - /var/lib/holdfast/current/haproxy.cfg
         - -f
         - /var/lib/holdfast/nonce.cfg
-        {{- include "holdfast.container" (dict "root" $ "values" $v "fields" $fields "isHAProxy" true) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "haproxy" "values" $v "fields" $fields) | nindent 8 }}
         ports:
         {{- range $name, $port := include "holdfast.proxyPorts" $ | fromJson }}
         - {name: {{ $name }}, containerPort: {{ $port }}{{ with get ($v.hostPorts | default dict) $name }}, hostPort: {{ . }}{{ end }}}
@@ -77,7 +77,7 @@ automountServiceAccountToken: false
         {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       - name: agent
         command: [holdfast-agent, run]
-        {{- include "holdfast.container" (dict "root" $ "values" $v.agent "args" $agentArgs "fields" $fields) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" $v.agent "args" $agentArgs "fields" $fields) | nindent 8 }}
         ports:
         - {name: agent, containerPort: 9444}
         - {name: health, containerPort: 9445}
