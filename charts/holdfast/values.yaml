@@ -300,6 +300,8 @@ apiserver:
   # One replica is active and the others are standbys. The default is 2 in full mode and 1 in audit
   # mode.
   replicaCount: null
+  # The cluster's primary IP family, `IPv4` or `IPv6`. It matters only with a standby replica.
+  ipFamily: IPv4
   # The port that the control plane connects to. Most firewalls allow the default, because it is the
   # kubelet's port.
   containerPort: 10250

@@ -21,11 +21,6 @@
 {{- if gt (include "holdfast.apiserverReplicas" . | int) 1 }}true{{ end }}
 {{- end }}
 
-{{- /* Not empty if lookup can read the cluster. It cannot in "helm template" or Argo CD. */}}
-{{- define "holdfast.connected" }}
-{{- if lookup "v1" "Namespace" "" "kube-system" }}true{{ end }}
-{{- end }}
-
 {{- /* The namespace/name of the Helm release that owns the given object, or "/" if none does. */}}
 {{- define "holdfast.owner" }}
 {{- dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . }}/{{ dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}

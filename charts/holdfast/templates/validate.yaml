@@ -1,4 +1,5 @@
-{{- /* Checks that the schema cannot express. This file renders nothing. */}}
+{{- /* Checks that the schema cannot express. This file renders nothing.
+Only this file may use lookup: the cluster's state may refuse an operation, but must never change the manifest. */}}
 {{- $full := eq .Values.mode "full" }}
 {{- $apiserver := .Values.apiserver }}
 {{- $proxy := .Values.proxy }}
@@ -19,7 +20,8 @@
 {{- fail "proxy.autoscaling.minReplicas must not be greater than maxReplicas" }}
 {{- end }}
 
-{{- if include "holdfast.connected" . }}
+{{- /* lookup finds nothing in "helm template" and Argo CD. */}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}
 {{- if not .Values.setupJob.enabled }}
 {{- fail "setupJob.enabled=false is only for helm template, because a release that contains the fleet's namespace can delete it; remove the value" }}
 {{- end }}
@@ -31,6 +33,10 @@
 {{- $adoptable := has (include "holdfast.owner" $binding) (list "/" (printf "%s/%s" .Release.Namespace .Release.Name)) }}
 {{- if and $binding (or (ne $installedIn .Release.Namespace) (not $adoptable)) }}
 {{- fail (printf "Holdfast's API server is already installed in namespace %s, and a cluster can have only one; to add a fleet, set mode=full, apiserver.enabled=false, apiserver.existingNamespace=%s, and your own namespaces and ingress.className" $installedIn $installedIn) }}
+{{- end }}
+{{- $family := dig "spec" "ipFamilies" (list $apiserver.ipFamily) (lookup "v1" "Service" "default" "kubernetes") | first }}
+{{- if and (include "holdfast.standby" .) (ne $family $apiserver.ipFamily) }}
+{{- fail (printf "apiserver.ipFamily: this cluster's primary IP family is %s; add --set apiserver.ipFamily=%s" $family $family) }}
 {{- end }}
 {{- else if ne $installedIn $apiserver.existingNamespace }}
 {{- fail (printf "apiserver.existingNamespace: Holdfast's API server is not installed in namespace %s" $apiserver.existingNamespace) }}

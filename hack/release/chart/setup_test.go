@@ -1,6 +1,9 @@
 package chart
 
 import (
+	"io/fs"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -40,5 +43,24 @@ func TestChart_TemplateChangeIsVisibleWithoutHooks(t *testing.T) {
 	const class = "IngressClass//holdfast"
 	if cmp.Equal(render(t, "mode: full")[class], render(t, "{mode: full, ingress: {extraContext: {redirectToHTTPS: false}}}")[class]) {
 		t.Errorf("%s does not change with the template", class)
+	}
+}
+
+// The same values must give the same manifest in every cluster, and in "helm template".
+func TestChart_ClusterStateOnlyRefuses(t *testing.T) {
+	const validation = "validate.yaml"
+	state := regexp.MustCompile(`\blookup "|\.Capabilities|\.Release\.(Is|Revision)`)
+	templates := os.DirFS(chart + "/templates")
+	if err := fs.WalkDir(templates, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || path == validation {
+			return err
+		}
+		text, err := fs.ReadFile(templates, path)
+		if found := state.Find(text); found != nil {
+			t.Errorf("%s uses %s, which only %s may do", path, found, validation)
+		}
+		return err
+	}); err != nil {
+		t.Fatal(err)
 	}
 }

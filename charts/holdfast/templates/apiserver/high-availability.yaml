@@ -18,7 +18,7 @@ metadata:
   labels:
     kubernetes.io/service-name: holdfast-apiserver
     endpointslice.kubernetes.io/managed-by: holdfast-apiserver
-addressType: {{ with lookup "v1" "Service" "default" "kubernetes" }}{{ first .spec.ipFamilies }}{{ else }}IPv4{{ end }}
+addressType: {{ .Values.apiserver.ipFamily }}
 ports:
 - name: https
   port: {{ .Values.apiserver.containerPort }}
