@@ -25,4 +25,4 @@ install() {
 }
 install audit
 install full
-render --set mode=full --show-only 'templates/ingress/*' >"$out/install-ingress.yaml"
+render --show-only 'templates/ingress/*' >"$out/install-ingress.yaml"

@@ -1,6 +1,6 @@
-# `audit` installs only the API server, which reads the objects of a HAPTIC installation. `full`
-# also installs the CRDs and a fleet that serves Ingresses, in a cluster without HAPTIC.
-mode: audit
+# `full` installs the CRDs, the API server and a fleet that serves Ingresses. It refuses a cluster
+# that has HAPTIC. `audit` installs only the API server, which reads HAPTIC's objects.
+mode: full
 
 # In audit mode, the namespaces of HAPTIC's templates (default `[haptic]`). In full mode, the
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.

@@ -42,10 +42,19 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- fail (printf "apiserver.existingNamespace: Holdfast's API server is not installed in namespace %s" $apiserver.existingNamespace) }}
 {{- end }}
 
+{{- /* Helm resets omitted values, so an upgrade that forgets namespaces would delete the fleets. */}}
+{{- if and $full .Release.IsUpgrade (not .Values.namespaces) }}
+{{- range (lookup "apps/v1" "Deployment" "" "").items }}
+{{- if and (eq .metadata.name "holdfast-controller") (ne .metadata.namespace "edge") (eq (include "holdfast.owner" .) (printf "%s/%s" $.Release.Namespace $.Release.Name)) }}
+{{- fail (printf "namespaces: this release runs a fleet in namespace %s, which the default would delete; pass all your values again or use --reset-then-reuse-values, or set namespaces to remove the fleet" .metadata.namespace) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- if $full }}
 {{- with lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "haproxycfgs.haproxy-haptic.org" }}
 {{- if not (index (first .spec.versions).schema.openAPIV3Schema "x-kubernetes-preserve-unknown-fields") }}
-{{- fail "mode: this cluster has HAPTIC's CRDs, which mode=full would replace; use mode=audit beside HAPTIC, or another cluster" }}
+{{- fail (printf "mode: this cluster has HAPTIC's CRDs, which mode=full would replace; to audit HAPTIC instead, run this with the namespaces of its templates: helm upgrade --install %s CHART --namespace %s --create-namespace --set mode=audit --set 'namespaces={haptic}'" $.Release.Name $.Release.Namespace) }}
 {{- end }}
 {{- else }}
 {{- if not $apiserver.enabled }}
@@ -65,11 +74,10 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- end }}
 {{- end }}
 {{- else }}
-{{- /* Helm resets omitted values to their defaults, so an upgrade that forgets mode=full would delete the fleet. */}}
 {{- if .Release.IsUpgrade }}
 {{- range (lookup "apps/v1" "Deployment" "" "").items }}
-{{- if and (eq .metadata.name "proxy") (eq (include "holdfast.owner" .) (printf "%s/%s" $.Release.Namespace $.Release.Name)) }}
-{{- fail (printf "mode: this release runs a fleet in namespace %s, which mode=audit would delete; pass all your values again or use --reuse-values, or uninstall the release to remove the fleet" .metadata.namespace) }}
+{{- if and (eq .metadata.name "holdfast-controller") (eq (include "holdfast.owner" .) (printf "%s/%s" $.Release.Namespace $.Release.Name)) }}
+{{- fail (printf "mode: this release runs a fleet in namespace %s, which mode=audit would delete; keep mode=full, or uninstall the release to remove the fleet" .metadata.namespace) }}
 {{- end }}
 {{- end }}
 {{- end }}

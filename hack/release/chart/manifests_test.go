@@ -26,11 +26,11 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		// edits are pairs of old and new text in the overlay's files.
 		edits []string
 	}{
-		{name: "audit defaults", overlay: "audit-only"},
-		{name: "full defaults", overlay: "full", values: "mode: full"},
+		{name: "audit defaults", overlay: "audit-only", values: "mode: audit"},
+		{name: "full defaults", overlay: "full"},
 		{
 			name: "audit with all components", overlay: "audit-only",
-			values: "{apiserver: {replicaCount: 2, auditLog: true, secretAccess: false}, monitoring: {enabled: true}, networkPolicy: {enabled: true}}",
+			values: "{mode: audit, apiserver: {replicaCount: 2, auditLog: true, secretAccess: false}, monitoring: {enabled: true}, networkPolicy: {enabled: true}}",
 			edits:  []string{components, add("high-availability", "audit-log", "without-secrets", "monitoring", "network-policies/apiserver")},
 		},
 		{

@@ -224,7 +224,7 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		"issuer: {podSecurityContext: {runAsUsr: 1}}":            "schema",
 		"proxy: {maxConnections: 210}":                           "schema",
 		"apiserver: {hostNetwork: true}":                         "the kubelet listens on 10250",
-		"apiserver: {enabled: false}":                            "needs mode=full",
+		"{mode: audit, apiserver: {enabled: false}}":             "needs mode=full",
 		"proxy: {service: {externalTrafficPolicy: Local}}":       "LoadBalancer or NodePort",
 		"proxy: {preStopSleepSeconds: 60}":                       "must be greater",
 		"proxy: {autoscaling: {enabled: true, minReplicas: 11}}": "must not be greater",

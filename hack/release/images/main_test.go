@@ -68,7 +68,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 		}
 	}
 	chart := run(t, repository, os.Getenv("HOLDFAST_BIN")+"/helm", "template", "holdfast", "oci://"+repository+"/charts/holdfast", "--version=0.0.1",
-		"--plain-http", "--namespace=holdfast-system", "--no-hooks")
+		"--plain-http", "--namespace=holdfast-system", "--no-hooks", "--set=mode=audit")
 	if !strings.HasSuffix(read(t, out, "install-audit.yaml"), chart) {
 		t.Error("the pushed chart and install-audit.yaml differ")
 	}

@@ -20,7 +20,7 @@ const (
 	chart = "../../../charts/holdfast"
 	// smallFleet runs one replica of each workload, because all pods of the development cluster
 	// share one network namespace.
-	smallFleet = `--set-json={"mode": "full", "controller": {"replicaCount": 1}, "apiserver": {"replicaCount": 1},
+	smallFleet = `--set-json={"controller": {"replicaCount": 1}, "apiserver": {"replicaCount": 1},
 		"proxy": {"replicaCount": 1, "preStopSleepSeconds": 1}, "ingress": {"extraContext": {"listenAddresses": ["${POD_IP}"]}}}`
 	// noValidation skips loading the OpenAPI schemas, which is slow. The first installation has
 	// already validated the objects.
@@ -51,7 +51,11 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 		limit    = ".spec.templatingSettings.extraContext.maxConnections"
 	)
 
-	// 1. One command installs the CRDs and a fleet that serves Ingresses.
+	// 1. One command installs the CRDs and a fleet that serves Ingresses, but not beside HAPTIC.
+	const hapticCRDs = "../demo/testdata/haptic/definitions.yaml"
+	kube(t, "apply", "--server-side", "--field-manager=helm", "-f", hapticCRDs)
+	checkHelmFails(t, "--set mode=audit", "install", "holdfast", chart, "--namespace", system, "--create-namespace")
+	kube(t, "delete", "-f", hapticCRDs)
 	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.redirectToHTTPS=false")
 	eventually(t, "the Ingress is served", settleTimeout, responds(edge, "shop.example", "shop says hello"))
 	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
@@ -66,8 +70,8 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("5000", limit, template)
 	check(uid, ".metadata.uid", template)
-	// An upgrade that forgets mode=full must not delete the fleet.
-	checkHelmFails(t, "mode=audit would delete", "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--set=namespaces={"+edge+"}")
+	// An upgrade to audit mode must not delete the fleet.
+	checkHelmFails(t, "mode=audit would delete", "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--set=mode=audit,namespaces={"+edge+"}")
 
 	// 3. Scaling by hand blocks neither an upgrade nor a rollback, and both restore replicaCount.
 	// Without that value, the current count stays.
@@ -96,6 +100,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	upgradeAPIServer("--set=apiserver.extraNamespaces={haptic}")
 	checkIngressMovesToSecondFleet(t, "haptic", "second")
 	upgradeAPIServer()
+	checkHelmFails(t, "which the default would delete", "upgrade", "second", chart, "--namespace=haptic", noValidation, "--set=apiserver.enabled=false")
 	helm(t, "uninstall", "second", "--namespace=haptic")
 	runCheck(t, 0, "the aggregated API is installed, reachable, permitted and current", "-A", "--wait")
 

@@ -228,7 +228,7 @@ func checkInstallAndUninstall(t *testing.T, file string, withJob bool) {
 }
 
 // TestHelm_NeverLeavesDeadAPIService interrupts "helm install" and "helm uninstall" at several
-// points. The chart must install with its default values, never leave an APIService without a
+// points. The chart must install in audit mode, never leave an APIService without a
 // server, and uninstall completely.
 func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
 	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
@@ -236,7 +236,7 @@ func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
 	}
 	emptyCluster(t)
 	before := listAllObjects(t)
-	install := []string{"install", "holdfast", chart, "--namespace", system, "--create-namespace"}
+	install := []string{"install", "holdfast", chart, "--namespace", system, "--create-namespace", "--set=mode=audit"}
 	uninstall := []string{"uninstall", "holdfast", "--namespace", system, "--ignore-not-found", "--timeout=2m"}
 	for writes := 2; killAtWrite(t, writes, "helm", install...); writes += 8 {
 		checkNoDeadAPIService(t)
