@@ -161,6 +161,20 @@ func TestIngressLibrary_IndependentOfObjectOrder(t *testing.T) {
 	}
 }
 
+func TestIngressLibrary_RejectsUnknownSettings(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	values := template.Spec.TemplatingSettings.ExtraContext
+	values.Raw = bytes.Replace(values.Raw, []byte(`"custom":{}`), []byte(`"custom":{"own":1}`), 1)
+	if _, err := renderOnce(t, template, ingressSnapshot(t, template)); err != nil {
+		t.Errorf("rendering with a custom value: %v", err)
+	}
+	values.Raw = bytes.Replace(values.Raw, []byte("{"), []byte(`{"trustedProxys":["10.0.0.0/8"],`), 1)
+	_, err := renderOnce(t, template, ingressSnapshot(t, template))
+	if want := "unknown setting trustedProxys; correct its name"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("error = %v, want %q", err, want)
+	}
+}
+
 // The fake API server validates the object against the CRD in the manifests, as a real one does.
 func TestIngressLibrary_PassesCRDValidation(t *testing.T) {
 	server := fakeapi.New(fakeapi.Options{})

@@ -63,6 +63,8 @@ spec:
       # The connection limit of each pod, and how much of it is reserved for health probes.
       maxConnections: 5000
       probeConnections: 200
+      # Values for your own snippets. Any other setting that the library does not know is an error.
+      custom: {}
   templateSnippets:
     # Put your own rules for the web frontend here. They run before routing.
     requestRules:
@@ -298,3 +300,8 @@ spec:
 
       backend no_route
           http-request return status 404 content-type text/plain string "no such host or path\n"
+      {{- /* A misspelled setting would otherwise be ignored. */}}
+      {{- range $name, $_ := omit . "template" "custom" "ingress" "redirectToHTTPS" "listenAddresses" "statusAddresses" "metricsAddresses"
+          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "maxConnections" "probeConnections" }}
+      {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
+      {{- end }}
