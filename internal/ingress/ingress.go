@@ -319,8 +319,8 @@ func (d *decision) sortResult() {
 }
 
 // addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise
-// those of publishService. A Service without a load balancer or external IPs yields its cluster
-// IPs.
+// those of publishService. Cluster IPs are never published: clients cannot reach them, but tools
+// such as external-dns would put them into DNS.
 func (d *decision) addresses() (out []networkingv1.IngressLoadBalancerIngress) {
 	found := d.options.PublishAddresses
 	if name := d.options.PublishService; name.Name != "" && len(found) == 0 {
@@ -333,9 +333,6 @@ func (d *decision) addresses() (out []networkingv1.IngressLoadBalancerIngress) {
 			out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
 		}
 		found = service.Spec.ExternalIPs
-		if len(found) == 0 && service.Spec.Type != corev1.ServiceTypeLoadBalancer && service.Spec.ClusterIP != corev1.ClusterIPNone {
-			found = service.Spec.ClusterIPs
-		}
 	}
 	for _, given := range found {
 		out = append(out, addressOf(given))

@@ -32,7 +32,10 @@ func TestIngressStatus_OwnerSeesAddressAndProblems(t *testing.T) {
 	port.Spec.Rules[0].HTTP.Paths[0].Backend.Service.Port.Number = 81
 	s.create(t, tenant, service, secret, port, ingress("absent", "service.owner.example", "/"), ingress("app.path", "shop.example", "/cart"))
 
-	address := kube(t, "-n", fleet, "get", "service", "proxy", "-o", "jsonpath={.spec.clusterIP}")
+	// Ingresses get an address only once the fleet is exposed.
+	const address = "192.0.2.10"
+	kube(t, "-n", fleet, "patch", "service", "proxy", "--type=merge", "-p", `{"spec":{"externalIPs":["`+address+`"]}}`)
+	defer kube(t, "-n", fleet, "patch", "service", "proxy", "--type=merge", "-p", `{"spec":{"externalIPs":null}}`)
 	want := map[string]string{
 		"absent":     "ServiceNotFound Service owner/absent does not exist",
 		"app.secret": "SecretNotFound Secret owner/absent of type kubernetes.io/tls does not exist",
