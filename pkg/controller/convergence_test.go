@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -67,6 +68,32 @@ func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
 		}
 		if events, failing := s.warnings(eventPodFailed), testutil.ToFloat64(s.leader.metrics.Failing); len(events) != 1 || failing != 1 {
 			t.Errorf("events = %q, failing pods = %v; want one of each", events, failing)
+		}
+	})
+}
+
+func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		pods := s.core.CoreV1().Pods(namespace)
+		pod, err := pods.Create(t.Context(), &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Name: "starting", Labels: s.spec.PodSelector.MatchLabels},
+			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
+		}, metav1.CreateOptions{})
+		s.must(err)
+		pod.Status = corev1.PodStatus{
+			Phase: corev1.PodPending, PodIP: "10.244.1.1",
+			Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse}},
+		}
+		_, err = pods.UpdateStatus(t.Context(), pod, metav1.UpdateOptions{})
+		s.must(err)
+		pass(podStartLimit - time.Second)
+		if got := s.warnings(eventPodFailed); len(got) > 0 {
+			t.Errorf("events = %q, want none while the pod is starting", got)
+		}
+		pass(podStartLimit)
+		if got := s.warnings(eventPodFailed); len(got) != 1 {
+			t.Errorf("events = %q, want one for a pod that did not start", got)
 		}
 	})
 }

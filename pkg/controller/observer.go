@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"sync/atomic"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -17,6 +18,9 @@ import (
 // failuresBeforeEvent is how many consecutive applies must fail before an event is emitted.
 // Single failures are normal while pods start and stop.
 const failuresBeforeEvent = 3
+
+// podStartLimit is how long a new pod may take to pull its images and start its agent.
+const podStartLimit = 2 * time.Minute
 
 // observer receives the results of the fleet and the publisher. It passes receipts to the
 // publisher and problems to the reporter. It implements fleet.Sink and publish.Sink.
@@ -57,7 +61,9 @@ func (o *observer) OnReport(r fleet.Report) {
 	if r.Rejected {
 		o.rejected.Store(new(r.Output.Checksum()))
 	}
-	if (r.Rejected || r.Failures >= failuresBeforeEvent) && o.failures[r.Pod.UID] != r.Entry.LastError {
+	starting := r.Pod.Status.NotReady && r.Pod.Status.MissingImage == "" && time.Since(r.Pod.Created) < podStartLimit
+	failing := r.Rejected || r.Failures >= failuresBeforeEvent && !starting
+	if failing && o.failures[r.Pod.UID] != r.Entry.LastError {
 		o.failures[r.Pod.UID] = r.Entry.LastError
 		o.Event(eventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.Plan.ID+": "+r.Entry.LastError)
 	}

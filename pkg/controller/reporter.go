@@ -47,7 +47,7 @@ const (
 	// emitted on the RetainedCheckpoint.
 	eventRepaired = "CheckpointRepaired"
 	// eventPodFailed means that a proxy pod rejected an output, or that three attempts in a row to
-	// apply one failed.
+	// apply one failed. A new pod gets two minutes to start first.
 	eventPodFailed = "DeploymentFailed"
 
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
