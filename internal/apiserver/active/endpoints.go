@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
+	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
 	"k8s.io/utils/ptr"
 )
 
@@ -35,8 +36,7 @@ type EndpointsClient interface {
 func (r *Replica) syncEndpoints(ctx context.Context) error {
 	endpoints, err := r.Endpoints.Get(ctx, r.Service, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		empty := applycorev1.Endpoints(r.Service, r.Namespace).WithLabels(map[string]string{discoveryv1.LabelSkipMirror: "true"})
-		endpoints, err = r.Endpoints.Apply(ctx, empty, metav1.ApplyOptions{FieldManager: fieldManager})
+		endpoints, err = r.createEndpoints(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("reading the Endpoints: %w", err)
@@ -53,6 +53,20 @@ func (r *Replica) syncEndpoints(ctx context.Context) error {
 		return fmt.Errorf("updating the Endpoints: %w", err)
 	}
 	return nil
+}
+
+// createEndpoints creates empty Endpoints that the EndpointSlice owns. Kubernetes deletes Endpoints
+// with their Service, but a replica that stops later during an uninstallation creates them again.
+func (r *Replica) createEndpoints(ctx context.Context) (*legacyEndpoints, error) {
+	slice, err := r.Slices.Get(ctx, r.sliceName(), metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("reading their owner: %w", err)
+	}
+	owner := applymetav1.OwnerReference().
+		WithAPIVersion(discoveryv1.SchemeGroupVersion.String()).WithKind("EndpointSlice").WithName(slice.Name).WithUID(slice.UID)
+	empty := applycorev1.Endpoints(r.Service, r.Namespace).
+		WithLabels(map[string]string{discoveryv1.LabelSkipMirror: "true"}).WithOwnerReferences(owner)
+	return r.Endpoints.Apply(ctx, empty, metav1.ApplyOptions{FieldManager: fieldManager})
 }
 
 // desiredEndpoints returns a copy of endpoints with the addresses and ports of slice.

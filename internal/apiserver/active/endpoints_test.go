@@ -29,6 +29,9 @@ func (l endpointsLink) Apply(ctx context.Context, given *legacyEndpointsConfigur
 	err = l.call(ctx, func(c *fakeCluster) error {
 		if c.endpoints == nil {
 			c.endpoints = &legacyEndpoints{ObjectMeta: metav1.ObjectMeta{Name: *given.Name, Labels: given.Labels, ResourceVersion: "1"}}
+			for _, owner := range given.OwnerReferences {
+				c.endpoints.OwnerReferences = append(c.endpoints.OwnerReferences, metav1.OwnerReference{Kind: *owner.Kind, UID: *owner.UID})
+			}
 		}
 		stored = c.endpoints.DeepCopy()
 		return nil
@@ -82,4 +85,23 @@ func TestReplica_KeepsEndpointsInSync(t *testing.T) {
 			expect("")
 		})
 	}
+}
+
+// An uninstallation deletes the Service, and with it the Endpoints, before the replicas have stopped.
+func TestReplica_RecreatedEndpointsAreGarbageCollected(t *testing.T) {
+	runWithCluster("during the last handover", t, func(t *testing.T, c *fakeCluster) {
+		a := start(t, c, first)
+		waitUntil(t, "the replica is active", isActive(c, first))
+		synctest.Wait()
+		c.mu.Lock()
+		c.endpoints = nil
+		c.mu.Unlock()
+		a.HandOver(t.Context())
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		want := []metav1.OwnerReference{{Kind: "EndpointSlice", UID: c.slice.UID}}
+		if diff := cmp.Diff(want, c.endpoints.OwnerReferences); diff != "" {
+			t.Errorf("owners of the Endpoints (-want +got):\n%s", diff)
+		}
+	})
 }
