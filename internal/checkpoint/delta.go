@@ -190,16 +190,27 @@ func baseMismatch(want, got OutputID) *DeltaError {
 		want.PlanID, want.Checksum, got.PlanID, got.Checksum)
 }
 
-// Authenticate returns nil if the delta's digest was signed with key. An empty key authenticates
-// nothing. The digest itself is checked by Check and Apply.
-func (d *ServerDelta) Authenticate(key []byte) *DeltaError {
-	switch {
-	case len(key) == 0:
-		return deltaErrorf(ReasonDeltaKeyUnavailable, "the Secret with the key that authenticates the server delta is missing or invalid")
-	case !hmac.Equal([]byte(d.HMAC), []byte(d.computeHMAC(key))):
-		return deltaErrorf(ReasonDeltaForged, "the server delta was not signed with the template's key")
+// Authenticate returns nil if the delta's digest was signed with one of the keys. An empty key
+// authenticates nothing. The digest itself is checked by Check and Apply.
+func (d *ServerDelta) Authenticate(keys ...[]byte) *DeltaError {
+	problem := deltaErrorf(ReasonDeltaKeyUnavailable, "the Secret with the key that authenticates the server delta is missing or invalid")
+	for _, key := range keys {
+		if len(key) == 0 {
+			continue
+		}
+		if hmac.Equal([]byte(d.HMAC), []byte(d.computeHMAC(key))) {
+			return nil
+		}
+		problem = deltaErrorf(ReasonDeltaForged, "the server delta was not signed with the fleet's key")
 	}
-	return nil
+	return problem
+}
+
+// SignedWith returns a copy of the delta that is signed with key.
+func (d *ServerDelta) SignedWith(key []byte) *ServerDelta {
+	signed := *d
+	signed.HMAC = d.computeHMAC(key)
+	return &signed
 }
 
 // ComputeDigest returns the value that Digest must have.

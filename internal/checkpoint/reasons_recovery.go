@@ -47,9 +47,9 @@ const (
 	ReasonDeltaBaseMismatch Reason = "DeltaBaseMismatch"
 	// ReasonDeltaModified means that the delta does not match its digest.
 	ReasonDeltaModified Reason = "DeltaModified"
-	// ReasonDeltaForged means that the delta was not signed with the template's key.
+	// ReasonDeltaForged means that the delta was not signed with the fleet's key.
 	ReasonDeltaForged Reason = "DeltaForged"
-	// ReasonDeltaKeyUnavailable means that the Secret with the template's key is missing or
+	// ReasonDeltaKeyUnavailable means that the Secret holdfast-signing-key is missing or
 	// invalid.
 	ReasonDeltaKeyUnavailable Reason = "DeltaKeyUnavailable"
 	// ReasonDeltaBaseMissing means that no promoted checkpoint holds the delta's base.

@@ -62,6 +62,14 @@ type Canary struct {
 	Reason CanaryReason `json:"reason,omitempty"`
 	// Probe is the name of the probe that failed. It is set only for CanaryProbeFailed.
 	Probe string `json:"probe,omitempty"`
+	// Attempts counts the attempts so far that ended without a decision.
+	Attempts int `json:"attempts,omitempty"`
+	// Refusal is the value of the override annotation that lifts the rejection.
+	Refusal string `json:"refusal,omitempty"`
+	// WithoutProbes means that the pod only has to load the output.
+	WithoutProbes bool `json:"withoutProbes,omitempty"`
+	// Search marks a trial of objects on one pod, rather than of a new template.
+	Search bool `json:"search,omitempty"`
 }
 
 // IsRejected reports whether the canary has failed. c may be nil.

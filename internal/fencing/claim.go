@@ -97,6 +97,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.Inputs = last.Inputs
 	intent.Delta = last.Delta
 	intent.Recorded = last.Recorded
+	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid
 	intent.Canary, intent.RejectedCanaries = last.Canary, last.RejectedCanaries
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History

@@ -25,6 +25,8 @@ type Inputs struct {
 	// every object is either accepted or quarantined. It is nil if the template or the
 	// quarantine list could not be stored.
 	ResourceVersions map[string]uint64 `json:"resourceVersions,omitzero"`
+	// Override is the ID of the last refusal that an operator overrode.
+	Override string `json:"override,omitempty"`
 	// Fallbacks lists up to MaxFallbacks inputs of which the output uses an earlier
 	// revision. MoreFallbacks counts the rest.
 	Fallbacks     []Fallback `json:"fallbacks,omitempty"`

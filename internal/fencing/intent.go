@@ -48,6 +48,9 @@ type Intent struct {
 	// RejectedCanaries lists the last MaxRejectedCanaries rejections, newest first. It includes a
 	// rejected Canary, and is kept after the template has changed.
 	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
+	// HMAC authenticates UID, PlanID, Checksum, Delta, Inputs and Canary. Call Authenticate before
+	// acting on Inputs or Canary.
+	HMAC string `json:"hmac,omitempty"`
 }
 
 // Position is the epoch and render sequence of a recorded output. Positions are ordered like the

@@ -20,11 +20,11 @@ func (f *fixture) expectRestored(t *testing.T, want bool) {
 
 func TestRestore_IsUsedUntilFetchSucceeds(t *testing.T) {
 	withFixture(t, &fakeServer{err: errRefused}, v1alpha1.HTTPResource{URL: listURL, Critical: true}, func(t *testing.T, f *fixture) {
-		f.Restore("http://host/other", "other")
+		f.Restore("other", "http://host/other", "other")
 		if _, err := f.Documents(f.resources); err == nil {
 			t.Error("Documents() used the content of another URL")
 		}
-		f.Restore(listURL, "stored")
+		f.Restore("list", listURL, "stored")
 		f.expect(t, "after Restore", "stored")
 		f.expectRestored(t, true)
 		f.expectProblem(t, "after Restore", "previous leader")
@@ -56,7 +56,7 @@ func TestRestore_ChoosesBetweenStoredAndFetchedContent(t *testing.T) {
 			withFixture(t, &fakeServer{text: tc.fetched}, resource, func(t *testing.T, f *fixture) {
 				f.server.set(tc.fetched, tc.refreshErr)
 				advance(2 * DefaultInterval)
-				f.Restore(listURL, stored)
+				f.Restore("list", listURL, stored)
 				f.expect(t, "after Restore", tc.want)
 				f.expectRestored(t, tc.want == stored)
 			})

@@ -41,7 +41,9 @@ type fetchState struct {
 	validators validators
 	// attempted is true once a fetch has finished, successfully or not.
 	attempted bool
-	latest    *Content // the last valid content; nil if there is none
+	// fetched is true once a fetch of this URL has succeeded. Until then, latest comes from elsewhere.
+	fetched bool
+	latest  *Content // the last valid content; nil if there is none
 	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier
 	// leader term. It is the baseline for maxLossPercent.
 	acceptedSize int64
@@ -115,6 +117,7 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 		return outcomeFailed, changed, err
 	}
 	s.validators = newValidators
+	s.fetched = true
 	changed, s.restored = changed || s.restored, false
 	if content != nil && !s.hasAccepted {
 		s.acceptedSize = int64(len(content.Text))
@@ -133,12 +136,24 @@ func (s *source) restore(stored *Content) {
 	s.acceptedSize, s.hasAccepted = int64(len(stored.Text)), true
 	// Keep already fetched content only if the last fetch succeeded. While fetches fail, that content may be older
 	// than the stored content.
-	if s.latest != nil && s.lastErr == nil {
-		if s.lastErr = s.checkLoss(s.spec, s.latest, time.Now()); s.lastErr == nil {
+	if s.fetched && s.lastErr == nil {
+		s.lastErr = s.checkLoss(s.spec, s.latest, time.Now())
+		if s.lastErr == nil {
 			return
 		}
 	}
 	s.latest, s.restored, s.validators = stored, true, validators{}
+}
+
+// restoreFromOtherURL supplies the content that was accepted for the resource's previous URL. As in
+// Sources.start, it is used until this URL responds, and is no baseline for maxLossPercent.
+func (s *source) restoreFromOtherURL(stored *Content) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.fetched {
+		s.latest = stored
+		s.restored = true
+	}
 }
 
 // validateDocument rejects content that is empty or smaller than minBytes, such as an error page.

@@ -211,12 +211,15 @@ func (s *Sources) Documents(resources map[string]v1alpha1.HTTPResource) ([]Docum
 
 // Restore supplies the content that a previous leader accepted for a URL. It is used until a
 // fetch succeeds, and it is the baseline for maxLossPercent: content that has already been fetched
-// is discarded if it is too much smaller.
-func (s *Sources) Restore(url, text string) Content {
+// is discarded if it is too much smaller. If another revision of the template gives the named
+// resource another URL, the content is also used until that URL responds.
+func (s *Sources) Restore(name, url, text string) Content {
 	stored := newContent([]byte(text))
 	for _, src := range s.sorted() {
 		if src.spec.URL == url {
 			src.restore(stored)
+		} else if src.name == name {
+			src.restoreFromOtherURL(stored)
 		}
 	}
 	return *stored

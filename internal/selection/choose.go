@@ -21,8 +21,8 @@ type Snapshot struct {
 	// not exist. A missing key means that it was not read.
 	Checkpoints map[string]*v1alpha1.HAProxyCfg
 	Children    []*checkpoint.StoredChild
-	// DeltaKey authenticates the intent's server delta. It is nil if there is no valid key.
-	DeltaKey []byte
+	// Keys authenticate the intent's server delta.
+	Keys fencing.Keys
 }
 
 // Choice is the checkpoint selected for recovery.
@@ -61,7 +61,7 @@ func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice,
 	if problem := delta.Check(target); problem != nil {
 		return refuse(problem)
 	}
-	if problem := delta.Authenticate(s.DeltaKey); problem != nil {
+	if problem := delta.Authenticate(s.Keys.Current, s.Keys.Previous); problem != nil {
 		return refuse(problem)
 	}
 	choice, refusal := FindCheckpoint(t, s, delta.Base)

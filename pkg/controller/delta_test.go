@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/deltakey"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -117,14 +117,14 @@ func (in *installation) verify() *cli.Report {
 	return report
 }
 
-func (s *churnScenario) keySecret() *corev1.Secret {
+func (s *scenario) keySecret() *corev1.Secret {
 	s.t.Helper()
-	secret, err := s.core.CoreV1().Secrets(namespace).Get(s.t.Context(), deltakey.SecretName(s.intent().UID), metav1.GetOptions{})
+	secret, err := s.core.CoreV1().Secrets(namespace).Get(s.t.Context(), store.KeySecretName, metav1.GetOptions{})
 	s.must(err)
 	return secret
 }
 
-func (s *churnScenario) deleteKey() {
+func (s *scenario) deleteKey() {
 	s.must(s.core.CoreV1().Secrets(namespace).Delete(s.t.Context(), s.keySecret().Name, metav1.DeleteOptions{}))
 }
 
@@ -240,7 +240,7 @@ func TestServerDelta_NewLeaderUsesStoredBase(t *testing.T) {
 
 func TestServerDelta_NewLeaderKeepsInheritedDeltaAfterReadErrors(t *testing.T) {
 	for name, fails := range map[string]func(c fakeapi.Call) bool{
-		"the key":  func(c fakeapi.Call) bool { return strings.HasPrefix(c.Name, "holdfast-delta-key-") },
+		"the key":  func(c fakeapi.Call) bool { return c.Name == store.KeySecretName },
 		"the base": func(c fakeapi.Call) bool { return c.Resource == "haproxymapfiles" && c.Verb == "list" },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestRecovery_ExactCheckpointNeedsNoKey(t *testing.T) {
 		s.churn(3)
 		s.leader.end() // the drain stores the checkpoint, and the intent keeps its delta
 		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			if strings.HasPrefix(c.Name, "holdfast-delta-key-") {
+			if c.Name == store.KeySecretName {
 				return errors.New("unavailable")
 			}
 			return nil
@@ -283,12 +283,12 @@ func TestRecovery_ExactCheckpointNeedsNoKey(t *testing.T) {
 func TestServerDelta_LeaderRepairsBaseAndKey(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(20)
-		key := s.keySecret().Data
+		key := s.keySecret().Data["hmac.key"]
 		s.deleteKey()
 		s.must(s.haptic.HapticV1alpha1().HAProxyCfgs(namespace).Delete(t.Context(), s.newest().Name, metav1.DeleteOptions{}))
 		s.churn(31)
-		if !cmp.Equal(key, s.keySecret().Data) {
-			t.Error("the key changed")
+		if bytes.Equal(key, s.keySecret().Data["hmac.key"]) {
+			t.Error("the deleted key came back")
 		}
 		s.crash()
 		s.expectRecovered(s.recoverPod())
@@ -317,7 +317,15 @@ func TestServerDelta_InvalidDeltaStartsNoPod(t *testing.T) {
 			i.Delta.Changed++
 			i.Delta.Digest = i.Delta.ComputeDigest(i.DeltaTarget())
 		}},
-		checkpoint.ReasonDeltaKeyUnavailable: {needsKey: true, tamper: func(s *churnScenario, _ *fencing.Intent, _ fencing.Intent) { s.deleteKey() }},
+		checkpoint.ReasonDeltaKeyUnavailable: {needsKey: true, tamper: func(s *churnScenario, _ *fencing.Intent, _ fencing.Intent) {
+			s.deleteKey()
+			s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+				if c.Verb == "create" && c.Resource == "secrets" {
+					return errors.New("no new key can be stored")
+				}
+				return nil
+			}})
+		}},
 		checkpoint.ReasonDeltaBaseMissing: {needsKey: true, tamper: func(s *churnScenario, _ *fencing.Intent, _ fencing.Intent) {
 			outputs := s.haptic.HapticV1alpha1().HAProxyCfgs(namespace)
 			ordinary, err := outputs.Get(s.t.Context(), checkpoint.OrdinaryName(tplName), metav1.GetOptions{})

@@ -4,7 +4,7 @@
 // candidate takes part in leader election and creates a leaderTerm for each term that it wins. The term's reconciler
 // does the work, in one function:
 //
-//  1. Restore the previous leader's last known good inputs (package lastgood).
+//  1. Restore the previous leader's last known good inputs (package store).
 //  2. Read the inputs and choose which ones to try (package quarantine).
 //  3. Render them and validate the output with HAProxy.
 //  4. Store the inputs, record the intent, and deploy (packages election and fleet).

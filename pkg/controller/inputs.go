@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // syncGrace is how long the watches and first fetches of a template revision may take
@@ -73,7 +73,7 @@ func (in *inputs) update(ctx context.Context) {
 
 // revision is one compiled revision of the template.
 type revision struct {
-	// spec and hash are the result of lastgood.RenderSpec.
+	// spec and hash are the result of store.RenderSpec.
 	spec *v1alpha1.HAProxyTemplateConfigSpec
 	hash string
 	// renderer is nil if err is set.
@@ -158,8 +158,8 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 // returns them as accepted objects.
 func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*quarantine.Object) {
 	for name, resource := range spec.HTTPResources {
-		if text, ok := stored[lastgood.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
-			content := in.documents.Restore(resource.URL, text)
+		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
+			content := in.documents.Restore(name, resource.URL, text)
 			accepted = append(accepted, documentObject(httpsource.Document{Name: name, Critical: resource.Critical, Content: content}))
 		}
 	}
@@ -173,7 +173,7 @@ func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, accepted
 	for _, o := range accepted {
 		name := o.GetName()
 		if url := spec.HTTPResources[name].URL; o.GetResourceVersion() != "" && mayRetain(newest, name, url) {
-			bodies[lastgood.URLHash(url)] = texts[name]
+			bodies[store.URLHash(url)] = texts[name]
 		}
 	}
 	return bodies

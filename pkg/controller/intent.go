@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"reflect"
@@ -60,7 +61,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepar
 	newOutput := w.unconfirmed || w.current == nil || w.current.Plan.ID != output.Plan.ID || w.current.Checksum() != output.Checksum()
 	sourceInputs := deltaInputs{output: output, newest: w.publisher.PinNewestBase(), deltaSettings: settings}
 	source := w.sourceFor(sourceInputs)
-	if !newOutput && !w.inputsChanged(inputs) && reflect.DeepEqual(source.delta, w.source.delta) {
+	// After a change of the key, write every signed field again. The old key may have been used to forge them.
+	newKey := !bytes.Equal(settings.key, w.sourceInputs.key)
+	if !newOutput && !newKey && !w.inputsChanged(inputs) && reflect.DeepEqual(source.delta, w.source.delta) {
 		w.confirmSource(source, sourceInputs)
 		return nil
 	}
@@ -100,8 +103,9 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 	return err
 }
 
-// inherit takes over the predecessor's references, canary and server delta. base is the checkpoint that
-// its intent can be recovered from, or nil.
+// inherit takes over the predecessor's references, canary and server delta. intent must come from
+// store.Load, because this term signs what it inherits. base is the checkpoint that the intent can be recovered
+// from, or nil.
 func (w *intentWriter) inherit(intent fencing.Intent, base *checkpoint.Base) {
 	w.inputs, w.canary, w.source = intent.Inputs, intent.Canary, recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
 }

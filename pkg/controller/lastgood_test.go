@@ -23,7 +23,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -275,30 +274,6 @@ func TestLastKnownGood_CollectsUnreferencedSecrets(t *testing.T) {
 		s.repairTemplate()
 		if got := len(s.inputSecrets()); got != 1 || !s.stores("maxconn 10") {
 			t.Errorf("got %d input Secrets, want only the newest template", got)
-		}
-	})
-}
-
-type openFence struct{}
-
-func (openFence) Check(context.Context) error { return nil }
-
-// A former leader's deletion arrives after its successor has started to use the Secret again.
-func TestLastKnownGood_ReuseDefeatsPendingDeletion(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName, Namespace: namespace, UID: "uid"}}
-		newStore := func() *lastgood.Store {
-			return lastgood.NewStore(s.core.CoreV1().Secrets(namespace), template, openFence{})
-		}
-		first, second := lastgood.State{Spec: new(version(1))}, lastgood.State{Spec: new(version(2))}
-		former := newStore()
-		former.Save(t.Context(), first)
-		s.must(former.Collect(t.Context()))
-		former.Save(t.Context(), second)
-		refs, _ := newStore().Save(t.Context(), first)
-		s.must(former.Collect(t.Context()))
-		if state, problems, err := newStore().Load(t.Context(), refs); state.Spec == nil {
-			t.Errorf("Load() found no template: %q, %v", problems, err)
 		}
 	})
 }

@@ -11,12 +11,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/deltakey"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // flushReserve is the part of a drain that is reserved for publishing receipts, so that one hung pod cannot prevent
@@ -27,6 +26,7 @@ const flushReserve = 4 * time.Second
 type leaderTerm struct {
 	fleet      *fleet.Fleet
 	publisher  *publish.Publisher
+	store      *store.Store
 	reporter   *reporter
 	reconciler *reconciler
 	conflicts  *conflictMonitor
@@ -55,13 +55,12 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	t.publisher = publish.New(settings, publish.NewClients(c.haptic, c.kubernetes, template.Namespace), term, observer, c.publishMetrics)
 	observer.publisher = t.publisher
 
-	secrets := c.kubernetes.CoreV1().Secrets(template.Namespace)
-	deltaKeys := deltakey.NewStore(secrets, template, term.Check)
+	t.store = store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	t.fleet = c.newFleet(template, term, observer, t.publisher.Promoted)
 
 	t.reconciler = &reconciler{
 		templates: c.templates, templateClient: c.templateClient, inputs: c.inputs, checker: c.checker, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
-		store: lastgood.NewStore(secrets, template, term), deltaKeys: deltaKeys, capacity: capacityState{limit: c.sizeLimit},
+		store: t.store, capacity: capacityState{limit: c.sizeLimit},
 		intent: &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
 	return t
@@ -70,7 +69,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 // newFleet returns the Fleet of a term. promoted may be nil if the term publishes no checkpoints.
 func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *election.Term, sink fleet.Sink, promoted <-chan struct{}) *fleet.Fleet {
 	settings := publish.SettingsFor(template)
-	deltaKeys := deltakey.NewStore(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term.Check)
+	secrets := store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	dataplane := template.Spec.Dataplane
 	return fleet.New(fleet.Settings{
 		Template:          settings.Template,
@@ -80,7 +79,7 @@ func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *el
 		PublishInterval:   settings.Interval,
 	}, fleet.Dependencies{
 		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
-		Check: c.checker.Check, Promoted: promoted, Addresses: c.inputs.addresses, DeltaKey: deltaKeys.Read,
+		Check: c.checker.Check, Promoted: promoted, Addresses: c.inputs.addresses, Keys: secrets.ReadKeys,
 		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
 	}, c.fleetMetrics)
 }
@@ -91,6 +90,7 @@ func (t *leaderTerm) run(ctx context.Context, inputsChanged fleet.Signal) {
 	defer t.stopRendering()
 	var wg sync.WaitGroup
 	wg.Go(func() { t.publisher.Run(ctx) })
+	wg.Go(func() { t.store.Run(t.renderCtx) })
 	wg.Go(func() { t.fleet.Run(ctx) })
 	wg.Go(func() { t.fleet.Rehearse(ctx) })
 	wg.Go(func() { t.reporter.status.Run(ctx) })

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -18,11 +17,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/canary"
-	"github.com/holdfast-project/holdfast/pkg/controller/deltakey"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/lastgood"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 const (
@@ -38,6 +36,9 @@ const (
 // loadBaseTimeout bounds how long a new leader delays its first deployment to load a checkpoint.
 const loadBaseTimeout = 2 * time.Second
 
+// resyncInterval is the longest time between two reconciles of a leader that has an output.
+const resyncInterval = time.Minute
+
 // retryBackoff paces the retries of failed API requests.
 var retryBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minute}
 
@@ -48,8 +49,7 @@ type reconciler struct {
 	templateClient hapticv1alpha1.HAProxyTemplateConfigInterface
 	inputs         *inputs
 	checker        Checker
-	store          *lastgood.Store
-	deltaKeys      *deltakey.Store
+	store          *store.Store
 	intent         *intentWriter
 	fleet          *fleet.Fleet
 	publisher      *publish.Publisher
@@ -111,6 +111,8 @@ func (r *reconciler) run(ctx, renderCtx context.Context, changed fleet.Signal) {
 			return
 		case <-r.publisher.BaseChanged:
 			changed.Raise() // the intent needs a delta against the new checkpoint
+		case <-r.store.Changed():
+			changed.Raise()
 		case <-r.fleet.CanaryEnded:
 			changed.Raise()
 		case <-changed:
@@ -290,7 +292,7 @@ func (r *reconciler) compileNewest(template *v1alpha1.HAProxyTemplateConfig) {
 		return
 	}
 	r.template = template
-	spec, hash := lastgood.RenderSpec(&template.Spec)
+	spec, hash := store.RenderSpec(&template.Spec)
 	if r.newest = r.revision(hash); r.newest == nil {
 		r.newest = compile(template, spec, hash)
 	}
@@ -315,10 +317,12 @@ func (r *reconciler) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	state, problems, err := r.store.Load(ctx, intent.Inputs)
+	inherited, err := r.store.Load(ctx, intent)
 	if err != nil {
 		return err
 	}
+	intent = inherited.Intent
+	state := inherited.State
 	record := quarantine.Record{Template: intent.Inputs.Template, ResourceVersions: state.ResourceVersions, Quarantined: state.Quarantined}
 	if r.lastGood = r.revision(record.Template); r.lastGood == nil && state.Spec != nil {
 		r.lastGood = compile(r.template, state.Spec, record.Template)
@@ -330,8 +334,8 @@ func (r *reconciler) restore(ctx context.Context) error {
 	}
 	record.HTTPResources = r.inputs.restoreDocuments(&r.template.Spec, spec, state.HTTPResources)
 	r.intent.inherit(intent, r.loadBase(ctx, intent))
-	r.machine, r.canary, r.storeProblems = quarantine.New(record), canary.New(intent.Canary), problems
-	r.reporter.reportRestoreProblems(problems)
+	r.machine, r.canary, r.storeProblems = quarantine.New(record), canary.New(intent.Canary), inherited.Problems
+	r.reporter.reportRestoreProblems(inherited.Problems)
 	return nil
 }
 
@@ -413,21 +417,13 @@ func (r *reconciler) deploy(ctx, renderCtx context.Context, status quarantine.St
 	}
 	record := r.machine.Record()
 	var inputs fencing.Inputs
-	inputs, r.storeProblems = r.store.Save(renderCtx, lastgood.State{
+	inputs, r.storeProblems = r.store.Save(renderCtx, store.State{
 		Spec:             r.lastGood.spec,
 		HTTPResources:    documentsToStore(&r.template.Spec, r.lastGood.spec, record.HTTPResources),
 		Quarantined:      record.Quarantined,
 		ResourceVersions: record.ResourceVersions,
 	})
-	next := requeue{r.store.NextVerification()}
-	deltas := deltaSettings{strict: r.template.Spec.Recovery.Strict}
-	if !deltas.strict {
-		var err error
-		if deltas.key, err = r.deltaKeys.Ensure(renderCtx); err != nil {
-			r.storeProblems = append(slices.Clip(r.storeProblems), "cannot store the key for server deltas: "+err.Error())
-		}
-		next = next.before(r.deltaKeys.NextVerification())
-	}
+	deltas := deltaSettings{strict: r.template.Spec.Recovery.Strict, key: r.store.Key()}
 	if err := renderCtx.Err(); err != nil {
 		return requeue{}, err // a cancelled Save must not drop references
 	}
@@ -435,12 +431,11 @@ func (r *reconciler) deploy(ctx, renderCtx context.Context, status quarantine.St
 	if err := r.intent.sync(ctx, renderCtx, r.desired.Prepared, inputs, r.canary.Record(), deltas); err != nil {
 		return requeue{}, fmt.Errorf("recording the intent for plan %s: %w", r.desired.Plan.ID, err)
 	}
-	if err := r.store.Collect(renderCtx); err != nil && !errors.Is(err, context.Canceled) {
-		klog.FromContext(ctx).Error(err, "Could not delete unused input Secrets; the next verification will retry")
-	}
+	r.store.Recorded()
 
 	// The controller's own writes to Ingress status raise resourceVersions without triggering a reconcile. Requeue to
 	// record them, or the next leader would treat those Ingresses as changed and not yet validated.
+	next := requeueAfter(resyncInterval)
 	if at := r.intent.writtenAt.Add(versionsInterval); at.After(time.Now()) || !r.intent.hasVersions(inputs.ResourceVersions) {
 		next = next.before(at)
 	}

@@ -34,11 +34,8 @@ const (
 // readElection is the target of a request that reads the leader-election Lease.
 const readElection = "get leases " + electionName
 
-// componentInputs is the component that stores the last known good inputs.
-const componentInputs = "lastgood"
-
-// componentDeltaKey is the component that stores the key for server deltas.
-const componentDeltaKey = "deltakey"
+// componentInputs is the component that stores the last known good inputs and the signing key.
+const componentInputs = "store"
 
 var errNetwork = errors.New("simulated network: connection lost")
 

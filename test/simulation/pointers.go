@@ -31,7 +31,7 @@ func isPublication(i *item) bool {
 	resource, _, _ := strings.Cut(rest, " ")
 	resource, _, _ = strings.Cut(resource, "/")
 	_, child := childResources[resource]
-	return (child && i.component != componentInputs && i.component != componentDeltaKey || resource == resourceOutputs) && (verb == "create" || verb == "update" || verb == "delete")
+	return (child && i.component != componentInputs || resource == resourceOutputs) && (verb == "create" || verb == "update" || verb == "delete")
 }
 
 const promotionBy = "promotion by "

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -175,4 +176,17 @@ func (s *schedule) loseInputSecret(subject string) error {
 	secret.UID, secret.ResourceVersion, secret.Data[inputSecretKey] = "", "", []byte("damaged")
 	_, err = client.Create(ctx, secret, metav1.CreateOptions{})
 	return err
+}
+
+// installSigningKey stores a fixed key, so that signatures are the same in every run of a schedule.
+func (w *world) installSigningKey() {
+	client := w.core.CoreV1().Secrets(namespace)
+	secret, err := client.Create(w.t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: store.KeySecretName}}, metav1.CreateOptions{})
+	if err == nil {
+		secret.Data = map[string][]byte{"secret.uid": []byte(secret.UID), "hmac.key": bytes.Repeat([]byte("k"), 32)}
+		_, err = client.Update(w.t.Context(), secret, metav1.UpdateOptions{})
+	}
+	if err != nil {
+		w.t.Fatalf("installing the signing key: %v", err)
+	}
 }

@@ -112,6 +112,7 @@ func newWorld(t testing.TB, verbose bool) *world {
 	}
 	w.core = kubernetes.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
 	w.haptic = versioned.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
+	w.installSigningKey()
 	w.server.Hooks(fakeapi.Hooks{Event: w.parkEvent})
 	w.checkers = newCheckers(w)
 	w.server.Observe(w.onChange)

@@ -45,6 +45,7 @@ type Term struct {
 	writeUnconfirmed bool
 	// rehearsal is the term's latest rehearsal, or nil before the first one.
 	rehearsal *fencing.Rehearsal
+	signer    fencing.Signer
 }
 
 // Epoch returns the term's epoch, which is stored on both Leases. Only Reclaim changes it.
@@ -99,7 +100,7 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 	if o.PlanID == "" || o.Checksum == "" {
 		return errors.New("recording intent: plan ID or checksum is empty")
 	}
-	err := t.amend(ctx, func(i *fencing.Intent) { i.Record(o) })
+	err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.Record(i, o) })
 	switch {
 	case err == nil:
 		t.metrics.Records.WithLabelValues("recorded").Inc()
@@ -115,8 +116,32 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 // SetCanary stores a canary in the intent without changing the intended output, or removes it if canary is nil. It
 // must succeed before the canary is applied.
 func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
-	if err := t.amend(ctx, func(i *fencing.Intent) { i.SetCanary(canary) }); err != nil {
+	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.SetCanary(i, canary) }); err != nil {
 		return fmt.Errorf("recording the canary in the intent: %w", err)
+	}
+	return nil
+}
+
+// Trust tells the term that an inherited intent is authentic, so that SetCanary and SignAgain keep its
+// content even if the key has changed.
+func (t *Term) Trust(intent fencing.Intent) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.signer.Trust(intent)
+}
+
+// SetKey sets the key with which Record and SetCanary sign the intent. Without one, they store it
+// unsigned.
+func (t *Term) SetKey(key []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.signer.Key = key
+}
+
+// SignAgain signs the stored intent with the current key, if the term wrote or trusts it.
+func (t *Term) SignAgain(ctx context.Context) error {
+	if err := t.amendSigned(ctx, t.signer.SignAgain); err != nil {
+		return fmt.Errorf("signing the intent: %w", err)
 	}
 	return nil
 }
@@ -152,6 +177,15 @@ func (t *Term) trackWriteResult(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.writeUnconfirmed = err != nil && !apierrors.IsConflict(err)
+}
+
+// amendSigned is like amend, for a change that uses t.signer.
+func (t *Term) amendSigned(ctx context.Context, change func(*fencing.Intent)) error {
+	return t.amend(ctx, func(i *fencing.Intent) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		change(i)
+	})
 }
 
 // amend calls writeIntent while holding epochLock in shared mode.

@@ -39,7 +39,7 @@ type decision struct {
 	choice *selection.Choice
 	// recorded is the position at which the intent's output was recorded.
 	recorded fencing.Position
-	// canary is the intent's canary, or nil.
+	// canary is the intent's canary. It is nil if there is none, or if the intent is not authentic.
 	canary *fencing.Canary
 	// epoch is the epoch to send with the applies.
 	epoch uint64
@@ -71,20 +71,26 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 	}
 
 	// 2. Read the checkpoint, verify all of its content, and apply the server delta if there is one.
+	var keys fencing.Keys
+	var keyErr error // reported only if no checkpoint holds the intended output
+	if !f.deps.Strict() && (intent.Delta != nil || intent.Canary != nil) {
+		keys, keyErr = f.readKeys(ctx)
+	}
+	authentic, err := intent.Authenticate(keys)
+	if err != nil && intent.Canary != nil {
+		klog.FromContext(ctx).V(2).Info("Ignoring the canary in the intent", "err", errors.Join(err, keyErr))
+	}
 	if f.deps.Strict() {
 		intent.Delta = nil // ADR-0033 starts pods only from a checkpoint of the intended output
 	}
 	snapshot, err := f.readSnapshot(ctx, intent)
-	var keyErr error // reported only if no checkpoint holds the intended output
-	if err == nil && intent.Delta != nil {
-		snapshot.DeltaKey, keyErr = f.readDeltaKey(ctx)
-	}
+	snapshot.Keys = keys
 	if err != nil {
 		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the stored objects"}, err)
 	}
 	choice, refusal := selection.Choose(f.settings.Template, snapshot, intent)
-	if refusal != nil && keyErr != nil {
+	if refusal != nil && keyErr != nil && intent.Delta != nil {
 		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the key for the server delta"}, keyErr)
 	}
@@ -106,7 +112,7 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 
 	// 3. Verify that every configured pod runs exactly this checkpoint, or may be ignored.
 	f.ignoreLaggingPods(ctx, fleet, target, intent.Recorded)
-	ignoreCanaryPod(fleet, f.settings.Template.UID, intent.Canary)
+	ignoreCanaryPod(fleet, f.settings.Template.UID, authentic.Canary)
 	if _, refusals := checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 {
 		return nil, mergeRefusals(refusals)
 	}
@@ -117,7 +123,7 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 	if refusal != nil {
 		return nil, refusal
 	}
-	return &decision{Prepared: target, choice: choice, recorded: intent.Recorded, canary: intent.Canary, haproxyVersion: version}, nil
+	return &decision{Prepared: target, choice: choice, recorded: intent.Recorded, canary: authentic.Canary, haproxyVersion: version}, nil
 }
 
 // confirmDecision checks that the fleet still agrees on the checkpoint and that the intent still
@@ -266,10 +272,10 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent) (s sele
 	return s, err
 }
 
-func (f *Fleet) readDeltaKey(ctx context.Context) ([]byte, error) {
+func (f *Fleet) readKeys(ctx context.Context) (fencing.Keys, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return f.deps.DeltaKey(ctx)
+	return f.deps.Keys(ctx)
 }
 
 // LoadBase returns the checkpoint that an inherited intent can be recovered from: the base of its

@@ -417,8 +417,8 @@ type Dependencies struct {
 	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
 	// term. It must not block.
 	Strict func() bool
-	// DeltaKey reads the key that authenticates server deltas. The key is nil if there is none.
-	DeltaKey func(ctx context.Context) ([]byte, error)
+	// Keys reads the keys that authenticate the intent's server delta and canary.
+	Keys func(ctx context.Context) (fencing.Keys, error)
 	// Addresses returns the current endpoints. It returns nil if they are not known.
 	Addresses func(ctx context.Context) *Addresses
 }

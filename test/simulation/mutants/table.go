@@ -37,7 +37,8 @@ const (
 	leaderTerm    = "pkg/controller/leaderterm.go"
 	reconciler    = "pkg/controller/reconciler.go"
 	validate      = "pkg/controller/validate.go"
-	inputStore    = "pkg/controller/lastgood/store.go"
+	storeParts    = "pkg/controller/store/parts.go"
+	storeRun      = "pkg/controller/store/run.go"
 	machine       = "pkg/controller/quarantine/machine.go"
 	round         = "pkg/controller/quarantine/round.go"
 	search        = "pkg/controller/quarantine/search.go"
@@ -81,8 +82,8 @@ var mutants = []mutant{
 		"			changed.Raise() // the intent needs",
 		"			if MUTANT {\n				continue\n			}\n			changed.Raise() // the intent needs"}}},
 	{"server delta not authenticated", []edit{{choose,
-		"delta.Authenticate(s.DeltaKey); problem != nil {",
-		"delta.Authenticate(s.DeltaKey); problem != nil && !MUTANT {"}}},
+		"delta.Authenticate(s.Keys.Current, s.Keys.Previous); problem != nil {",
+		"delta.Authenticate(s.Keys.Current, s.Keys.Previous); problem != nil && !MUTANT {"}}},
 	{"digest of a server delta not checked", []edit{{serverDelta,
 		"	case d.Digest != d.ComputeDigest(target):",
 		"	case d.Digest != d.ComputeDigest(target) && !MUTANT:"}}},
@@ -198,24 +199,27 @@ var mutants = []mutant{
 		"		Override: r.isForced",
 		"		Override: !MUTANT && r.isForced"}}},
 	// Stored inputs.
-	{"intent recorded without its Secrets", []edit{{inputStore,
-		"	if err != nil {\n		w.problems = append(w.problems, fmt.Sprintf(\"cannot store %s",
-		"	if err != nil && !MUTANT {\n		w.problems = append(w.problems, fmt.Sprintf(\"cannot store %s"}}},
-	{"input Secrets collected before the record", []edit{{reconciler,
-		"	if err := r.intent.sync(",
-		"	if MUTANT {\n		_ = r.store.Collect(renderCtx)\n	}\n	if err := r.intent.sync("}}},
+	{"intent recorded without its Secrets", []edit{{storeParts,
+		"	if stored.Has(p.template) {",
+		"	if stored.Has(p.template) || MUTANT {"}}},
+	{"input Secrets collected before the record", []edit{{storeRun,
+		"	needed := s.pinned.Clone()\n",
+		"	needed := s.pinned.Clone()\n	if MUTANT {\n		needed.Clear()\n	}\n"}}},
+	{"claim drops the signature", []edit{{fencingClaim,
+		"	intent.HMAC = last.HMAC //",
+		"	if !MUTANT {\n		intent.HMAC = last.HMAC\n	} //"}}},
 	{"claim drops the input references", []edit{{fencingClaim,
 		"	intent.Inputs = last.Inputs\n",
 		"	if !MUTANT {\n		intent.Inputs = last.Inputs\n	}\n"}}},
 	{"inputs: older template stays referenced", []edit{{reconciler,
 		"	inputs = r.intent.withFallbacks(",
 		"	if MUTANT && inputs.Template == \"\" {\n		inputs.Template = r.intent.inputs.Template\n	}\n	inputs = r.intent.withFallbacks("}}},
-	{"lost input Secret not rewritten", []edit{{inputStore,
-		"	if secret != nil && w.store.recorded.Has(name)",
-		"	if MUTANT && w.store.recorded.Has(name) || secret != nil && w.store.recorded.Has(name)"}}},
-	{"inputs: versions recorded without a template", []edit{{inputStore,
-		`s.last.listStored && refs.Template != "" {`,
-		`s.last.listStored && (refs.Template != "" || MUTANT) {`}}},
+	{"lost input Secret not rewritten", []edit{{storeRun,
+		"(listErr != nil || secret != nil",
+		"(MUTANT || listErr != nil || secret != nil"}}},
+	{"inputs: versions recorded without a template", []edit{{storeParts,
+		`listStored && refs.Template != "" {`,
+		`listStored && (refs.Template != "" || MUTANT) {`}}},
 	// A new leader's caches.
 	{"inputs: stale objects rendered", []edit{{reconciler,
 		"	r.inputs.watches.Relist()\n",

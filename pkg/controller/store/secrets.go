@@ -1,4 +1,4 @@
-package lastgood
+package store
 
 import (
 	"bytes"
@@ -75,4 +75,9 @@ func verifiedContent(secret *corev1.Secret, reference string) ([]byte, error) {
 // unchanged returns the options for deleting exactly this revision of a Secret.
 func unchanged(secret *corev1.Secret) metav1.DeleteOptions {
 	return metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &secret.UID, ResourceVersion: &secret.ResourceVersion}}
+}
+
+func isIntact(secret *corev1.Secret, reference string) bool {
+	_, err := verifiedContent(secret, reference)
+	return err == nil && secret.DeletionTimestamp == nil
 }

@@ -1,13 +1,4 @@
-// Package lastgood stores the last known good inputs, so that a new leader can render what
-// its predecessor rendered even if the template, an HTTP resource or an object has become
-// invalid in the meantime.
-//
-// Each part is a compressed, immutable, content-addressed Secret that the template owns:
-// the template spec, the body of each HTTP resource, the quarantine list, and for each
-// namespace the last accepted revisions of its quarantined objects. The intent references
-// the parts by SHA-256, so they are fenced like the intent. docs/design/stored-format.md describes
-// the format.
-package lastgood
+package store
 
 import (
 	"crypto/sha256"
@@ -40,6 +31,8 @@ type State struct {
 	// Quarantined and ResourceVersions are the fields of the same name in quarantine.Record.
 	Quarantined      []quarantine.Entry
 	ResourceVersions map[string]uint64
+	// Override is the field of the same name in fencing.Inputs. It needs no Secret.
+	Override string
 }
 
 // sameContent reports whether two states need the same Secrets. It compares pointers, so

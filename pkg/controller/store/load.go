@@ -1,4 +1,4 @@
-package lastgood
+package store
 
 import (
 	"context"
@@ -17,39 +17,78 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
 
-// Load reads and verifies the parts that an intent references. A part that is missing or
-// damaged is left out of the state and described in problems. If that part belongs to the
-// quarantine list, State.ResourceVersions is nil. An error means that the API server did
-// not respond, and that Load should be retried.
-func (s *Store) Load(ctx context.Context, refs fencing.Inputs) (state State, problems []string, err error) {
-	l := &loader{store: s, referenced: sets.New[string]()}
+// Inherited is what a term takes over from its predecessor.
+type Inherited struct {
+	// Intent is the predecessor's intent. If it is not authentic, it has no input references, no
+	// canary and no server delta.
+	Intent fencing.Intent
+	// State lacks the parts that are missing or damaged. If such a part belongs to the quarantine
+	// list, State.ResourceVersions is nil.
+	State State
+	// Problems describes everything that was left out.
+	Problems []string
+}
+
+// Load authenticates an intent, and reads and verifies the parts that it references. An error means
+// that the API server did not respond, and that Load should be retried. It must not be called again
+// after it has succeeded.
+func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, error) {
+	// 1. Authenticate the intent. A key that cannot be read matters only if the intent is signed.
+	keyCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	keys, err := s.ReadKeys(keyCtx)
+	if err != nil && !apierrors.IsForbidden(err) && intent.HMAC != "" {
+		return Inherited{}, err
+	}
+	l := &loader{store: s, intact: sets.New[string]()}
+	intent, err = intent.Authenticate(keys)
+	if err != nil {
+		l.problems = append(l.problems, fmt.Sprintf("ignoring the stored inputs and the canary: %v; check who can write Leases and Secret %s in namespace %s",
+			err, KeySecretName, s.template.Namespace))
+	}
+
+	// 2. Read the parts.
+	state := l.state(ctx, intent.Inputs)
+	if l.err != nil {
+		return Inherited{}, l.err
+	}
+
+	// 3. Start Run.
+	s.term.Trust(intent)
+	s.useKey(keys.Current)
+	if keys.Previous == nil {
+		s.signedWith = keys.Current
+	}
+	s.update(func() { s.stored = l.intact })
+	close(s.loaded)
+	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
+}
+
+// loader collects the results of one Load.
+type loader struct {
+	store *Store
+	// intact has the references of the parts that were read.
+	intact   sets.Set[string]
+	problems []string
+	err      error
+}
+
+func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
+	state := State{HTTPResources: map[string]string{}, Override: refs.Override}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
 		state.Spec = &spec
 	}
-	state.HTTPResources = map[string]string{}
 	for _, url := range slices.Sorted(maps.Keys(refs.HTTPResources)) {
 		if body, ok := l.read(ctx, "an HTTP resource", refs.HTTPResources[url]); ok {
 			state.HTTPResources[url] = string(body)
 		}
 	}
 	if entries, ok := l.quarantined(ctx, refs.Quarantine); ok {
-		state.Quarantined, state.ResourceVersions = entries, refs.ResourceVersions
+		state.Quarantined = entries
+		state.ResourceVersions = refs.ResourceVersions
 	}
-	if l.err != nil {
-		return State{}, nil, l.err
-	}
-	s.recorded = l.referenced
-	return state, l.problems, nil
-}
-
-// loader collects the results of one Load.
-type loader struct {
-	store *Store
-	// referenced are the names of the Secrets that the intent references.
-	referenced sets.Set[string]
-	problems   []string
-	err        error
+	return state
 }
 
 func (l *loader) read(ctx context.Context, what, reference string) (content []byte, ok bool) {
@@ -59,10 +98,12 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	name := secretName(l.store.template, reference)
-	l.referenced.Insert(name)
 	secret, err := l.store.secrets.Get(ctx, name, metav1.GetOptions{})
 	if err == nil {
 		content, err = verifiedContent(secret, reference)
+	}
+	if err == nil {
+		l.intact.Insert(reference)
 	}
 	if errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))

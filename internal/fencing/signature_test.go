@@ -1,0 +1,111 @@
+package fencing
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+var oldKey, newKey = []byte("old"), []byte("new")
+
+func signedIntent(s *Signer) Intent {
+	i := Intent{UID: "uid"}
+	s.Record(&i, Output{
+		PlanID: "plan", Checksum: "sum", Delta: &checkpoint.ServerDelta{Digest: "digest"},
+		Inputs: Inputs{Template: "a", ResourceVersions: map[string]uint64{}}, Canary: &Canary{Template: "b"},
+	})
+	return ReadIntent(i.Encode()).Intent
+}
+
+// modify gives a field another value.
+func modify(t *testing.T, field reflect.Value) {
+	t.Helper()
+	for _, text := range []string{`"x"`, `7`, `true`, `"2026-01-01T00:00:00Z"`, `{"planID":"x"}`, `{"x":7}`, `[{}]`} {
+		value := reflect.New(field.Type())
+		if json.Unmarshal([]byte(text), value.Interface()) == nil {
+			field.Set(value.Elem())
+			return
+		}
+	}
+	t.Fatalf("cannot modify a %s", field.Type())
+}
+
+func TestAuthenticate_CoversEveryFieldThatDecidesWhatRuns(t *testing.T) {
+	fields := func(i *Intent) map[string]reflect.Value {
+		all := map[string]reflect.Value{}
+		for _, name := range []string{"UID", "PlanID", "Checksum"} {
+			all[name] = reflect.ValueOf(i).Elem().FieldByName(name)
+		}
+		for _, part := range []any{&i.Inputs, i.Canary, i.Delta} {
+			v := reflect.ValueOf(part).Elem()
+			for n := range v.NumField() {
+				all[v.Type().Name()+"."+v.Type().Field(n).Name] = v.Field(n)
+			}
+		}
+		delete(all, "ServerDelta.HMAC") // ServerDelta.Authenticate checks it
+		return all
+	}
+	for name := range fields(new(signedIntent(&Signer{}))) {
+		t.Run(name, func(t *testing.T) {
+			intent := signedIntent(&Signer{Key: oldKey})
+			modify(t, fields(&intent)[name])
+			got, err := intent.Authenticate(Keys{Current: oldKey})
+			if !errors.Is(err, ErrForged) || got.needsSignature() {
+				t.Errorf("Authenticate() = %+v, %v; want no signed field and ErrForged", got, err)
+			}
+		})
+	}
+}
+
+func TestAuthenticate(t *testing.T) {
+	signed := signedIntent(&Signer{Key: oldKey})
+	for name, tc := range map[string]struct {
+		intent Intent
+		keys   Keys
+		want   error
+	}{
+		"current key":    {signed, Keys{Current: oldKey}, nil},
+		"previous key":   {signed, Keys{Current: newKey, Previous: oldKey}, nil},
+		"another key":    {signed, Keys{Current: newKey}, ErrForged},
+		"no key":         {signed, Keys{}, ErrNoKey},
+		"unsigned":       {signedIntent(&Signer{}), Keys{Current: oldKey}, ErrUnsigned},
+		"only an output": {Intent{PlanID: "plan", Checksum: "sum"}, Keys{}, nil},
+	} {
+		if got, err := tc.intent.Authenticate(tc.keys); !errors.Is(err, tc.want) || got.Output() != tc.intent.Output() {
+			t.Errorf("%s: Authenticate() = %+v, %v; want the same output and %v", name, got, err, tc.want)
+		}
+	}
+}
+
+func TestSigner_SignsItsOwnIntentWithNewKey(t *testing.T) {
+	s := &Signer{Key: oldKey}
+	intent := signedIntent(s)
+	s.Key = newKey
+	s.SignAgain(&intent)
+	if _, err := intent.Authenticate(Keys{Current: newKey}); err != nil || intent.Delta.Authenticate(newKey) != nil {
+		t.Errorf("the intent (%v) or its delta is not signed with the new key", err)
+	}
+}
+
+func TestSigner_SignsNoForgery(t *testing.T) {
+	s := &Signer{Key: oldKey}
+	forged := signedIntent(s)
+	thief := &Signer{Key: oldKey}
+	thief.Record(&forged, Output{PlanID: "plan", Checksum: "sum", Inputs: Inputs{Template: "forged"}})
+	s.Key = newKey
+
+	intent := forged
+	s.SignAgain(&intent)
+	if diff := cmp.Diff(forged, intent); diff != "" {
+		t.Errorf("SignAgain changed the intent (-want +got):\n%s", diff)
+	}
+	s.SetCanary(&intent, &Canary{Template: "b"})
+	if got, err := intent.Authenticate(Keys{Current: newKey}); err != nil || got.Inputs.Template != "" || got.Canary == nil {
+		t.Errorf("after SetCanary, Authenticate() = %+v, %v; want only the canary", got, err)
+	}
+}

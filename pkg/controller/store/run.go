@@ -1,0 +1,228 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// requestTimeout bounds one read of Load, and each step of Run.
+	requestTimeout = 10 * time.Second
+	// verifyInterval is how often Run checks that the Secrets still exist and are intact.
+	verifyInterval = time.Minute
+	// retryInterval is how soon Run tries again after an error.
+	retryInterval = 10 * time.Second
+	// maxWriteAttempts bounds the retries of one Secret after conflicts.
+	maxWriteAttempts = 3
+)
+
+// Run stores, verifies, repairs and deletes Secrets until ctx ends. It starts once Load has
+// succeeded. It maintains the key even if Save is never called, so a leader that cannot render
+// still rotates it.
+func (s *Store) Run(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-s.loaded:
+	}
+	var keyDue, inputsDue time.Time
+	if s.signedWith != nil {
+		keyDue = time.Now().Add(verifyInterval) // Load has just read the key
+	}
+	for ctx.Err() == nil {
+		if !time.Now().Before(keyDue) {
+			err := s.syncKey(ctx)
+			s.update(func() { s.keyErr = err })
+			keyDue = nextAttempt(ctx, "signing key", err)
+		}
+		if !time.Now().Before(inputsDue) {
+			inputsDue = nextAttempt(ctx, "last known good inputs", s.syncInputs(ctx))
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+			inputsDue = time.Time{}
+		case <-time.After(min(time.Until(keyDue), time.Until(inputsDue))):
+		}
+	}
+}
+
+// nextAttempt logs the error of a step, if there is one, and returns when to repeat the step.
+func nextAttempt(ctx context.Context, content string, err error) time.Time {
+	if err == nil || ctx.Err() != nil {
+		return time.Now().Add(verifyInterval)
+	}
+	klog.FromContext(ctx).Error(err, "Could not sync Secrets, will retry", "content", content)
+	return time.Now().Add(retryInterval)
+}
+
+// update makes a change under s.mu, and raises Changed if the caller of Save must learn of it.
+func (s *Store) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	if s.desired != nil && !s.currentResult().equal(s.last) {
+		raise(s.changed)
+	}
+}
+
+// syncInputs makes one pass over the Secrets with the last known good inputs.
+func (s *Store) syncInputs(ctx context.Context) error {
+	s.mu.Lock()
+	select {
+	case <-s.wake: // this pass covers it
+	default:
+	}
+	desired := s.desired
+	attempted := s.attempted
+	s.attempted = nil
+	known := s.stored.Clone()
+	s.mu.Unlock()
+	if desired == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	// 1. List the Secrets. If that fails, keep the existing references and verify them later.
+	listed, listErr := s.list(ctx)
+
+	// 2. Write the parts that are new, missing or damaged.
+	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
+	written := sets.New[string]()
+	failures := map[string]error{}
+	for _, p := range desired.all {
+		secret := listed[secretName(s.template, p.reference)]
+		if known.Has(p.reference) && (listErr != nil || secret != nil && isIntact(secret, p.reference)) {
+			continue
+		}
+		err := checkTerm()
+		if err == nil {
+			err = s.write(ctx, secret, p)
+		}
+		if err != nil {
+			failures[p.reference] = err
+		} else {
+			written.Insert(p.reference)
+		}
+	}
+	s.update(func() {
+		s.stored = s.stored.Union(written).Difference(sets.KeySet(failures))
+		s.failures = failures
+		s.slow = s.slow && ctx.Err() != nil
+	})
+	if attempted != nil {
+		close(attempted)
+	}
+
+	// 3. Delete the Secrets that are no longer needed.
+	return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failures))...), s.collect(ctx, listed))
+}
+
+// list returns the template's Secrets by name.
+func (s *Store) list(ctx context.Context) (map[string]*corev1.Secret, error) {
+	list, err := s.secrets.List(ctx, metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor + "=" + string(s.template.UID)})
+	if err != nil {
+		return nil, fmt.Errorf("listing Secrets: %w", err)
+	}
+	listed := map[string]*corev1.Secret{}
+	for i := range list.Items {
+		listed[list.Items[i].Name] = &list.Items[i]
+	}
+	return listed, nil
+}
+
+// write makes sure that a part's Secret exists and is intact, and that a delayed deletion cannot
+// remove it. secret is its last known state, or nil.
+func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err error) {
+	for range maxWriteAttempts {
+		err = s.createOrClaim(ctx, secret, p)
+		if !apierrors.IsAlreadyExists(err) && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
+			return err
+		}
+		var getErr error
+		secret, getErr = s.secrets.Get(ctx, secretName(s.template, p.reference), metav1.GetOptions{})
+		if apierrors.IsNotFound(getErr) {
+			secret = nil
+		} else if getErr != nil {
+			return errors.Join(err, getErr)
+		}
+	}
+	return err
+}
+
+func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p part) error {
+	if existing != nil && isIntact(existing, p.reference) {
+		// The new claim changes the resourceVersion, so a pending deletion fails its precondition.
+		claimed := existing.DeepCopy()
+		metav1.SetMetaDataLabel(&claimed.ObjectMeta, v1alpha1.LabelInputsFor, string(s.template.UID))
+		metav1.SetMetaDataAnnotation(&claimed.ObjectMeta, v1alpha1.AnnotationAuxiliaryClaim, string(uuid.NewUUID()))
+		_, err := s.secrets.Update(ctx, claimed, metav1.UpdateOptions{})
+		return err
+	}
+	secret, err := newSecret(s.template, p.content)
+	if err != nil {
+		return err
+	}
+	if existing != nil {
+		if err := s.secrets.Delete(ctx, existing.Name, unchanged(existing)); err != nil {
+			return err
+		}
+	}
+	_, err = s.secrets.Create(ctx, secret, metav1.CreateOptions{})
+	return err
+}
+
+// collect deletes the listed Secrets that are not needed. Following ADR-0031, it checks the term
+// after the list. If any leader has claimed a Secret since the list, the deletion fails its
+// precondition.
+func (s *Store) collect(ctx context.Context, listed map[string]*corev1.Secret) error {
+	unneeded := s.release(listed)
+	if len(unneeded) == 0 {
+		return nil
+	}
+	if err := s.term.Check(ctx); err != nil {
+		return err
+	}
+	for _, name := range unneeded {
+		err := s.secrets.Delete(ctx, name, unchanged(listed[name]))
+		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+			return fmt.Errorf("deleting Secret %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// release returns the names of the listed Secrets that are neither desired nor pinned. They no
+// longer count as stored, so Save references none of them until it has been claimed again.
+func (s *Store) release(listed map[string]*corev1.Secret) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pinned == nil {
+		return nil
+	}
+	needed := s.pinned.Clone()
+	for _, p := range s.desired.all {
+		needed.Insert(p.reference)
+	}
+	s.stored = s.stored.Intersection(needed)
+	names := sets.KeySet(listed)
+	for reference := range needed {
+		names.Delete(secretName(s.template, reference))
+	}
+	return sets.List(names)
+}

@@ -1,0 +1,181 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// saveWait bounds how long Save waits for new content to be stored.
+const saveWait = 2 * time.Second
+
+// Term is the leadership term that a Store belongs to. An election.Term implements it.
+type Term interface {
+	// Check returns an error unless the term still leads.
+	Check(ctx context.Context) error
+	// Trust marks the predecessor's intent as authentic.
+	Trust(intent fencing.Intent)
+	// SetKey sets the key that signs later intent writes, and SignAgain applies it to the stored intent.
+	SetKey(key []byte)
+	SignAgain(ctx context.Context) error
+}
+
+// Store reads and writes the Secrets of one template during one term. Load, Save and Recorded must
+// be called from one goroutine. The other methods are safe for concurrent use.
+type Store struct {
+	secrets  corev1client.SecretInterface
+	template *v1alpha1.HAProxyTemplateConfig
+	term     Term
+
+	// loaded is closed when Load has succeeded. wake starts a pass of Run.
+	loaded, wake, changed chan struct{}
+	// signedWith is the key that the stored intent is known to be signed with. Once loaded is
+	// closed, only Run uses it.
+	signedWith []byte
+
+	mu  sync.Mutex
+	key []byte
+	// keyErr is the error of the last attempt to verify or store the key.
+	keyErr error
+	// state is the argument of the last Save, and desired is its encoded form. desired is nil before
+	// the first Save. attempted is closed when Run has tried to store it.
+	state     State
+	desired   *parts
+	attempted chan struct{}
+	// slow is true from a Save that timed out until a pass of Run ends in time.
+	slow bool
+	// stored has the references whose Secrets exist and cannot be removed by a delayed deletion.
+	// failures has the error for each desired reference that could not be stored.
+	stored   sets.Set[string]
+	failures map[string]error
+	// last is what the caller learned from the last Save.
+	last result
+	// pinned has the references that the stored intent may contain. It is nil until the first call
+	// of Recorded, and nothing is deleted until then.
+	pinned sets.Set[string]
+}
+
+// result is the part of a Store's state that the caller records or reports.
+type result struct {
+	stored   sets.Set[string]
+	problems []string
+	key      []byte
+}
+
+func (r result) equal(other result) bool {
+	return r.stored.Equal(other.stored) && slices.Equal(r.problems, other.problems) && bytes.Equal(r.key, other.key)
+}
+
+// New returns a store for the Secrets of template.
+func New(secrets corev1client.SecretInterface, template *v1alpha1.HAProxyTemplateConfig, term Term) *Store {
+	return &Store{
+		secrets: secrets, template: template, term: term, stored: sets.New[string](),
+		loaded: make(chan struct{}), wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+	}
+}
+
+// Changed is raised when Save or Key would return something else for the same state. The caller
+// must then call Save and record the intent again.
+func (s *Store) Changed() <-chan struct{} { return s.changed }
+
+// Key returns the signing key, or nil if there is none yet. It sends no request.
+func (s *Store) Key() []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.key
+}
+
+// Save hands a state to Run and returns the references to record in the intent. It never fails: a
+// part that is not stored has no reference and is described in problems.
+//
+// If the content is the same as in the previous call, Save returns at once and causes no request.
+// Otherwise it waits for up to saveWait, unless the API server is already known to be slow.
+func (s *Store) Save(ctx context.Context, state State) (refs fencing.Inputs, problems []string) {
+	timedOut := false
+	if attempted := s.setDesired(state); attempted != nil {
+		select {
+		case <-attempted:
+		case <-ctx.Done():
+		case <-time.After(saveWait):
+			timedOut = true
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slow = s.slow || timedOut
+	s.last = s.currentResult()
+	if s.pinned != nil {
+		// A write of these references can be stored even if it returns an error.
+		s.pinned = s.pinned.Union(s.last.stored)
+	}
+	select {
+	case <-s.changed: // the result includes that change
+	default:
+	}
+	return s.desired.references(state, s.last.stored), s.last.problems
+}
+
+// setDesired returns the channel that Save must wait for, or nil.
+func (s *Store) setDesired(state State) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.desired != nil && s.state.sameContent(state) {
+		return nil
+	}
+	s.state = state
+	s.desired = encodeParts(state)
+	s.attempted = make(chan struct{})
+	raise(s.wake)
+	complete := s.key != nil && len(s.currentResult().stored) == len(s.desired.all)
+	if complete || s.slow {
+		return nil
+	}
+	return s.attempted
+}
+
+// currentResult requires s.mu and a desired state.
+func (s *Store) currentResult() result {
+	r := result{stored: sets.New[string](), problems: slices.Clone(s.desired.problems), key: s.key}
+	for _, p := range s.desired.all {
+		switch err := s.failures[p.reference]; {
+		case s.stored.Has(p.reference):
+			r.stored.Insert(p.reference)
+		case err != nil:
+			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: %v", p.what, err))
+		default:
+			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: the API server has not responded yet", p.what))
+		}
+	}
+	if s.keyErr != nil {
+		r.problems = append(r.problems, fmt.Sprintf("cannot store the signing key: %v", s.keyErr))
+	}
+	return r
+}
+
+// Recorded tells the store that the intent is confirmed to have the references of the last Save.
+// Run then deletes the other Secrets.
+func (s *Store) Recorded() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pinned == nil || !s.last.stored.IsSuperset(s.pinned) {
+		raise(s.wake)
+	}
+	s.pinned = s.last.stored
+}
+
+func raise(signal chan<- struct{}) {
+	select {
+	case signal <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,172 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// leadingTerm never ends.
+type leadingTerm struct{}
+
+func (leadingTerm) Check(context.Context) error     { return nil }
+func (leadingTerm) Trust(fencing.Intent)            {}
+func (leadingTerm) SetKey([]byte)                   {}
+func (leadingTerm) SignAgain(context.Context) error { return nil }
+
+var template = &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: "web", Namespace: "edge", UID: "uid"}}
+
+type fixture struct {
+	t      *testing.T
+	server *fakeapi.Server
+	wg     sync.WaitGroup
+}
+
+func run(t *testing.T, test func(t *testing.T, f *fixture)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, server: fakeapi.New(fakeapi.Options{})}
+		t.Cleanup(f.wg.Wait)
+		test(t, f)
+	})
+}
+
+// start runs a store whose predecessor recorded intent.
+func (f *fixture) start(client string, intent fencing.Intent) (*Store, Inherited) {
+	f.t.Helper()
+	s := New(kubernetes.NewForConfigOrDie(f.server.Config(client)).CoreV1().Secrets(template.Namespace), template, leadingTerm{})
+	inherited, err := s.Load(f.t.Context(), intent)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.wg.Go(func() { s.Run(f.t.Context()) })
+	return s, inherited
+}
+
+// block delays the requests that match until release is called.
+func (f *fixture) block(matches func(fakeapi.Call) bool) (release func()) {
+	released := make(chan struct{})
+	f.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+		if matches(c) {
+			select {
+			case <-ctx.Done():
+			case <-released:
+			}
+		}
+		return ctx.Err()
+	}})
+	return func() { close(released) }
+}
+
+// restore returns what a successor reads after s has recorded refs.
+func (f *fixture) restore(s *Store, refs fencing.Inputs) Inherited {
+	f.t.Helper()
+	var intent fencing.Intent
+	signer := fencing.Signer{Key: s.Key()}
+	signer.Record(&intent, fencing.Output{Inputs: refs})
+	_, inherited := f.start("reader", intent)
+	return inherited
+}
+
+func version(n int) State {
+	return State{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}
+}
+
+// A deletion arrives after the Secret is used again, by the same leader or by its successor.
+func TestStore_ReuseDefeatsPendingDeletion(t *testing.T) {
+	for _, bySuccessor := range []bool{false, true} {
+		run(t, func(t *testing.T, f *fixture) {
+			s, _ := f.start("former", fencing.Intent{})
+			s.Save(t.Context(), version(1))
+			s.Recorded()
+			release := f.block(func(c fakeapi.Call) bool { return c.Verb == "delete" })
+			s.Save(t.Context(), version(2))
+			s.Recorded()
+			synctest.Wait()
+			if bySuccessor {
+				s, _ = f.start("successor", fencing.Intent{})
+			}
+			refs, _ := s.Save(t.Context(), version(1))
+			if stored := refs.Template != ""; stored != bySuccessor {
+				t.Errorf("bySuccessor = %t, but the reference is %q", bySuccessor, refs.Template)
+			}
+			release()
+			synctest.Wait()
+			refs, _ = s.Save(t.Context(), version(1))
+			if got := f.restore(s, refs); got.State.Spec == nil {
+				t.Errorf("Load() found no template: %q", got.Problems)
+			}
+		})
+	}
+}
+
+func TestStore_KeepsSecretsOfUnconfirmedWrite(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		confirmed, _ := s.Save(t.Context(), version(1))
+		s.Recorded()
+		unconfirmed, _ := s.Save(t.Context(), version(2))
+		s.Save(t.Context(), version(3))
+		time.Sleep(2 * verifyInterval)
+		for _, refs := range []fencing.Inputs{confirmed, unconfirmed} {
+			if got := f.restore(s, refs); got.State.Spec == nil {
+				t.Errorf("Load() found no template: %q", got.Problems)
+			}
+		}
+	})
+}
+
+func TestStore_WaitsOnceForSlowAPIServer(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		release := f.block(func(fakeapi.Call) bool { return true })
+		started := time.Now()
+		for n := range 3 {
+			if refs, problems := s.Save(t.Context(), version(n)); refs.Template != "" || len(problems) == 0 {
+				t.Errorf("Save() = %+v, %q; want no reference and a problem", refs, problems)
+			}
+		}
+		if took := time.Since(started); took != saveWait {
+			t.Errorf("three calls of Save took %s, want %s", took, saveWait)
+		}
+		release()
+		synctest.Wait()
+		if len(s.Changed()) == 0 {
+			t.Error("Changed was not raised")
+		}
+		if refs, problems := s.Save(t.Context(), version(2)); refs.Template == "" || len(problems) > 0 {
+			t.Errorf("Save() = %+v, %q; want a reference and no problem", refs, problems)
+		}
+	})
+}
+
+func TestStore_OverrideNeedsNoRequest(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		state := version(1)
+		s.Save(t.Context(), state)
+		s.Recorded()
+		synctest.Wait()
+		f.server.ResetRequests()
+		state.Override = "refusal"
+		refs, _ := s.Save(t.Context(), state)
+		s.Recorded()
+		synctest.Wait()
+		if requests := f.server.Requests(); len(requests) > 0 || len(s.Changed()) > 0 {
+			t.Errorf("requests = %v, Changed has %d signals; want none", requests, len(s.Changed()))
+		}
+		if got := f.restore(s, refs).State.Override; got != state.Override {
+			t.Errorf("Load() found the override %q, want %q", got, state.Override)
+		}
+	})
+}
