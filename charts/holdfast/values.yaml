@@ -18,7 +18,8 @@ setupJob:
 # the release was pushed.
 imageRegistry: ""
 
-# Labels of every object and pod of the release. They never replace a label that the chart sets.
+# Labels of every pod and object, except CRDs and namespaces. They never replace a label that the
+# chart or another value sets.
 commonLabels: {}
 
 logging:

@@ -36,3 +36,17 @@
 {{- define "holdfast.kept" }}
 {{- merge . (dict "metadata" (dict "annotations" (dict "helm.sh/resource-policy" "keep"))) | toYaml }}
 {{- end }}
+
+{{- /*
+Prints the labels of an object, if it has any. The argument is a list of the root context and the
+object's own label sets. An earlier set takes precedence, and commonLabels comes last.
+*/}}
+{{- define "holdfast.labels" }}
+{{- $labels := dict }}
+{{- range append (rest .) (first .).Values.commonLabels | reverse }}
+{{- range $key, $value := . }}{{ $_ := set $labels $key $value }}{{ end }}
+{{- end }}
+{{- with $labels }}
+  labels: {{- toYaml . | nindent 4 }}
+{{- end }}
+{{- end }}

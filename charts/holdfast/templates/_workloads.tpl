@@ -11,7 +11,7 @@ kind: Deployment
 metadata:
   name: {{ .name }}
   namespace: {{ .namespace | quote }}
-  labels: {{- merge dict $selector (.values.deploymentLabels | default dict) | toYaml | nindent 4 }}
+  {{- include "holdfast.labels" (list .root $selector .values.deploymentLabels) }}
   {{- with .values.deploymentAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -35,7 +35,7 @@ spec:
 {{- define "holdfast.pod" -}}
 {{- $v := .values }}
 {{- $metadata := dict }}
-{{- with merge dict .selector ($v.podLabels | default dict) }}{{ $_ := set $metadata "labels" . }}{{ end }}
+{{- with merge dict .selector ($v.podLabels | default dict) (.root.Values.commonLabels | default dict) }}{{ $_ := set $metadata "labels" . }}{{ end }}
 {{- with $v.podAnnotations }}{{ $_ := set $metadata "annotations" . }}{{ end }}
 {{- with $metadata -}}
 metadata: {{- toYaml . | nindent 2 }}
@@ -146,6 +146,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ .name }}
   namespace: {{ .namespace | quote }}
+  {{- include "holdfast.labels" (list .root) }}
 spec:
   {{- if kindIs "invalid" $v.minAvailable }}
   maxUnavailable: {{ dig "maxUnavailable" 1 $v | toJson }}
@@ -211,13 +212,14 @@ Arguments: root, name, serviceAccount, restartPolicy, args. The caller can conti
     {{- include "holdfast.container" (dict "root" .root "image" "issuer" "values" $v "args" .args "fields" (list "POD_NAMESPACE")) | nindent 4 }}
 {{- end }}
 
-{{- /* A NetworkPolicy that allows only probes and scrapes. Arguments: name, namespace. */}}
+{{- /* A NetworkPolicy that allows only probes and scrapes. Arguments: root, name, namespace. */}}
 {{- define "holdfast.healthOnlyPolicy" -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ .name }}
   namespace: {{ .namespace | quote }}
+  {{- include "holdfast.labels" (list .root) }}
 spec:
   podSelector:
     matchLabels:

@@ -5,9 +5,7 @@ kind: PodMonitor
 metadata:
   name: holdfast
   namespace: {{ .Release.Namespace | quote }}
-  {{- with .Values.monitoring.additionalLabels }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "holdfast.labels" (list $ .Values.monitoring.additionalLabels) }}
 spec:
   namespaceSelector:
     any: true
@@ -31,9 +29,7 @@ kind: PodMonitor
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
-  {{- with .Values.monitoring.additionalLabels }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "holdfast.labels" (list $ .Values.monitoring.additionalLabels) }}
 spec:
   selector:
     matchLabels:
@@ -57,6 +53,7 @@ kind: Secret
 metadata:
   name: holdfast-metrics
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
   annotations:
     kubernetes.io/service-account.name: holdfast-metrics
 type: kubernetes.io/service-account-token
@@ -66,12 +63,14 @@ kind: ServiceAccount
 metadata:
   name: holdfast-metrics
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: holdfast-metrics
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - nonResourceURLs: [/metrics]
   verbs: [get]
@@ -80,6 +79,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: holdfast-metrics
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -94,9 +94,7 @@ kind: PrometheusRule
 metadata:
   name: holdfast
   namespace: {{ .Release.Namespace | quote }}
-  {{- with .Values.monitoring.additionalLabels }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "holdfast.labels" (list $ .Values.monitoring.additionalLabels) }}
 spec: {{- (.Files.Get "files/rules.yaml" | fromYaml).spec | toYaml | nindent 2 }}
 ---
 apiVersion: v1
@@ -104,7 +102,7 @@ kind: ConfigMap
 metadata:
   name: holdfast-dashboard
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- toYaml .Values.monitoring.dashboardLabels | nindent 4 }}
+  {{- include "holdfast.labels" (list $ .Values.monitoring.dashboardLabels) }}
 data:
   holdfast.json: | {{- .Files.Get "files/dashboard.json" | nindent 4 }}
 {{- end }}

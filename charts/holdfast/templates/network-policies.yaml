@@ -8,6 +8,7 @@ kind: NetworkPolicy
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   podSelector:
     matchLabels:
@@ -20,13 +21,14 @@ spec:
 {{- end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
-{{ include "holdfast.healthOnlyPolicy" (dict "name" "holdfast-controller" "namespace" $namespace) }}
+{{ include "holdfast.healthOnlyPolicy" (dict "root" $ "name" "holdfast-controller" "namespace" $namespace) }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: holdfast-proxy
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   podSelector:
     matchLabels:

@@ -46,6 +46,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
   annotations: {{- toYaml $hook | nindent 4 }}
 data:
   objects.yaml: | {{- print (include "holdfast.prerequisites" .) (include "holdfast.templates" .) | trim | nindent 4 }}
@@ -55,6 +56,7 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
   annotations: {{- toYaml $hook | nindent 4 }}
 ---
 # This is a ClusterRole because the fleets' namespaces may not exist yet. It cannot delete anything,
@@ -63,6 +65,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}
+  {{- include "holdfast.labels" (list $) }}
   annotations: {{- toYaml $hook | nindent 4 }}
 rules:
 - apiGroups: [apps]
@@ -91,6 +94,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $name }}
+  {{- include "holdfast.labels" (list $) }}
   annotations: {{- toYaml $hook | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -106,6 +110,7 @@ kind: Job
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
   annotations: {{- toYaml $hook | nindent 4 }}
     helm.sh/hook-weight: "1"
     helm.sh/hook-output-log-policy: hook-failed

@@ -119,6 +119,32 @@ func podOf(object map[string]any) map[string]any {
 	return pod
 }
 
+func TestChart_CommonLabelsReachEveryObjectAndPod(t *testing.T) {
+	const common = `mode: full
+commonLabels: {team: edge, app.kubernetes.io/name: other}
+monitoring: {enabled: true}
+apiserver: {auditLog: true}
+`
+	for _, values := range []string{"", "setupJob: {enabled: false}\nproxy: {kind: DaemonSet}", "certificates: cert-manager\nproxy: {autoscaling: {enabled: true}}"} {
+		all := render(t, common+values)
+		for key, object := range all {
+			if object["kind"] == "CustomResourceDefinition" || object["kind"] == "Namespace" {
+				continue
+			}
+			check(t, all, map[string]string{key + " metadata.labels.team": "edge"})
+			if podOf(object) != nil {
+				check(t, all, map[string]string{key + " spec.template.metadata.labels.team": "edge"})
+			}
+		}
+		// Selectors are immutable, and must keep matching.
+		check(t, all, map[string]string{
+			controller + " spec.selector":                 "{matchLabels: {app.kubernetes.io/name: holdfast-controller}}",
+			controller + " spec.template.metadata.labels": "{team: edge, app.kubernetes.io/name: holdfast-controller}",
+			proxyService + " metadata.labels":             "{team: edge, app.kubernetes.io/name: holdfast-proxy}",
+		})
+	}
+}
+
 func TestChart_LoggingReachesEveryHoldfastProgram(t *testing.T) {
 	for _, certificates := range []string{"issuer", "cert-manager"} {
 		for key, object := range render(t, "mode: full\nlogging: {level: 3, format: json}\ncertificates: "+certificates) {

@@ -7,6 +7,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: holdfast-apiservice
+  {{- include "holdfast.labels" (list $) }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -32,6 +33,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: holdfast-apiservice
+  {{- include "holdfast.labels" (list $) }}
 spec:
   policyName: holdfast-apiservice
   validationActions: [Deny]

@@ -27,6 +27,7 @@ apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
   name: holdfast-apiserver
+  {{- include "holdfast.labels" (list $) }}
 value: 900000
 description: The Holdfast API server. Namespace deletion stalls while it is unavailable.
 ---
@@ -79,6 +80,7 @@ kind: ConfigMap
 metadata:
   name: {{ $auditConfigMap }}
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 data:
   policy.yaml: | {{- $auditPolicy | nindent 4 }}
       {{- end }}

@@ -7,17 +7,14 @@ kind: Lease
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    app.kubernetes.io/name: holdfast-apiserver
+  {{- include "holdfast.labels" (list $ (dict "app.kubernetes.io/name" "holdfast-apiserver")) }}
 ---
 apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata:
   name: holdfast-apiserver-active
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    kubernetes.io/service-name: holdfast-apiserver
-    endpointslice.kubernetes.io/managed-by: holdfast-apiserver
+  {{- include "holdfast.labels" (list $ (dict "kubernetes.io/service-name" "holdfast-apiserver" "endpointslice.kubernetes.io/managed-by" "holdfast-apiserver")) }}
 addressType: {{ .Values.apiserver.ipFamily }}
 ports:
 - name: https
@@ -31,6 +28,7 @@ kind: Role
 metadata:
   name: holdfast-apiserver:active
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -51,6 +49,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-apiserver:active
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -65,6 +64,7 @@ kind: PodDisruptionBudget
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   minAvailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow

@@ -4,12 +4,14 @@ kind: ServiceAccount
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 # Allows delegated authentication and authorization (TokenReview, SubjectAccessReview).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: holdfast-apiserver:auth-delegator
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -25,6 +27,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-apiserver:extension-apiserver-authentication-reader
   namespace: kube-system
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -43,11 +46,13 @@ kind: ServiceAccount
 metadata:
   name: holdfast-issuer
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: holdfast-issuer
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [apiregistration.k8s.io]
   resources: [apiservices]
@@ -70,6 +75,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: holdfast-issuer
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

@@ -6,6 +6,7 @@ kind: Role
 metadata:
   name: holdfast-apiserver
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
@@ -19,6 +20,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-apiserver
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -35,6 +37,7 @@ kind: Role
 metadata:
   name: holdfast-apiserver-secrets
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [""]
   resources: [secrets]
@@ -45,6 +48,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-apiserver-secrets
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

@@ -4,8 +4,7 @@ kind: Service
 metadata:
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    app.kubernetes.io/name: holdfast-apiserver
+  {{- include "holdfast.labels" (list $ (dict "app.kubernetes.io/name" "holdfast-apiserver")) }}
 spec:
   {{- /* With a standby, the active replica writes its own address into the EndpointSlice. */}}
   {{- if not (include "holdfast.standby" .) }}

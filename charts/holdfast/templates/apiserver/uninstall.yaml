@@ -13,12 +13,14 @@ kind: ServiceAccount
 metadata:
   name: holdfast-uninstall
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 {{- template "holdfast.uninstall" 0 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: holdfast-uninstall
+  {{- include "holdfast.labels" (list $) }}
 {{- template "holdfast.uninstall" 0 }}
 rules:
 - apiGroups: [apiregistration.k8s.io]
@@ -30,6 +32,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: holdfast-uninstall
+  {{- include "holdfast.labels" (list $) }}
 {{- template "holdfast.uninstall" 0 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -45,6 +48,7 @@ kind: Job
 metadata:
   name: holdfast-uninstall
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 {{- template "holdfast.uninstall" 1 }}
 spec:
   backoffLimit: 3

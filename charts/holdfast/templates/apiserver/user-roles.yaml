@@ -5,8 +5,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: retained-viewer
-  labels:
-    rbac.authorization.k8s.io/aggregate-to-view: "true"
+  {{- include "holdfast.labels" (list $ (dict "rbac.authorization.k8s.io/aggregate-to-view" "true")) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints, deploymentintents]
@@ -18,6 +17,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: retained-config-reader
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints, deploymentintents]
@@ -32,6 +32,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: retained-auditor
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints, deploymentintents]

@@ -4,6 +4,7 @@ kind: Issuer
 metadata:
   name: holdfast-selfsigned
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   selfSigned: {}
 ---
@@ -12,6 +13,7 @@ kind: Certificate
 metadata:
   name: holdfast-apiserver-ca
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   isCA: true
   commonName: holdfast-apiserver-ca
@@ -31,6 +33,7 @@ kind: Issuer
 metadata:
   name: holdfast-apiserver-ca
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   ca:
     secretName: holdfast-apiserver-ca
@@ -40,6 +43,7 @@ kind: Certificate
 metadata:
   name: holdfast-apiserver-serving
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   secretName: holdfast-apiserver-serving
   duration: 2160h

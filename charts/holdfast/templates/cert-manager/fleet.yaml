@@ -6,6 +6,7 @@ kind: Issuer
 metadata:
   name: holdfast-fleet-selfsigned
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   selfSigned: {}
 ---
@@ -16,6 +17,7 @@ kind: Certificate
 metadata:
   name: holdfast-fleet-ca
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   isCA: true
   commonName: holdfast-fleet-ca
@@ -35,6 +37,7 @@ kind: Issuer
 metadata:
   name: holdfast-fleet-ca
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   ca:
     secretName: holdfast-fleet-ca
@@ -44,6 +47,7 @@ kind: Certificate
 metadata:
   name: holdfast-controller-identity
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   secretName: holdfast-controller-identity
   duration: 2160h
@@ -62,6 +66,7 @@ kind: Certificate
 metadata:
   name: holdfast-agent-identity
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   secretName: holdfast-agent-identity
   duration: 2160h
@@ -80,6 +85,7 @@ kind: Certificate
 metadata:
   name: holdfast-fallback-certificate
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   secretName: holdfast-fallback-certificate
   duration: 2160h

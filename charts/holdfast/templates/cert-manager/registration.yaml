@@ -6,6 +6,7 @@ kind: Job
 metadata:
   name: holdfast-registration
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
   annotations:
     argocd.argoproj.io/hook: Sync
     helm.sh/hook: post-install,post-upgrade

@@ -5,6 +5,7 @@ kind: ServiceAccount
 metadata:
   name: holdfast-controller
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 # The controller writes only in the template's namespace. Permissions for resources that a
 # template watches in other namespaces are granted separately.
@@ -13,6 +14,7 @@ kind: Role
 metadata:
   name: holdfast-controller
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs]
@@ -59,6 +61,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-controller
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

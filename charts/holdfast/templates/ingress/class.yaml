@@ -5,6 +5,7 @@ apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
   name: {{ include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace) | quote }}
+  {{- include "holdfast.labels" (list $) }}
   {{- $annotations := dict }}
   {{- if and $.Values.ingress.defaultClass (eq $i 0) }}
   {{- $_ := set $annotations "ingressclass.kubernetes.io/is-default-class" "true" }}

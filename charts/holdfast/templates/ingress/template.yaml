@@ -3,6 +3,7 @@
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $template := $.Files.Get "files/ingress.yaml" | fromYaml }}
 {{- $_ := set $template.metadata "namespace" $namespace }}
+{{- with $.Values.commonLabels }}{{ $_ := set $template.metadata "labels" . }}{{ end }}
 {{- $context := $template.spec.templatingSettings.extraContext }}
 {{- $_ := set $context.ingress "class" (include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace)) }}
 {{- $_ := set $context.ingress.publishService "namespace" $namespace }}

@@ -4,6 +4,7 @@ kind: Role
 metadata:
   name: holdfast-issuer
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [""]
   resources: [secrets]
@@ -15,6 +16,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-issuer
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -31,12 +33,14 @@ kind: Secret
 metadata:
   name: holdfast-apiserver-ca
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: holdfast-apiserver-serving
   namespace: {{ .Release.Namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 {{- $host := printf "holdfast-apiserver.%s.svc" .Release.Namespace }}
 {{- $args := list "--authority=holdfast-apiserver-ca" (printf "--server=holdfast-apiserver-serving=%s,%s.cluster.local" $host $host) "--api-service" }}

@@ -6,12 +6,14 @@ kind: ServiceAccount
 metadata:
   name: holdfast-fleet-issuer
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: holdfast-fleet-issuer
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [""]
   resources: [secrets]
@@ -23,6 +25,7 @@ kind: RoleBinding
 metadata:
   name: holdfast-fleet-issuer
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -42,24 +45,28 @@ kind: Secret
 metadata:
   name: holdfast-fleet-ca
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: holdfast-controller-identity
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: holdfast-agent-identity
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: holdfast-fallback-certificate
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 ---
 {{- $args := list "--authority=holdfast-fleet-ca" "--client=holdfast-controller-identity=controller.holdfast.internal" "--server=holdfast-agent-identity=agent.holdfast.internal"
   "--server=holdfast-fallback-certificate=fallback.holdfast.invalid" }}

@@ -48,7 +48,7 @@ kind: DaemonSet
 metadata:
   name: {{ .name }}
   namespace: {{ .namespace | quote }}
-  labels: {{- merge dict $selector (.values.deploymentLabels | default dict) | toYaml | nindent 4 }}
+  {{- include "holdfast.labels" (list .root $selector .values.deploymentLabels) }}
   {{- with .values.deploymentAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}

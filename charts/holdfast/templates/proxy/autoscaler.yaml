@@ -7,6 +7,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: proxy
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: proxy}
   minReplicas: {{ $v.minReplicas }}

@@ -22,6 +22,7 @@ kind: ServiceAccount
 metadata:
   name: holdfast-proxy
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 automountServiceAccountToken: false
 ---
 {{ include (ternary "holdfast.daemonSet" "holdfast.deployment" $isDaemonSet) $deployment }}

@@ -6,7 +6,7 @@ kind: Service
 metadata:
   name: proxy
   namespace: {{ $namespace | quote }}
-  labels: {{- merge (dict "app.kubernetes.io/name" "holdfast-proxy") ($v.labels | default dict) | toYaml | nindent 4 }}
+  {{- include "holdfast.labels" (list $ (dict "app.kubernetes.io/name" "holdfast-proxy") $v.labels) }}
   {{- with $v.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
