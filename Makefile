@@ -304,7 +304,7 @@ publish: check-push ## Push and sign the images and the chart of the tag VERSION
 .PHONY: test-chart
 test-chart: helm ## Run the tests of test-release that build no image: the rendered chart, and registry access.
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) ./chart
-	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '^TestPush_' ./images
+	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '^Test(Push|Layer)_' ./images
 
 .PHONY: test-release
 test-release: build helm ## Test the release images and compare the chart with the manifests.

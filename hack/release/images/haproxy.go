@@ -27,6 +27,9 @@ import (
 // errGone reports that the mirror no longer has a pinned package.
 var errGone = errors.New("replaced by a newer package")
 
+// statusDirectory holds one file of metadata for each package.
+const statusDirectory = "var/lib/dpkg/status.d/"
+
 // pkg is a Debian package pinned by hack/haproxy-lock.sh.
 type pkg struct{ arch, name, version, sha256, path string }
 
@@ -60,6 +63,10 @@ func (o options) haproxy(packages []pkg) (v1.Layer, error) {
 		return nil, fmt.Errorf("%s pins no packages for this architecture", o.lock)
 	}
 	return newLayer(func(w *tar.Writer) error {
+		// Grype finds the status files only if their directory has its own entry.
+		if err := w.WriteHeader(&tar.Header{Name: statusDirectory, Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Unix(0, 0)}); err != nil {
+			return err
+		}
 		var trusted bytes.Buffer
 		for _, p := range packages {
 			deb, err := o.fetch(p)
@@ -158,7 +165,7 @@ func unpackArchive(w *tar.Writer, p pkg, archive *tar.Reader, trusted *bytes.Buf
 		}
 		switch {
 		case name == "control":
-			err = writeFile(w, "var/lib/dpkg/status.d/"+p.name, 0o644, content)
+			err = writeFile(w, statusDirectory+p.name, 0o644, content)
 		case authorities.MatchString(name):
 			_, err = trusted.Write(content)
 		case needed.MatchString(name) && link:
