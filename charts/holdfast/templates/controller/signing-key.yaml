@@ -7,4 +7,5 @@ kind: Secret
 metadata:
   name: holdfast-signing-key
   namespace: {{ $namespace | quote }}
+  {{- include "holdfast.labels" (list $) }}
 {{- end }}
