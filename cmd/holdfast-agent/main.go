@@ -148,9 +148,6 @@ func newDrain(config *server.Config) *cobra.Command {
 		Use:   "drain",
 		Short: "Wait until HAProxy has exited (for the agent's preStop hook, so that the agent outlives HAProxy)",
 		Args:  cobra.NoArgs,
-		// Ignore unknown flags from older manifests. If the hook failed, the agent would stop
-		// before HAProxy.
-		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
 		RunE: func(command *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(command.Context(), bound+10*time.Second)
 			defer cancel()

@@ -46,10 +46,7 @@
 // recomputed.
 //
 // The checks are those of HAPTIC's checkpoint loader. Anything that it rejects is Damaged here,
-// except for a set ID in an unknown form (see SetIDForm). Holdfast 0.1 deviated from the format in
-// two ways: it omitted the -retained suffix of shared children, and it included textDigest in a
-// backend's recordDigest. Both are accepted in checkpoints with evidence, which only Holdfast
-// writes.
+// except for a set ID in an unknown form (see SetIDForm).
 //
 // # Evidence
 //

@@ -159,12 +159,7 @@ func childNameFaults() []fault {
 			state:  Verified,
 		},
 		{
-			name:   "a shared child's name lacks the -retained suffix, as in Holdfast 0.1",
-			change: onNamedChild(certificateRow, withoutSharedSuffix),
-			state:  Verified,
-		},
-		{
-			name: "a shared child's name lacks the -retained suffix, and there is no evidence", options: fixtureOptions{foreign: true},
+			name:   "a shared child's name lacks the -retained suffix",
 			change: onNamedChild(certificateRow, withoutSharedSuffix),
 			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
 		},

@@ -172,9 +172,7 @@ func planFaults() []fault {
 			refPlanDigest("")+`","length":0},{"kind":"backend"`)), Damaged, ReasonBackendTextMismatch, ReasonDuplicateSection, ReasonReceiptMissing),
 		rebuilt("a profile has two sections", withPlan(replaceIn(`{"kind":"profile"`, `{"kind":"profile","name":"http","textDigest":"`+
 			refPlanDigest("")+`","length":0},{"kind":"profile"`)), Damaged, ReasonProfileTextMismatch, ReasonDuplicateSection, ReasonReceiptMissing),
-		rebuilt("recordDigest covers textDigest, as in Holdfast 0.1", withPlan(hashedWithText), Verified, ReasonReceiptMissing),
-		rebuilt("recordDigest covers textDigest, and there is no evidence", fixtureOptions{foreign: true, planJSON: planText(hashedWithText, false)},
-			Damaged, ReasonBackendRecordMismatch, ReasonReceiptMissing),
+		rebuilt("recordDigest covers textDigest", withPlan(hashedWithText), Damaged, ReasonBackendRecordMismatch, ReasonReceiptMissing),
 		rebuilt("a profile has no section", withPlan(replaceIn(`"profiles":{`, `"profiles":{"a":{"name":"a","bodyDigest":""},`)),
 			Damaged, ReasonProfilesMismatch, ReasonReceiptMissing),
 		rebuilt("a profile section has no profile", withPlan(replaceIn(`"profiles":{"http"`, `"profiles":{},"later":{"http"`)),

@@ -17,9 +17,7 @@ func (c *CheckpointSummary) checkBackends(p *payload) {
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		backend := declared[name]
 		c.checkKey(ReasonBackendsMismatch, "backends", name, backend.Name)
-		// Holdfast 0.1 computed record digests differently. Accept its form only if the payload
-		// has evidence, which only Holdfast writes.
-		if !p.decoded.VerifyRecordDigest(name, p.outer.Evidence != "") {
+		if !p.decoded.VerifyRecordDigest(name) {
 			c.damaged(ReasonBackendRecordMismatch, "spec.retainedPlan: the record of backend %s does not match its recordDigest %s",
 				quote(name), quote(backend.RecordDigest))
 		}

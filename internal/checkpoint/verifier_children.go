@@ -168,8 +168,7 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 }
 
 // checkChildName verifies that the name ends with the content digest, followed by the suffix for
-// shared children or the checkpoint's own suffix. Holdfast 0.1 omitted the suffix for shared
-// children, which is accepted if the checkpoint has evidence.
+// shared children or the checkpoint's own suffix.
 func (v *verifier) checkChildName(row *artifactRow) {
 	child := row.child
 	if child.Sum == nil || !child.family().Valid() || child.Checksum == sealPrefix {
@@ -180,7 +179,6 @@ func (v *verifier) checkChildName(row *artifactRow) {
 		tail = v.Checkpoint.Name[at:]
 	}
 	name, hasTail := strings.CutSuffix(child.Name, tail)
-	hasTail = hasTail || row.shared && v.Checkpoint.StoredEvidence != ""
 	suffix := func(checksum string) string {
 		return ContentSuffix(child.Kind(), child.path(), checksum, child.family().IsCA())
 	}

@@ -154,7 +154,7 @@ func TestStatus_AnswersBothQuestions(t *testing.T) {
 		}, RecoverabilityNo, []string{"start: NO\n", "and 197 more"}},
 		{"the leader's advice lacks a namespace", func(e *fixture) {
 			e.setRehearsal(fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodUnreachable", Epoch: 3,
-				Message: "pod proxy-1 is silent. If its node is dead, delete the pod: kubectl delete pod proxy-1 --force --grace-period=0; otherwise check the agent's log"})
+				Message: "pod proxy-1 is silent. If its node is dead, delete the pod: kubectl delete pod -n edge proxy-1 --force --grace-period=0; otherwise check the agent's log"})
 		}, RecoverabilityNo, []string{" kubectl delete pod -n edge proxy-1 --force --grace-period=0\n"}},
 		{"the override is part of the message", func(e *fixture) {
 			e.setCondition(v1alpha1.ConditionValidated, no, "WouldRemoveRoutes", "Deploy without them: "+v1alpha1.ForceGenerationCommand(e.template))

@@ -321,9 +321,8 @@ func (t *TemplateStatus) addCauses(s *screen) {
 	}
 }
 
-// podCommand matches the commands that a leader's advice contains. Earlier releases omit the
-// namespace.
-var podCommand = regexp.MustCompile(`kubectl (delete pod|describe pod)(?: -n [a-z0-9-]+)? ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?(?: --force --grace-period=0)?)`)
+// podCommand matches the commands that a leader's advice contains.
+var podCommand = regexp.MustCompile(`kubectl (delete pod|describe pod) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?(?: --force --grace-period=0)?)`)
 
 // addWithPodCommand adds a leader's message. A command in it moves to its own row, where it is not
 // wrapped.

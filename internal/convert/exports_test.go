@@ -96,7 +96,7 @@ func (in *installation) verifyAll(visit func(checkpoint.Verdict, *checkpoint.Out
 	}
 }
 
-// The exports in testdata use the formats of several HAPTIC releases and of Holdfast 0.1. Each is
+// The exports in testdata use the formats of several HAPTIC releases and of Holdfast. Each is
 // either intact or has one modification. The expected verdicts are listed newest checkpoint first.
 func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 	type result struct {
@@ -126,7 +126,7 @@ func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 		"16-blob-reference":                             valid(checkpoint.SevenLists),
 		"19-main-early-commits":                         valid(checkpoint.SevenListsEarly),
 		"18-upgraded-0.9-to-main":                       valid(checkpoint.SevenLists, checkpoint.FiveLists),
-		"h01-written-by-holdfast":                       valid(checkpoint.FiveLists, checkpoint.FiveLists),
+		"h01-written-by-holdfast":                       valid(checkpoint.SixLists, checkpoint.SixLists),
 		"d01-configuration-byte":                        damaged(cfg, checkpoint.ReasonPlanDigestMismatch),
 		"d05-map-byte":                                  damaged(v1alpha1.KindMapFile, checkpoint.ReasonChecksumMismatch),
 		"d11-retained-for-label-of-shared-map":          damaged(v1alpha1.KindMapFile, checkpoint.ReasonChildLabelMismatch),

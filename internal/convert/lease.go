@@ -20,7 +20,7 @@ import (
 
 // AnnotationLeaderTemplate is written to the leader-election Lease together with the epoch. Its
 // value is "<UID>/<name>" of the leader's template, which detects two templates that are
-// configured with the same Lease. Earlier releases neither write nor read it.
+// configured with the same Lease. HAPTIC neither writes nor reads it.
 const AnnotationLeaderTemplate = "haproxy-haptic.org/leader-template"
 
 // AnnotationRehearsal holds the result of the leader's dry run of recovery, a fencing.Rehearsal,

@@ -33,8 +33,6 @@ const (
 	CanaryRejected CanaryOutcome = "rejected"
 	// CanaryNotStarted means that the apply provably never began, so another pod may be tried.
 	CanaryNotStarted CanaryOutcome = "not_started"
-	// CanarySkipped means that the pod's agent predates canaries.
-	CanarySkipped CanaryOutcome = "skipped"
 )
 
 // CanaryResult is the result of one canary.

@@ -37,11 +37,11 @@ type Intent struct {
 	Active *ActiveRecovery `json:"active,omitempty"`
 	// History is empty in intents that were not written by Holdfast.
 	History History `json:"history,omitempty"`
-	// Inputs is empty in records written by HAPTIC or by earlier releases.
+	// Inputs is empty in records written by HAPTIC.
 	Inputs Inputs `json:"inputs,omitzero"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
 	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
-	// HAPTIC or by earlier releases.
+	// HAPTIC.
 	Recorded Position `json:"recorded,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
 	Canary *Canary `json:"canary,omitempty"`

@@ -68,19 +68,16 @@ func (d *Decoded) computeID() (err error) {
 }
 
 // VerifyRecordDigest reports whether the recordDigest of the backend with this key is correct. It
-// hashes the re-encoded record and, if the plan has unknown fields, also tries the stored text. If
-// allowLegacy is set, it also accepts a digest that covers textDigest, as Holdfast 0.1 computed
-// it.
-func (d *Decoded) VerifyRecordDigest(key string, allowLegacy bool) bool {
+// hashes the re-encoded record and, if the plan has unknown fields, also tries the stored text.
+func (d *Decoded) VerifyRecordDigest(key string) bool {
 	backend := d.Plan.Backends[key]
-	matches := func(textDigest string) bool {
-		w, emptied := jsonWriter{json: d.buf[:0]}, backend
-		emptied.RecordDigest, emptied.TextDigest = "", textDigest
-		w.backend(&emptied)
-		d.buf = w.json
-		return Digest(w.json[:len(w.json)-1]) == backend.RecordDigest
-	}
-	if matches("") || allowLegacy && matches(backend.TextDigest) {
+	emptied := backend
+	emptied.RecordDigest = ""
+	emptied.TextDigest = ""
+	w := jsonWriter{json: d.buf[:0]}
+	w.backend(&emptied)
+	d.buf = w.json
+	if Digest(w.json[:len(w.json)-1]) == backend.RecordDigest {
 		return true
 	}
 	if d.UnknownField == "" {
@@ -96,8 +93,7 @@ func (d *Decoded) VerifyRecordDigest(key string, allowLegacy bool) bool {
 		d.records = plan.Backends
 	}
 	record, stored := compacted(d.records[key]), backend.RecordDigest
-	return digestWithEmptyFields(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored ||
-		allowLegacy && digestWithEmptyFields(record, "recordDigest", stored) == stored
+	return digestWithEmptyFields(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored
 }
 
 // digestWithEmptyFields hashes compact JSON as if some string fields were empty. fields holds

@@ -117,14 +117,14 @@ func TestVerifyRecordDigest(t *testing.T) {
 	withText := strings.Replace(record, `"textDigest":""`, `"textDigest":"0123456789abcdef"`, 1)
 	tests := []struct {
 		name, record, digest string
-		valid, validLegacy   bool
+		valid                bool
 	}{
-		{name: "plain record", record: record, digest: "9c1e147b36cfecc7", valid: true, validLegacy: true},
-		{name: "digest ignores textDigest", record: withText, digest: "9c1e147b36cfecc7", valid: true, validLegacy: true},
-		{name: "digest covers textDigest", record: withText, digest: Digest([]byte(withText)), validLegacy: true},
-		{name: "digest covers an unknown field", record: later, digest: Digest([]byte(later)), valid: true, validLegacy: true},
-		{name: "digest ignores an unknown field", record: later, digest: "9c1e147b36cfecc7", valid: true, validLegacy: true},
-		{name: "white space", record: strings.ReplaceAll(later, ",", " ,"), digest: Digest([]byte(later)), valid: true, validLegacy: true},
+		{name: "plain record", record: record, digest: "9c1e147b36cfecc7", valid: true},
+		{name: "digest ignores textDigest", record: withText, digest: "9c1e147b36cfecc7", valid: true},
+		{name: "digest covers textDigest", record: withText, digest: Digest([]byte(withText))},
+		{name: "digest covers an unknown field", record: later, digest: Digest([]byte(later)), valid: true},
+		{name: "digest ignores an unknown field", record: later, digest: "9c1e147b36cfecc7", valid: true},
+		{name: "white space", record: strings.ReplaceAll(later, ",", " ,"), digest: Digest([]byte(later)), valid: true},
 		{name: "wrong digest", record: record, digest: "0123456789abcdef"},
 		{name: "no digest", record: record},
 	}
@@ -135,8 +135,8 @@ func TestVerifyRecordDigest(t *testing.T) {
 			if err != nil {
 				t.Fatalf("Decode: %v", err)
 			}
-			if valid, validLegacy := d.VerifyRecordDigest("be", false), d.VerifyRecordDigest("be", true); valid != tc.valid || validLegacy != tc.validLegacy {
-				t.Errorf("VerifyRecordDigest() = %t, and %t with allowLegacy", valid, validLegacy)
+			if got := d.VerifyRecordDigest("be"); got != tc.valid {
+				t.Errorf("VerifyRecordDigest() = %t, want %t", got, tc.valid)
 			}
 		})
 	}

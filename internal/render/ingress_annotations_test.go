@@ -153,7 +153,7 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 	}
 }
 
-// Templates are not upgraded with the controller. This one predates annotations.
+// The author of a custom template may not know about annotations.
 func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 	objects := startApp(t, respondOK) + annotatedYAML("/auth", "auth-type: basic") + annotatedYAML("/allow", "allowlist-source-range: 127.0.0.2")
 	for backends, denied := range map[string]int{

@@ -42,8 +42,7 @@ type proxyPod struct {
 func newProxyPod(name, uid string) *proxyPod {
 	return &proxyPod{name: name, uid: uid, state: api.State{
 		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
-		Features: []string{api.FeatureCanary},
-		Phase:    api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
+		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: "3.0", WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}}
 }

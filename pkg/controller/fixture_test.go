@@ -241,8 +241,7 @@ func (in *installation) newest() checkpoint.Pointer {
 	return pointers[0]
 }
 
-// withoutEvidence converts a checkpoint to HAPTIC's format, so that verification makes no
-// allowances for earlier Holdfast releases.
+// withoutEvidence converts a checkpoint to HAPTIC's format, which lacks that field.
 func (in *installation) withoutEvidence(cfg *v1alpha1.HAProxyCfg, pointer *checkpoint.Pointer) {
 	in.t.Helper()
 	outer, err := checkpoint.DecodeContent(cfg.Spec.RetainedPlan, true, nil)

@@ -299,7 +299,7 @@ func TestLastKnownGood_BudgetIsPerNamespace(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_UpgradeWithoutRecordRemovesNoRoute(t *testing.T) {
+func TestLastKnownGood_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.setSite("a/site", "faulty")

@@ -50,7 +50,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, not_started (will be retried) or skipped (the agent is too old)."),
+		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected or not_started (will be retried)."),
 		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
 		CapacityUsed:       gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
 		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit or the fleet is full. Only the leader reports it."),

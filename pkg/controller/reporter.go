@@ -52,9 +52,6 @@ const (
 
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	eventCanaryPassed = "CanaryPassed"
-	// eventCanarySkipped means that a new template revision is deployed without a canary, because
-	// the pod's agent is too old to run one.
-	eventCanarySkipped = "CanarySkipped"
 	// eventRejected means that the newest revision of an input is invalid and has been quarantined.
 	// It is emitted on that object or, for an HTTP resource, on the template.
 	eventRejected = "InputRejected"
@@ -369,9 +366,6 @@ func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canar
 	switch result.Outcome {
 	case fencing.CanaryPassed:
 		r.event(corev1.EventTypeNormal, eventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
-	case fencing.CanarySkipped:
-		r.event(corev1.EventTypeWarning, eventCanarySkipped,
-			fmt.Sprintf("Generation %d is deployed without a canary, because the agent in pod %s is too old. Upgrade the proxies", record.Generation, record.PodName))
 	case fencing.CanaryRejected:
 		view := convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID))
 		r.events.Event(view, corev1.EventTypeWarning, reasonCanaryFailed, record.Describe())

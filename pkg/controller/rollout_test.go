@@ -139,11 +139,6 @@ func TestCanary_IsSkipped(t *testing.T) {
 			s.startSites()
 			s.setConfig(harmfulConfig)
 		},
-		"agent without canaries": func(s *scenario) {
-			s.pod.state.Features = nil
-			s.startSites()
-			s.setConfig(harmfulConfig)
-		},
 	}
 	for name, setUp := range tests {
 		t.Run(name, func(t *testing.T) {

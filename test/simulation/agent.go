@@ -60,8 +60,7 @@ func newAgent(name, uid, address string, mu *sync.Mutex) *agent {
 	a := &agent{name: name, uid: uid, address: address, mu: mu, unanswered: map[string]bool{}}
 	a.state = api.State{
 		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
-		Features: []string{api.FeatureCanary},
-		Phase:    api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
+		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Files: map[string]api.FileState{},
 	}
 	a.restart()
 	return a

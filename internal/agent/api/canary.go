@@ -6,9 +6,6 @@ import (
 	"regexp"
 )
 
-// FeatureCanary in State.Features means that the agent supports Manifest.Canary.
-const FeatureCanary = "canary"
-
 // StageProbe in a Result means that a probe of a canary failed after HAProxy loaded the output, or
 // that it addresses one of the agent's own ports. If the probes were inconclusive, for example
 // because HAProxy stopped, the stage is StageUnresolved.

@@ -12,17 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// FeatureInPlaceOps in State.Features means that the agent supports Manifest.InPlaceOps.
-// State.AgentOps lists the supported kinds of operations.
-const FeatureInPlaceOps = "in_place_ops"
-
-// FeatureS2Parts in State.Features means that the agent accepts request parts with the
-// Content-Encoding EncodingS2. S2 is used because compression time delays every change: zstd would
-// halve the size but take five times as long.
-const (
-	FeatureS2Parts = "s2_parts"
-	EncodingS2     = "s2"
-)
+// EncodingS2 is the Content-Encoding of compressed request parts. S2 is used because compression
+// time delays every change: zstd would halve the size but take five times as long.
+const EncodingS2 = "s2"
 
 const (
 	// MaxLineBytes limits one HAProxy CLI command line, and one payload. HAProxy's buffer is 16
@@ -183,9 +175,7 @@ func checkRow(op plan.Operation) string {
 	return ""
 }
 
-// SupportsOps reports whether the agent supports in-place updates with all of the given
-// operations. ops may be empty.
+// SupportsOps reports whether the agent supports all of the given runtime operations.
 func (s *State) SupportsOps(ops []plan.Operation) bool {
-	return slices.Contains(s.Features, FeatureInPlaceOps) &&
-		!slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
+	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
 }

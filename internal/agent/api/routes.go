@@ -46,7 +46,7 @@ const (
 )
 
 // HeaderTemplateName carries the name of the sender's template. It lets a template that was deleted
-// and recreated take over the pod. It is optional, because older controllers do not send it.
+// and recreated take over the pod.
 const HeaderTemplateName = "Holdfast-Template-Name"
 
 // HeaderTerm carries the claim of the term that sends an apply or an announcement. It

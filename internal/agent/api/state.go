@@ -97,7 +97,6 @@ type State struct {
 	AgentVersion      string   `json:"agent_version"`
 	PlanSchemaVersion int      `json:"plan_schema_version"`
 	AgentOps          []string `json:"agent_ops"`
-	Features          []string `json:"features"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

@@ -149,7 +149,7 @@ func TestState_JSONFieldNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{
-		"api_version", "agent_version", "plan_schema_version", "agent_ops", "features", "haproxy", "generation",
+		"api_version", "agent_version", "plan_schema_version", "agent_ops", "haproxy", "generation",
 		"applied_plan_id", "applied_plan_proof", "running_plan_id", "running_plan_proof", "worker_ops_plan_id",
 		"worker_ops_plan_proof", "applied_token", "lkg_plan_id", "lkg_plan_proof", "applied_plan",
 		"applied_plan_stored", "files", "last_apply", "invariant_violation",

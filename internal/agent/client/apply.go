@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -33,8 +32,6 @@ type ApplyRequest struct {
 	// Held is State.Files from the pod. Files that match it are sent only if the agent asks for
 	// them. If it is nil, all files are sent.
 	Held map[string]api.FileState
-	// Features is State.Features from the pod.
-	Features []string
 	// MinReloadInterval is the minimum time between the pod's reloads. An earlier reload is
 	// scheduled for later; changes that need no reload are applied immediately. Zero uses the
 	// agent's --min-reload-interval.
@@ -78,17 +75,14 @@ func (c *Client) apply(ctx context.Context, target Target, request ApplyRequest,
 func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (out net.Buffers, contentType string) {
 	var frame bytes.Buffer
 	form := multipart.NewWriter(&frame)
-	compress := slices.Contains(request.Features, api.FeatureS2Parts)
-	if compress {
-		c.compressed.retain(&request.Manifest)
-	}
+	c.compressed.retain(&request.Manifest)
 	// proof is the cache key for the compressed content. It is empty for the manifest, which is
 	// not compressed.
 	add := func(disposition, proof string, content []byte) {
 		header := textproto.MIMEHeader{}
 		header.Set("Content-Disposition", disposition)
 		header.Set("Content-Type", "application/octet-stream")
-		if compress && proof != "" {
+		if proof != "" {
 			header.Set("Content-Encoding", api.EncodingS2)
 			content = c.compressed.get(proof, content)
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/klauspost/compress/s2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -164,7 +165,7 @@ func describe(t *testing.T, part *multipart.Part, params map[string]string) stri
 	if !ok {
 		return params["name"]
 	}
-	content, err := io.ReadAll(part)
+	content, err := io.ReadAll(s2.NewReader(part))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,8 +183,7 @@ func TestApply_CompressesEachFileOnce(t *testing.T) {
 		sizes = append(sizes, r.ContentLength)
 		respond(t, w, http.StatusOK, api.Result{OK: true})
 	})
-	send := func(features ...string) []byte {
-		request.Features = features
+	send := func() []byte {
 		if _, err := c.Apply(t.Context(), target, request); err != nil {
 			t.Fatal(err)
 		}
@@ -192,19 +192,16 @@ func TestApply_CompressesEachFileOnce(t *testing.T) {
 		}
 		return nil
 	}
-	if send() != nil || sizes[0] < int64(len(content)) {
-		t.Errorf("sent only %d bytes to an agent without compression support, want the uncompressed file", sizes[0])
-	}
-	first := send(api.FeatureS2Parts)
-	if len(first) == 0 || sizes[1] > int64(len(content))/10 {
-		t.Errorf("%d bytes were sent, compressed to %d", sizes[1], len(first))
+	first := send()
+	if len(first) == 0 || sizes[0] > int64(len(content))/10 {
+		t.Errorf("%d bytes were sent, compressed to %d", sizes[0], len(first))
 	}
 	request.Manifest.PlanProof = "2"
-	if again := send(api.FeatureS2Parts); &again[0] != &first[0] {
+	if again := send(); &again[0] != &first[0] {
 		t.Error("an unchanged file was compressed again for the next output")
 	}
 	request.Manifest.PlanProof, request.Manifest.Files = "3", nil
-	if send(api.FeatureS2Parts); len(c.compressed.entries) != 0 {
+	if send(); len(c.compressed.entries) != 0 {
 		t.Errorf("cache still has %d files from earlier outputs", len(c.compressed.entries))
 	}
 }

@@ -82,9 +82,10 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 		return nil, c
 	}
 	if j.TemplateUID == "" {
-		j.TemplateUID, a.dirty = up.template.uid, true
+		j.TemplateUID = up.template.uid
+		j.TemplateName = up.template.name
+		a.dirty = true
 	}
-	a.learnTemplateName(up.template)
 	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
 	if takeover {
 		pending.NewTemplateUID = up.template.uid
@@ -93,15 +94,6 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 		return a.applyCanary(ctx, up, pending)
 	}
 	return a.applyOutput(ctx, up, pending)
-}
-
-// learnTemplateName stores the name of the pod's template. Only a request with the pod's current
-// template UID can supply it. A pod whose UID is fixed by a flag stores no name, so that it is
-// never taken over.
-func (a *agent) learnTemplateName(from templateRef) {
-	if j := a.journal; j.TemplateName == "" && from.name != "" && from.uid == j.TemplateUID && a.config.TemplateUID == "" {
-		j.TemplateName, a.dirty = from.name, true
-	}
 }
 
 // isRetry reports whether this exact manifest was the last successful apply and is still in
@@ -233,7 +225,7 @@ func (a *agent) recordResult(planID string, mode api.Outcome) *api.Result {
 
 // announce raises the epoch floor. It waits for any apply in progress, so no output from an
 // earlier term is loaded after it returns.
-func (a *agent) announce(ctx context.Context, template templateRef, epoch uint64, term string) (api.Floor, error) {
+func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Floor, error) {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return api.Floor{}, err
 	}
@@ -241,9 +233,6 @@ func (a *agent) announce(ctx context.Context, template templateRef, epoch uint64
 	if c := checkEpoch(a.journal, epoch, term); c != nil {
 		return api.Floor{}, c
 	}
-	// Learn the template's name from announcements too. Older controllers did not send it, and the next apply may not
-	// arrive for a long time.
-	a.learnTemplateName(template)
 	if epoch > a.journal.Fence.LeaderEpoch {
 		a.journal.Fence, a.journal.FencePlan, a.journal.FenceTerm = api.Token{LeaderEpoch: epoch}, planRef{}, term
 		a.dirty = true

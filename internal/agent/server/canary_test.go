@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -153,9 +152,6 @@ func TestCanary_RestoresPreviousOutputIfProbeFails(t *testing.T) {
 func TestCanary_CommitsIfNoProbeRegresses(t *testing.T) {
 	t.Parallel()
 	p := newCanaryPod(t)
-	if features := p.state(false).Features; !slices.Contains(features, api.FeatureCanary) {
-		t.Errorf("features = %v, want %s", features, api.FeatureCanary)
-	}
 	for _, body := range []string{"all probes pass", "one probe already fails"} {
 		began := time.Now()
 		result := p.applyCanary(p.site(body))

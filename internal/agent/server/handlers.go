@@ -127,7 +127,7 @@ func (s *Server) epoch(w http.ResponseWriter, r *http.Request) (any, error) {
 	if announced.LeaderEpoch == 0 {
 		return nil, badRequest(api.StageRequest, "leader_epoch must not be zero")
 	}
-	return s.agent.announce(r.Context(), requestTemplate(r), announced.LeaderEpoch, r.Header.Get(api.HeaderTerm))
+	return s.agent.announce(r.Context(), announced.LeaderEpoch, r.Header.Get(api.HeaderTerm))
 }
 
 func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {

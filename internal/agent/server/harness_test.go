@@ -48,15 +48,17 @@ type pod struct {
 	disk           *disk
 	reloadTimeout  time.Duration
 	reloadInterval time.Duration
-	uploadTimeout  time.Duration
-	maxOld         int             // zero selects the default
-	secondPort     int             // second frontend port, allocated by tlsPort
-	logs           context.Context // carries the agent's logger
-	agent          *agent
-	stop           func()
-	client         *client.Client
-	target         client.Target
-	seq            uint64
+	// templateUID is the value of --template-uid.
+	templateUID   string
+	uploadTimeout time.Duration
+	maxOld        int             // zero selects the default
+	secondPort    int             // second frontend port, allocated by tlsPort
+	logs          context.Context // carries the agent's logger
+	agent         *agent
+	stop          func()
+	client        *client.Client
+	target        client.Target
+	seq           uint64
 }
 
 // intercept sets the hook that runs before each disk step. nil removes it.
@@ -183,7 +185,8 @@ func (p *pod) newConfig() Config {
 	p.t.Cleanup(p.client.Close)
 	p.target = client.Target{PodName: "edge-0", PodUID: testPodUID, TemplateUID: testTemplateUID, Address: p.agentAddr}
 	return Config{
-		Dir: p.layout.dir, PodName: "edge-0", PodUID: testPodUID,
+		TemplateUID: p.templateUID,
+		Dir:         p.layout.dir, PodName: "edge-0", PodUID: testPodUID,
 		ListenAddress: p.agentAddr, HealthAddress: p.healthAddr, CertDir: filepath.Join(p.dir, "agent-tls"),
 		HAProxyBinary: requires.HAProxy(p.t), Version: "test", MinReloadInterval: p.reloadInterval, MaxOldWorkers: cmp.Or(p.maxOld, defaultMaxOldWorkers), Registry: prometheus.NewRegistry(),
 	}
@@ -223,7 +226,7 @@ func (p *pod) request(o output) client.ApplyRequest {
 	request.Manifest.ExpectedPrevPlanID = state.AppliedPlanID
 	request.Manifest.ExpectedPrevPlanProof = state.AppliedPlanProof
 	request.Manifest.ExpectedPrevToken = state.AppliedToken
-	request.Held, request.Features = state.Files, state.Features
+	request.Held = state.Files
 	return request
 }
 

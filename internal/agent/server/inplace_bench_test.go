@@ -91,7 +91,9 @@ func TestOperationLatency_ManyCertificates(t *testing.T) {
 		request := next.request(api.Token{LeaderEpoch: 1, RenderSeq: p.seq})
 		m := &request.Manifest
 		m.ExpectedPrevPlanID, m.ExpectedPrevPlanProof, m.ExpectedPrevToken = state.AppliedPlanID, state.AppliedPlanProof, state.AppliedToken
-		m.InPlaceOps, m.Ops, request.Held, request.Features = true, ops, state.Files, state.Features
+		m.InPlaceOps = true
+		m.Ops = ops
+		request.Held = state.Files
 		began := time.Now()
 		result, err := p.client.Apply(t.Context(), p.target, request)
 		if err != nil || result.Mode != api.OutcomeRuntime {

@@ -22,7 +22,7 @@ const maxGoodSets = 2
 type journal struct {
 	Version     int    `json:"version"`
 	TemplateUID string `json:"template_uid,omitempty"`
-	// TemplateName is empty until a controller has sent it together with TemplateUID.
+	// TemplateName is empty if a flag fixes TemplateUID, so that the pod is never taken over.
 	TemplateName string `json:"template_name,omitempty"`
 
 	// Fence is the highest token that this pod has seen, including those of rejected applies and

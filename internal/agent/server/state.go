@@ -17,8 +17,8 @@ func (a *agent) publishState() {
 	j := a.journal
 	next := &snapshot{journal: *j, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: supportedOps(a.workerIdentity().Version), Features: []string{api.FeatureInPlaceOps, api.FeatureS2Parts, api.FeatureCanary},
-		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
+		AgentOps: supportedOps(a.workerIdentity().Version),
+		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
 		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,

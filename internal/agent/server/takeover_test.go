@@ -88,20 +88,11 @@ func TestTakeover_WaitsForScheduledReload(t *testing.T) {
 	p.wantTemplate("web", "new")
 }
 
-// Older controllers send no template name.
-func TestTakeover_NeedsStoredName(t *testing.T) {
+func TestTakeover_NeedsSameName(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	must(t, p.lead("", "old", 1))
+	must(t, p.lead("web", "old", 1))
 	p.mustLoad(p.output("old"))
-	wantConflict(t, p.lead("web", "new", 2), api.ReasonWrongTemplate)
-	wantConflict(t, p.lead("", "new", 2), api.ReasonWrongTemplate)
-
-	// An upgraded controller supplies the name without an apply. An older one does not erase it.
-	must(t, p.lead("web", "old", 2))
-	p.restartAgent()
-	must(t, p.lead("", "old", 3))
-	p.mustLoad(p.output("older controller"))
 	p.wantTemplate("web", "old")
 
 	for _, name := range []string{"", "other"} {
@@ -118,9 +109,12 @@ func TestTakeover_NeedsStoredName(t *testing.T) {
 }
 
 func TestTakeover_DisabledByTemplateUIDFlag(t *testing.T) {
-	a := &agent{config: Config{TemplateUID: "old"}, journal: &journal{TemplateUID: "old"}}
-	a.learnTemplateName(templateRef{uid: "old", name: "web"})
-	if checkTemplate(templateRef{uid: "new", name: "web"}, a.journal.template()) == nil {
-		t.Error("a pod with a fixed template UID accepted another UID")
-	}
+	t.Parallel()
+	p := newStoppedPod(t)
+	p.templateUID = "old"
+	p.startHAProxy()
+	p.startAgent()
+	must(t, p.lead("web", "old", 1))
+	p.mustLoad(p.output("old"))
+	wantConflict(t, p.lead("web", "new", 2), api.ReasonWrongTemplate)
 }

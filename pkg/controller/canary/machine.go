@@ -119,7 +119,7 @@ func (m *Machine) Observe(result fencing.CanaryResult, now time.Time) {
 		return
 	}
 	switch m.detail = result.Detail; result.Outcome {
-	case fencing.CanaryPassed, fencing.CanarySkipped:
+	case fencing.CanaryPassed:
 		m.phase = Passed
 	case fencing.CanaryNotStarted:
 		m.Wait(now)

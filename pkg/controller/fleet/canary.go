@@ -226,11 +226,8 @@ func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRu
 // applyCanary sends the canary once. It is never repeated, because every attempt can harm traffic.
 func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) fencing.CanaryResult {
 	state, err := f.stateForCanary(ctx, pod)
-	switch {
-	case err != nil:
+	if err != nil {
 		return notStarted(err)
-	case !slices.Contains(state.Features, api.FeatureCanary):
-		return fencing.CanaryResult{Outcome: fencing.CanarySkipped, Detail: "the agent does not support canaries"}
 	}
 	o, target := c.Output, f.target(pod)
 	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)

@@ -36,7 +36,7 @@ func (f *Fleet) cachedPlan(proof string) *plan.Plan {
 // them. Failures are only logged, because a reload is always a correct fallback. previous is the last
 // output that was sent to the pod, or nil.
 func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, previous, o *Prepared, m *api.Manifest) {
-	if !runsAppliedPlan(current) || current.AppliedPlanProof == o.planProof || !current.SupportsOps(nil) {
+	if !runsAppliedPlan(current) || current.AppliedPlanProof == o.planProof || len(current.AgentOps) == 0 {
 		return
 	}
 	from := f.cachedPlan(current.AppliedPlanProof)

@@ -33,7 +33,6 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.state.Features = []string{api.FeatureInPlaceOps}
 	for _, kind := range kinds {
 		a.state.AgentOps = append(a.state.AgentOps, string(kind))
 	}
@@ -65,8 +64,7 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.forceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
 		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
-		{name: "the agent does not support in-place operations", next: outputWithMap(t, 2, "one", "a c\n"),
-			alter: func(a *fakeAgent) { a.state.Features = nil }, entry: "reload receipt"},
+		{name: "the agent supports no operations", next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
 		{name: "the configuration changes too", kinds: all, next: outputWithMap(t, 2, "two", "a c\n"), entry: "reload receipt"},
 		{name: "the worker has drifted", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.state.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},

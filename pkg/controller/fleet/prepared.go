@@ -124,10 +124,9 @@ func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyR
 			Files:                 o.files,
 			Mode:                  api.ModeAuto,
 		},
-		Plan:     o.blob,
-		Parts:    o.parts,
-		Held:     current.Files,
-		Features: current.Features,
+		Plan:  o.blob,
+		Parts: o.parts,
+		Held:  current.Files,
 	}
 }
 

@@ -2,10 +2,7 @@ package publish
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// createLegacyFiles stores the files of an output with the names and owner that an earlier release
+// createLegacyFiles stores the files of an output with the names and owner that an earlier HAPTIC release
 // used.
 func createLegacyFiles(api *testServer, e *encodedOutput, owner *metav1.OwnerReference, labels map[string]string, name func(*encodedFile) string) {
 	for i := range e.files {
@@ -107,46 +104,6 @@ func (p *Publisher) publishBoth(t *testing.T, o *checkpoint.Output) error {
 	t.Helper()
 	must(t, p.outputNow(t, o))
 	return p.checkpointNow(t, o)
-}
-
-// Holdfast 0.1 named shared files without the "-retained" suffix, and computed the set ID over
-// five reference lists.
-func TestLegacyCheckpoint_FirstReleaseFormatIsReusedAndCollected(t *testing.T) {
-	t.Parallel()
-	api := newAPI(t)
-	p := newPublisher(api, &fakeFence{})
-	must(t, p.outputNow(t, sampleOutput(t, "z")))
-	e, err := encode(sampleOutput(t, "z"), testSettings(), nil)
-	must(t, err)
-	checksums := map[checkpoint.Family]string{}
-	for _, f := range e.files {
-		checksums[f.Family] = f.checksum
-	}
-	sum := sha256.Sum256([]byte(`{"MapFiles":[{"Path":"maps/hosts.map"}],"SSLCertificates":[{"Path":"ssl/site.pem"}],"SSLCaFiles":[{"Path":"ca/root.pem"}],` +
-		`"GeneralFiles":[{"Filename":"503.http","Path":"files/503.http","IsCaFile":false,"ReloadOnPush":false}],"CRTListFiles":[{"Path":"lists/all.txt"}]}` +
-		checksums[checkpoint.Map] + checksums[checkpoint.Certificate] + checksums[checkpoint.CA] + checksums[checkpoint.General] + checksums[checkpoint.CRTList]))
-	e.setID = "content-sha256:" + hex.EncodeToString(sum[:])
-	childName := func(f *encodedFile) string { return strings.TrimSuffix(f.sharedObjectName, "-retained") }
-	promoteLegacyCheckpoint(api, e, childName)
-	createLegacyFiles(api, e, templateOwner(api.web), sharedLabels(api.web), childName)
-	api.takeRequests()
-
-	must(t, p.checkpointNow(t, sampleOutput(t, "z")))
-	for _, r := range api.takeRequests() {
-		if r.writes() {
-			t.Errorf("unexpected write: %+v", r)
-		}
-	}
-	wantPointers(t, api, "z")
-	must(t, p.publishBoth(t, sampleOutput(t, "a")))
-	must(t, p.publishBoth(t, sampleOutput(t, "b")))
-	wantPointers(t, api, "b", "a")
-	for i := range e.files {
-		key := objectKey{e.files[i].Family.Kind(), childName(&e.files[i])}
-		if slices.Contains(api.names(key.kind), key.name) {
-			t.Errorf("%s was left behind", key.name)
-		}
-	}
 }
 
 func TestGC_KeepsFilesOfUnlabeledPromotedCheckpoint(t *testing.T) {

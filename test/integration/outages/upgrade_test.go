@@ -4,9 +4,7 @@ package outages
 
 import (
 	"context"
-	"fmt"
 	"regexp"
-	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,31 +12,30 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// fleetCommand matches the commands of the controller and agent containers. "make test-upgrade"
-// provides the previous binaries under these names with the prefix "previous-".
-var fleetCommand = regexp.MustCompile(`(?m)(command:\n *- )(holdfast-(controller|agent))$`)
+// previousPrefix starts the names under which "make test-upgrade" provides the previous binaries.
+const previousPrefix = "previous-"
 
-// The previous controller does not know a field that the current Ingress library uses.
-const (
-	currentExpression  = "(ingress).HasDefaultCertificate"
-	previousExpression = "$.ingress.defaultCertificate"
+// These match the commands of the controller and agent containers, in YAML and in JSON.
+var (
+	fleetCommand     = regexp.MustCompile(`(?m)(command:\n *- )(holdfast-(controller|agent))$`)
+	fleetCommandJSON = regexp.MustCompile(`("command":\[")(?:` + previousPrefix + `)?(holdfast-(controller|agent)")`)
 )
 
-// The previous release has not stored its inputs, so the new leader cannot serve the certificate
-// that was held back. It may stay blocked if it says how to proceed, but must not remove the route.
-func TestUpgrade_KeepsRoutesOfHeldBackObjects(t *testing.T) {
+// Controllers and agents of adjacent releases work together in both directions, and an upgrade keeps
+// the routes of quarantined objects.
+func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	if !*upgrade || *kubeContext != "" {
 		t.Skip("run make test-upgrade FROM=directory")
 	}
 	manifests := shippedManifests(t)
-	previous := fleetCommand.ReplaceAllString(manifests, "${1}previous-${2}")
+	previous := fleetCommand.ReplaceAllString(manifests, "${1}"+previousPrefix+"${2}")
 	if !containsAll(previous, "previous-holdfast-controller", "previous-holdfast-agent") {
 		t.Fatal("the manifests do not have the expected commands")
 	}
-	applyManifests(t, strings.ReplaceAll(previous, currentExpression, previousExpression))
+	applyManifests(t, previous)
 
-	newSuite(t).run(t, "UpgradeWithHeldBackObjects", func(s *scenario) (repair func()) {
-		// 1. The previous release holds back one object that it has served, and one that it has not.
+	newSuite(t).run(t, "UpgradeAndRollBack", func(s *scenario) (repair func()) {
+		// 1. The previous release quarantines one object that it has served, and one that it has not.
 		kiosk, shop := s.newHTTPSSite(tenant, "kiosk"), s.newSite(bystander, "shop")
 		s.serve(kiosk, shop)
 		never := invalidSite(kiosk.app, "never")
@@ -46,46 +43,29 @@ func TestUpgrade_KeepsRoutesOfHeldBackObjects(t *testing.T) {
 		s.renewWithWeakKey(kiosk)
 		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
 
-		// 2. Upgrade the controllers, and wait for the new leader's verdict.
-		s.restartControllers(func() { s.useCurrentBinaries("holdfast-controller") })
-		served := s.served(s.background)
-		s.await("the new leader deploys, or names the object and the override", func(ctx context.Context) error {
-			template, err := s.templates.Get(ctx, templateName, metav1.GetOptions{})
-			if err != nil {
-				return err
-			}
-			c, err := currentCondition(template, v1alpha1.ConditionValidated)
-			if err != nil {
-				return err
-			}
-			if c.Status == metav1.ConditionTrue {
-				return served(ctx)
-			}
-			if !containsAll(c.Message, kiosk.secret, v1alpha1.AnnotationForceGeneration) {
-				return fmt.Errorf("it is blocked: %s: %s", c.Reason, c.Message)
-			}
-			return nil
-		})
-
-		// 3. The object that was never served does not block deployments.
-		s.renew(kiosk)
+		// 2. The current controllers restore the stored inputs, and deploy to the previous agents.
+		s.restartControllers(func() { s.useBinaries(controllerDeployment, "") })
 		s.rollOut(shop)
-		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, never.name)
+		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
 
-		// 4. Upgrade the Ingress library and the proxies.
-		s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-			spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, previousExpression, currentExpression)
-		})
-		s.useCurrentBinaries("proxy")
-		s.await("the proxies are replaced", func(ctx context.Context) error { return s.checkRolledOut(ctx, "proxy") })
+		// 3. Upgrade the proxies.
+		s.useBinaries(proxyDeployment, "")
+		s.awaitRolledOut(proxyDeployment)
+		s.rollOut(shop)
+
+		// 4. The previous controllers deploy to the current agents.
+		s.restartControllers(func() { s.useBinaries(controllerDeployment, previousPrefix) })
+		s.rollOut(shop)
 		return func() {
+			s.renew(kiosk)
 			never.annotations = nil
 			s.serve(never)
 		}
 	})
 }
 
-func (s *scenario) useCurrentBinaries(deployment string) {
+// useBinaries gives the commands of a Deployment's containers a prefix, which may be empty.
+func (s *scenario) useBinaries(deployment, prefix string) {
 	s.t.Helper()
 	client := s.dynamic.Resource(deployments).Namespace(fleetNamespace)
 	s.await("Deployment "+deployment+" is updated", func(ctx context.Context) error {
@@ -93,7 +73,7 @@ func (s *scenario) useCurrentBinaries(deployment string) {
 		if err != nil {
 			return err
 		}
-		if err := d.UnmarshalJSON([]byte(strings.ReplaceAll(object(d.Object).String(), "previous-holdfast-", "holdfast-"))); err != nil {
+		if err := d.UnmarshalJSON([]byte(fleetCommandJSON.ReplaceAllString(object(d.Object).String(), "${1}"+prefix+"${2}"))); err != nil {
 			return err
 		}
 		_, err = client.Update(ctx, d, metav1.UpdateOptions{})
