@@ -145,7 +145,7 @@ func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 func TestDrain_PublishesNothingIfLeaseIsLostMeanwhile(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		leader, pod, before, _ := throttled(in)
-		pod.delay = time.Second
+		pod.setDelay(time.Second)
 		in.set(version(3))
 		pass(500 * time.Millisecond)
 		in.server.ResetRequests()
@@ -236,7 +236,7 @@ func TestDrain_PublishesReceiptsDespiteHungPod(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod() // the first pod gets the canary
 		hanging := in.addPod()
-		leader, _, _, intent := throttled(in, func() { hanging.delay = time.Minute })
+		leader, _, _, intent := throttled(in, func() { hanging.Delay = time.Minute })
 		stopped := time.Now()
 		leader.end()
 		in.must(leader.err)
@@ -259,7 +259,7 @@ func TestDrain_StartsNoNewRecovery(t *testing.T) {
 		first.end()
 		in.set(broken())
 		slow := in.addPod()
-		slow.delay = 5 * time.Second
+		slow.Delay = 5 * time.Second
 		leader := in.start("c2")
 		pass(3 * time.Second)
 		if in.intent().Active == nil {
@@ -285,7 +285,7 @@ func TestDrain_StartsNoNewRecovery(t *testing.T) {
 func TestDrain_RecordsNoNewerPlan(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		leader, pod, _, _ := throttled(in)
-		pod.delay = 5 * time.Second
+		pod.setDelay(5 * time.Second)
 		in.set(version(3))
 		pass(time.Second)
 		last := in.intent()

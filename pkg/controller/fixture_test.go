@@ -67,7 +67,7 @@ type installation struct {
 func install(t *testing.T, test func(t *testing.T, in *installation)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		in := &installation{t: t, server: fakeapi.New(fakeapi.Options{}), fleet: &proxyPods{all: map[string]*proxyPod{}}, checker: acceptingChecker{}}
+		in := &installation{t: t, server: fakeapi.New(fakeapi.Options{}), fleet: newProxyPods(), checker: acceptingChecker{}}
 		in.core = kubernetes.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
 		in.haptic = versioned.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
 		defer func() {

@@ -241,7 +241,7 @@ func TestCanary_TimeoutRejectsAndFencesLateApply(t *testing.T) {
 			t.Errorf("the canary is %+v, want reason %s", record, fencing.CanaryNoResult)
 		}
 		s.expectCanaries(0, other)
-		if applied, late := s.pod.state.AppliedToken, s.pod.lastCanary; !late.Before(applied) {
+		if applied, late := s.pod.State.AppliedToken, s.pod.lastCanary; !late.Before(applied) {
 			t.Errorf("the pod has token %v, so it would still accept the canary with token %v", applied, late)
 		}
 	})

@@ -30,7 +30,7 @@ func (c *agreementChecker) onLoad(l load) {
 		return
 	}
 	for _, a := range c.w.proxies() {
-		state := &a.state
+		state := a.state
 		if a.name == l.pod || state.Phase != api.PhaseConfigured || state.AppliedPlanID == l.plan || state.AppliedToken.LeaderEpoch > l.token.LeaderEpoch {
 			continue
 		}
@@ -60,7 +60,7 @@ func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
 		return true // The epochs restarted, so those in the backup are not comparable.
 	}
 	podAt := slices.IndexFunc(history, func(r recordedIntent) bool {
-		return r.intent.Claim == a.appliedTerm && r.intent.PlanID == a.state.AppliedPlanID
+		return r.intent.Claim == a.AppliedTerm && r.intent.PlanID == a.state.AppliedPlanID
 	})
 	intentAt := slices.IndexFunc(history, func(r recordedIntent) bool { return r.intent.PlanID == l.plan && r.intent.Recorded == intent.Recorded })
 	return podAt < intentAt

@@ -3,11 +3,10 @@ package simulation
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -16,9 +15,9 @@ const probeName = "ready"
 
 // The steps of a canary at which an agent can crash.
 const (
-	crashBeforeLoad   = "before load"
-	crashBeforeCommit = "before commit"
-	crashAfterCommit  = "after commit"
+	crashBeforeLoad   = string(fakeagent.BeforeLoad)
+	crashBeforeCommit = string(fakeagent.BeforeCommit)
+	crashAfterCommit  = string(fakeagent.AfterCommit)
 )
 
 var agentCrashSteps = []string{crashBeforeLoad, crashBeforeCommit, crashAfterCommit}
@@ -26,34 +25,6 @@ var agentCrashSteps = []string{crashBeforeLoad, crashBeforeCommit, crashAfterCom
 // maxCanaryDeliveries is more than the number of requests and events from a change of the template
 // to the intent write that ends its canary.
 const maxCanaryDeliveries = 50
-
-// applyCanary runs an admitted canary. The caller has already advanced the fence.
-func (a *agent) applyCanary(next load, target client.Target, request client.ApplyRequest) (*api.Result, error) {
-	crash, m := a.crashInCanary, &request.Manifest
-	a.crashInCanary = ""
-	crashed := &client.NoResponseError{Pod: a.name, Err: errNetwork}
-	// A probe that failed before the apply does not count.
-	passedBefore := a.state.Phase == api.PhaseConfigured && !a.isHarmful(a.state.AppliedPlanID)
-	switch {
-	case crash == crashBeforeLoad:
-		return nil, crashed
-	case crash == crashBeforeCommit:
-		a.restart()
-		return nil, crashed
-	case len(m.Canary.Probes) > 0 && passedBefore && a.isHarmful(m.PlanID):
-		a.restart()
-		result := a.result(m.PlanID, api.OutcomeRejected)
-		result.Error.Stage, result.FailedProbe, result.At = api.StageProbe, probeName, time.Now()
-		a.state.LastApply = result
-		return result, nil
-	}
-	a.commit(target, request)
-	next.canary = true
-	if a.reload(next, m.PlanProof); crash == crashAfterCommit {
-		return nil, crashed
-	}
-	return a.result(m.PlanID, api.OutcomeReload), nil
-}
 
 func (w *world) isHarmful(plan string) bool {
 	o := w.output(plan)
@@ -63,7 +34,7 @@ func (w *world) isHarmful(plan string) bool {
 // crashAgentsInCanary makes every agent crash at the given step of its next canary.
 func (s *schedule) crashAgentsInCanary(step string) error {
 	for _, name := range s.podNames() {
-		s.must(s.modifyAgent(name, func(a *agent) { a.crashInCanary = step }))
+		s.must(s.modifyAgent(name, func(a *agent) { a.CrashInCanary = fakeagent.CanaryStep(step) }))
 	}
 	return nil
 }
@@ -153,7 +124,7 @@ func (w *world) noteNothingServed() {
 }
 
 // ranCanary reports whether the pod runs an output that it received as a canary.
-func (a *agent) ranCanary() bool { return a.canaryPlan != "" && a.canaryPlan == a.state.AppliedPlanID }
+func (a *agent) ranCanary() bool { return a.CanaryPlan != "" && a.CanaryPlan == a.state.AppliedPlanID }
 
 // newestIsRejected reports whether the intent rejects the current template.
 func (s *schedule) newestIsRejected() bool {

@@ -23,7 +23,8 @@ func (s *schedule) heal() {
 	for _, a := range s.proxies() {
 		s.must(s.reconnect(a.name))
 		a.mu.Lock()
-		a.rejects, a.crashInCanary = 0, ""
+		a.rejects = 0
+		a.CrashInCanary = ""
 		a.mu.Unlock()
 	}
 	if len(s.proxies()) == 0 {

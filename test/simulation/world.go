@@ -238,8 +238,7 @@ func (w *world) addPod() *agent {
 		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
 	}, metav1.CreateOptions{})
 	w.must(err)
-	a := newAgent(name, string(pod.UID), fmt.Sprintf("%s:%d", ip, agentPort), &w.fleetMu)
-	a.reloadInterval, a.onLoad, a.isHarmful = w.profile.reloadInterval, w.onLoad, w.isHarmful
+	a := w.newAgent(name, string(pod.UID), fmt.Sprintf("%s:%d", ip, agentPort))
 	w.mu.Lock()
 	w.fleet[a.address] = a
 	w.mu.Unlock()

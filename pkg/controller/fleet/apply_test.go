@@ -11,13 +11,15 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
 func TestApply_RetriesAfterStateChange(t *testing.T) {
-	move := func(a *fakeAgent) { a.state.AppliedToken.RenderSeq++ }
+	move := func(a *fakeAgent) { a.State.AppliedToken.RenderSeq++ }
 	t.Run("once", func(t *testing.T) {
 		f := newEnvWithPods(t, "a")
-		f.agent("a").before = move
+		a := f.agent("a")
+		a.Before = func() { move(a) }
 		inTerm(t, f, func(t *testing.T, d *Fleet) {
 			d.Deploy(rendered(t, 1, "one"))
 			synctest.Wait()
@@ -28,9 +30,13 @@ func TestApply_RetriesAfterStateChange(t *testing.T) {
 	})
 	t.Run("gives up after maxAttempts", func(t *testing.T) {
 		f := newEnvWithPods(t, "a")
-		var again func(*fakeAgent)
-		again = func(a *fakeAgent) { move(a); a.before = again }
-		f.agent("a").before = again
+		a := f.agent("a")
+		var again func()
+		again = func() {
+			move(a)
+			a.Before = again
+		}
+		a.Before = again
 		inTerm(t, f, func(t *testing.T, d *Fleet) {
 			d.Deploy(rendered(t, 1, "one"))
 			synctest.Wait()
@@ -43,11 +49,11 @@ func TestApply_RetriesAfterStateChange(t *testing.T) {
 
 func TestApply_ResolvesLostResponseFromState(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").dropResponse = true
+	f.agent("a").DropResponse = true
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
-		if diff := cmp.Diff(map[string]string{"a": "noop receipt"}, f.entries()); diff != "" {
+		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)
 		}
 		if applies := f.agent("a").applyCount(); applies != 1 {
@@ -59,7 +65,8 @@ func TestApply_ResolvesLostResponseFromState(t *testing.T) {
 // Sending the same output again would cost another reload.
 func TestApply_ResolvesLostRejectionFromState(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").dropResponse, f.agent("a").reject = true, "cannot bind socket"
+	f.agent("a").DropResponse = true
+	f.agent("a").Rejects = fakeagent.RejectAll("cannot bind socket")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -74,7 +81,7 @@ func TestApply_ResolvesLostRejectionFromState(t *testing.T) {
 
 func TestApply_RetriesRejectionAtNextDriftCheck(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").reject = "cannot bind socket"
+	f.agent("a").Rejects = fakeagent.RejectAll("cannot bind socket")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		advanceTime(DefaultDriftInterval - time.Second)
@@ -86,9 +93,9 @@ func TestApply_RetriesRejectionAtNextDriftCheck(t *testing.T) {
 			t.Errorf("%d applies before the drift check, want 1", applies)
 		}
 		a := f.agent("a")
-		a.mu.Lock()
-		a.reject = "" // the port is free again
-		a.mu.Unlock()
+		a.Lock()
+		a.Rejects = nil // the port is free again
+		a.Unlock()
 		advanceTime(DefaultDriftInterval)
 		if diff := cmp.Diff("reload receipt", f.entries()["a"]); diff != "" {
 			t.Errorf("report after HAProxy accepts the output (-want +got):\n%s", diff)
@@ -103,9 +110,9 @@ func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
 		d.Deploy(first)
 		synctest.Wait()
 		a := f.agent("a")
-		a.mu.Lock()
-		a.down = errors.New("connection refused")
-		a.mu.Unlock()
+		a.Lock()
+		a.Down = errors.New("connection refused")
+		a.Unlock()
 		d.Deploy(rendered(t, 2, "two"))
 		synctest.Wait()
 		report := f.lastReport()
@@ -121,7 +128,7 @@ func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
 
 func TestEpoch_RaisedAboveHigherFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").fence = api.Token{LeaderEpoch: 20}
+	f.agent("a").Fence = api.Token{LeaderEpoch: 20}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		d.Deploy(rendered(t, 1, "one"))
@@ -140,7 +147,7 @@ func TestEpoch_RaisedAboveHigherFloor(t *testing.T) {
 // A pod that was unreachable when the term started has the same epoch from another term.
 func TestEpoch_RaisedAboveEqualFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").fence, f.agent("a").term = api.Token{LeaderEpoch: f.epoch}, "another claim"
+	f.agent("a").Fence, f.agent("a").Term = api.Token{LeaderEpoch: f.epoch}, "another claim"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -155,8 +162,8 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		b, c := f.agent("b"), f.agent("c")
-		b.with(func() { b.announceDelay = 2 * time.Second })
-		f.add("d", bootstrapState()).fence = api.Token{LeaderEpoch: 20}
+		b.With(func() { b.AnnounceDelay = 2 * time.Second })
+		f.add("d", bootstrapState()).Fence = api.Token{LeaderEpoch: 20}
 		d.Wake()
 		synctest.Wait()
 		d.Deploy(rendered(t, 1, "one"))
@@ -175,8 +182,8 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 // reported for an announcement or for an apply.
 func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").fence = api.Token{LeaderEpoch: 1 << 40}
-	f.agent("b").fence = api.Token{LeaderEpoch: 20}
+	f.agent("a").Fence = api.Token{LeaderEpoch: 1 << 40}
+	f.agent("b").Fence = api.Token{LeaderEpoch: 20}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -187,9 +194,9 @@ func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 			t.Errorf("pod b is at token %+v, want epoch 21", got)
 		}
 		b := f.agent("b")
-		b.mu.Lock()
-		b.fence = api.Token{LeaderEpoch: 30}
-		b.mu.Unlock()
+		b.Lock()
+		b.Fence = api.Token{LeaderEpoch: 30}
+		b.Unlock()
 		d.Deploy(rendered(t, 2, "two"))
 		advanceTime(5 * initialRetryDelay)
 		if diff := cmp.Diff([]uint64{20, 30}, f.reclaims); diff != "" {
@@ -201,14 +208,14 @@ func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 // The address may have been reused by a pod of another template, whose epochs are unrelated.
 func TestAnnounce_IgnoresFloorOfWrongPod(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").fence = api.Token{LeaderEpoch: 20}
 	meant := f.agent("a").pod
-	f.agent("a").pod.UID = "another-uid"
+	other := meant
+	other.UID = "another-uid"
+	f.join(other, bootstrapState()).Fence = api.Token{LeaderEpoch: 20}
 	if floors := Announce(t.Context(), f, f, web, []Pod{meant}); len(floors) > 0 {
 		t.Errorf("Announce() = %v, want no floors", floors)
 	}
-	meant.UID = "another-uid"
-	if diff := cmp.Diff([]uint64{20}, Announce(t.Context(), f, f, web, []Pod{meant})); diff != "" {
+	if diff := cmp.Diff([]uint64{20}, Announce(t.Context(), f, f, web, []Pod{other})); diff != "" {
 		t.Errorf("Announce() (-want +got):\n%s", diff)
 	}
 }
@@ -217,7 +224,7 @@ func TestApply_FailsForWrongPodUID(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		a.with(func() { a.state.PodUID = "new-uid" })
+		a.With(func() { a.State.PodUID = "new-uid" })
 		synctest.Wait()
 		stale := &member{pod: Pod{Name: "a", UID: "old-uid", Address: a.pod.Address}}
 		_, err := d.applyOutput(t.Context(), stale, stale.pod, rendered(t, 1, "one"))
@@ -245,7 +252,7 @@ func TestPrepare_RejectsInvalidOutput(t *testing.T) {
 // deleted. The later term must raise its epoch.
 func TestEpoch_RaisedIfAnotherTermUsedIt(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").fence = api.Token{LeaderEpoch: f.epoch, RenderSeq: 9}
+	f.agent("a").Fence = api.Token{LeaderEpoch: f.epoch, RenderSeq: 9}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		advanceTime(2 * initialRetryDelay)
@@ -263,7 +270,7 @@ func TestEpoch_RaisedIfAnotherTermUsedIt(t *testing.T) {
 func TestApply_RepairsInvariantViolationOnce(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	violate := func(what string) { a.with(func() { a.state.InvariantViolation = what }) }
+	violate := func(what string) { a.With(func() { a.State.InvariantViolation = what }) }
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -290,15 +297,15 @@ func TestApply_RepairsInvariantViolationOnce(t *testing.T) {
 func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.announceDelay = time.Second
+	a.AnnounceDelay = time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		f.with(func() { f.epoch = 8 })
-		a.with(func() { a.fence, a.term = api.Token{LeaderEpoch: 8}, ownClaim })
+		a.With(func() { a.Fence, a.Term = api.Token{LeaderEpoch: 8}, ownClaim })
 		advanceTime(5 * time.Second)
-		a.before = func(a *fakeAgent) {
+		a.Before = func() {
 			f.with(func() { f.epoch = 9 })
-			a.fence = api.Token{LeaderEpoch: 9}
+			a.Fence = api.Token{LeaderEpoch: 9}
 		}
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -314,11 +321,11 @@ func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
 func TestApply_RetriesReloadCanceledByNewerEpoch(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.schedule, a.cancelReload = time.Second, true
+	a.Schedule, a.CancelReload = time.Second, true
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
-		a.with(func() { a.schedule = 0 })
+		a.With(func() { a.Schedule = 0 })
 		advanceTime(2 * time.Second)
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt"}, f.entries()); diff != "" || a.applyCount() != 2 {
 			t.Errorf("%d applies, want 2; reports (-want +got):\n%s", a.applyCount(), diff)

@@ -44,6 +44,8 @@ func TestDeploy_SkipsUpToDatePod(t *testing.T) {
 		synctest.Wait()
 	})
 	f.epoch, f.reports = 8, nil // the next term, with the same output
+	// Without this result, the state does not show how the pod loaded the output.
+	f.agent("a").State.LastApply = nil
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -83,9 +85,9 @@ func TestDeploy_RepairsDrift(t *testing.T) {
 				d.Deploy(rendered(t, 1, "one"))
 				synctest.Wait()
 				a := f.agent("a")
-				a.mu.Lock()
-				tc.drift(a.state)
-				a.mu.Unlock()
+				a.Lock()
+				tc.drift(a.State)
+				a.Unlock()
 				advanceTime(DefaultDriftInterval + time.Second)
 				if applies := a.applyCount(); applies != 2 {
 					t.Errorf("%d applies, want a second one", applies)
@@ -107,9 +109,9 @@ func TestDeploy_SyncsNewAndRestartedPods(t *testing.T) {
 			t.Errorf("after a new pod (-want +got):\n%s", diff)
 		}
 		a := f.agent("a")
-		a.mu.Lock()
-		a.state.WorkerStatus = api.WorkerForeign // the container came back with something else
-		a.mu.Unlock()
+		a.Lock()
+		a.State.WorkerStatus = api.WorkerForeign // the container came back with something else
+		a.Unlock()
 		f.mu.Lock()
 		a.pod.Incarnation = "haproxy/1"
 		f.mu.Unlock()
@@ -118,7 +120,7 @@ func TestDeploy_SyncsNewAndRestartedPods(t *testing.T) {
 		if applies := a.applyCount(); applies != 2 {
 			t.Errorf("the restarted pod got %d applies, want 2", applies)
 		}
-		if diff := cmp.Diff([]uint64{7}, f.agent("b").announced); diff != "" {
+		if diff := cmp.Diff([]uint64{7}, f.agent("b").Announced); diff != "" {
 			t.Errorf("announcements to the new pod (-want +got):\n%s", diff)
 		}
 	})
@@ -129,13 +131,13 @@ func TestDeploy_ReusesStateBetweenOutputs(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		for i := range 4 {
 			if i == 3 { // after a conflict, the state must be read again
-				f.agent("a").conflicts = 1
+				f.agent("a").Conflicts = 1
 			}
 			d.Deploy(rendered(t, uint64(i+1), fmt.Sprint("output ", i)))
 			synctest.Wait()
 		}
-		if a := f.agent("a"); a.reads != 2 || a.applies != 4 {
-			t.Errorf("%d reads and %d applies, want 2 and 4", a.reads, a.applies)
+		if a := f.agent("a"); a.Reads != 2 || a.Applies != 4 {
+			t.Errorf("%d reads and %d applies, want 2 and 4", a.Reads, a.Applies)
 		}
 	})
 }
@@ -145,14 +147,14 @@ func TestEpoch_AnnouncedToNewPodsWithoutOutput(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		b := f.add("b", bootstrapState())
-		b.down = errors.New("connection refused")
+		b.Down = errors.New("connection refused")
 		d.Wake()
 		synctest.Wait()
-		b.mu.Lock()
-		b.down = nil
-		b.mu.Unlock()
+		b.Lock()
+		b.Down = nil
+		b.Unlock()
 		advanceTime(5 * time.Second)
-		if diff := cmp.Diff([]uint64{7}, b.announced); diff != "" {
+		if diff := cmp.Diff([]uint64{7}, b.Announced); diff != "" {
 			t.Errorf("announcements (-want +got):\n%s", diff)
 		}
 		if b.applyCount() != 0 {
@@ -163,7 +165,7 @@ func TestEpoch_AnnouncedToNewPodsWithoutOutput(t *testing.T) {
 
 func TestDeploy_SlowPodSkipsToLatestOutput(t *testing.T) {
 	f := newEnvWithPods(t, "a", "slow")
-	f.agent("slow").delay = 5 * time.Second
+	f.agent("slow").Delay = 5 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		first, last := rendered(t, 1, "one"), rendered(t, 4, "four")
 		d.Deploy(first)
@@ -185,8 +187,8 @@ func TestDeploy_SlowPodSkipsToLatestOutput(t *testing.T) {
 // immediately.
 func TestDeploy_DoesNotWaitForEarlierOutput(t *testing.T) {
 	f := newEnvWithPods(t, "a", "slow", "paced")
-	f.agent("slow").delay = 5 * time.Second
-	f.agent("paced").schedule = 2 * time.Second
+	f.agent("slow").Delay = 5 * time.Second
+	f.agent("paced").Schedule = 2 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		last := rendered(t, 3, "three")
 		d.Deploy(rendered(t, 1, "one"))
@@ -209,7 +211,7 @@ func TestDeploy_DoesNotWaitForEarlierOutput(t *testing.T) {
 		}
 		advanceTime(6 * time.Second)
 		advanceTime(2 * DefaultDriftInterval)
-		want := map[string]string{"a": "noop receipt", "slow": "noop receipt", "paced": "reload receipt"}
+		want := map[string]string{"a": "reload receipt", "slow": "reload receipt", "paced": "reload receipt"}
 		if diff := cmp.Diff(want, f.entries()); diff != "" {
 			t.Errorf("reports (-want +got):\n%s", diff)
 		}
@@ -226,7 +228,7 @@ func TestDeploy_AppliesConcurrently(t *testing.T) {
 	}
 	f := newEnvWithPods(t, names...)
 	for _, a := range f.agents {
-		a.delay = time.Second
+		a.Delay = time.Second
 	}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))

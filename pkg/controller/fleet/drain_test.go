@@ -12,7 +12,7 @@ import (
 
 func TestDrain_WaitsForInFlightAndLatestOutput(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").delay = 3 * time.Second
+	f.agent("a").Delay = 3 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		last := rendered(t, 2, "two")
 		d.Deploy(rendered(t, 1, "one"))
@@ -36,7 +36,7 @@ func TestDrain_WaitsForInFlightAndLatestOutput(t *testing.T) {
 
 func TestDrain_ReturnsWhenContextExpires(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").delay = 20 * time.Second
+	f.agent("a").Delay = 20 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -50,7 +50,7 @@ func TestDrain_ReturnsWhenContextExpires(t *testing.T) {
 
 func TestDeploy_NoReportsAfterTermEnds(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").delay = 3 * time.Second
+	f.agent("a").Delay = 3 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -64,7 +64,7 @@ func TestDeploy_NoReportsAfterTermEnds(t *testing.T) {
 // receipt.
 func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").schedule = 5 * time.Second
+	f.agent("a").Schedule = 5 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -91,7 +91,7 @@ func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *test
 // The reload time comes from the pod's clock, which may be wrong.
 func TestDrain_ToleratesClockSkew(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").schedule, f.agent("a").clockSkew = 5*time.Second, 40*time.Second
+	f.agent("a").Schedule, f.agent("a").ClockSkew = 5*time.Second, 40*time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -128,7 +128,7 @@ func TestNextFollowUp(t *testing.T) {
 
 func TestDrain_ReportsFailedScheduledReload(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").schedule, f.agent("a").rejectLater = 5*time.Second, "cannot bind socket"
+	f.agent("a").Schedule, f.agent("a").RejectLater = 5*time.Second, "cannot bind socket"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -147,7 +147,7 @@ func TestDrain_NoApplyStartsAfterwards(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newEnvWithPods(t, "slow", "down")
 			down := f.agent("down")
-			f.agent("slow").delay, down.down = 3*time.Second, errors.New("connection refused")
+			f.agent("slow").Delay, down.Down = 3*time.Second, errors.New("connection refused")
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
 				d.Deploy(rendered(t, 1, "one"))
 				synctest.Wait()
@@ -156,7 +156,7 @@ func TestDrain_NoApplyStartsAfterwards(t *testing.T) {
 				if err := d.Drain(ctx); (err != nil) != (name == "timed out") {
 					t.Errorf("Drain() error = %v", err)
 				}
-				down.with(func() { down.down = nil })
+				down.With(func() { down.Down = nil })
 				added := f.add("added", bootstrapState())
 				d.Wake()
 				f.advanceTime(2 * DefaultDriftInterval)

@@ -52,6 +52,7 @@ func newHookedStore(outputs, secrets []runtime.Object) *hookedStore {
 func newTestEnv(t *testing.T, promoted ...*storedCheckpoint) *testEnv {
 	t.Helper()
 	env := &testEnv{t: t, agents: map[string]*fakeAgent{}, epoch: 5, verdict: haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "2.6.12"}}
+	env.Client = env.agentAt
 	objects := []runtime.Object{ordinary(promoted...)}
 	secrets := []runtime.Object{}
 	seen := map[string]bool{}

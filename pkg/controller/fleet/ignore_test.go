@@ -48,7 +48,7 @@ func (e *testEnv) addRunning(name string, o *checkpoint.Output, epoch, sequence 
 // addSilent adds a pod whose agent never responds.
 func (e *testEnv) addSilent(name string, status PodStatus) *fakeAgent {
 	a := e.add(name, bootstrapState())
-	a.hang, a.pod.Status = true, status
+	a.Hang, a.pod.Status = true, status
 	return a
 }
 
@@ -89,7 +89,7 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "not Ready and foreign", add: func(env *testEnv) {
 			a := env.addRunning("odd", intended, 3, 10)
-			a.pod.Status, a.state.TemplateUID = notReadyNow(), "other"
+			a.pod.Status, a.State.TemplateUID = notReadyNow(), "other"
 		}, refusal: checkpoint.ReasonPodForeign},
 		{name: "earlier sequence", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) },
 			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
@@ -109,13 +109,13 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			env.addRunning("odd", outputWithServer(env.t, "one", "host.example"), 3, 9)
 		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "earlier output with a modified file", add: func(env *testEnv) {
-			env.addRunning("odd", earlier, 3, 9).state.Files["ssl/site.pem"] = api.FileState{Size: 1}
+			env.addRunning("odd", earlier, 3, 9).State.Files["ssl/site.pem"] = api.FileState{Size: 1}
 		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier output that the worker does not run", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.RunningPlanID = "other" },
+		{name: "earlier output that the worker does not run", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.RunningPlanID = "other" },
 			refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier output that is not verified", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.Verified = false },
+		{name: "earlier output that is not verified", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.Verified = false },
 			refusal: checkpoint.ReasonPodUnverified},
-		{name: "earlier output whose plan is lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).state.AppliedPlanStored = false },
+		{name: "earlier output whose plan is lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.AppliedPlanStored = false },
 			refusal: checkpoint.ReasonPodOnAnotherPlan},
 	}
 	for _, tc := range tests {
@@ -158,7 +158,7 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 				fresh, lost := env.add("new", bootstrapState()), env.addSilent("lost", PodStatus{})
-				lost.hang, lost.down = hang, errors.New("no route to host")
+				lost.Hang, lost.Down = hang, errors.New("no route to host")
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Minute + time.Duration(marked)*time.Second)
 					env.with(func() { lost.pod.Status = notReadyNow() })
@@ -222,10 +222,10 @@ func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		late := env.add("late", bootstrapState())
-		late.down, late.pod.Status = errors.New("connection refused"), PodStatus{NotReady: true, NeverStarted: true}
+		late.Down, late.pod.Status = errors.New("connection refused"), PodStatus{NotReady: true, NeverStarted: true}
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(3 * time.Second)
-			late.with(func() { late.down = nil })
+			late.With(func() { late.Down = nil })
 			env.advanceTime(time.Second)
 			if late.applyCount() != 1 {
 				t.Error("the pod was not started within a second")

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -31,18 +30,18 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 
 // supportOps makes the agent advertise the given runtime operations.
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	a.Lock()
+	defer a.Unlock()
 	for _, kind := range kinds {
-		a.state.AgentOps = append(a.state.AgentOps, string(kind))
+		a.State.AgentOps = append(a.State.AgentOps, string(kind))
 	}
 }
 
 // receivedOps returns the operations of each in-place apply.
 func (a *fakeAgent) receivedOps() (all [][]plan.Operation) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, m := range a.inPlace {
+	a.Lock()
+	defer a.Unlock()
+	for _, m := range a.InPlace {
 		all = append(all, m.Ops)
 	}
 	return all
@@ -62,12 +61,12 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 	}{
 		{name: "a map row change", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"), want: [][]plan.Operation{rowSet}, entry: "runtime receipt"},
 		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
-			alter: func(a *fakeAgent) { a.forceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
+			alter: func(a *fakeAgent) { a.ForceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
 		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
 		{name: "the agent supports no operations", next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
 		{name: "the configuration changes too", kinds: all, next: outputWithMap(t, 2, "two", "a c\n"), entry: "reload receipt"},
 		{name: "the worker has drifted", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
-			alter: func(a *fakeAgent) { a.state.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},
+			alter: func(a *fakeAgent) { a.State.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -104,7 +103,7 @@ func TestInPlaceOps_SentWhileReloadIsPending(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
 	a.supportOps(plan.OperationKinds()...)
-	a.schedule = 2 * time.Second
+	a.Schedule = 2 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 		synctest.Wait()
@@ -140,9 +139,9 @@ func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 		}
 	})
 	f.epoch = 9
-	a.mu.Lock()
-	a.state.AppliedPlan = []byte("another blob")
-	a.mu.Unlock()
+	a.Lock()
+	a.State.AppliedPlan = []byte("another blob")
+	a.Unlock()
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a d\n"))
 		synctest.Wait()
@@ -163,7 +162,7 @@ func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
 			f := newEnvWithPods(t, "a")
 			a := f.agent("a")
 			a.supportOps(plan.OperationKinds()...)
-			a.delay = applyTime
+			a.Delay = applyTime
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
 				sequence, began := uint64(0), time.Now()
 				// reloadsBy deploys outputs until the given time, and counts the applies without operations.
@@ -174,10 +173,10 @@ func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
 						d.Deploy(outputWithMap(t, sequence, "one", fmt.Sprintf("a %d\n", sequence)))
 						advanceTime(7 * time.Second)
 					}
-					a.mu.Lock()
-					defer a.mu.Unlock()
-					a.state.InvariantViolation = "worker_certificates_are_the_files"
-					for _, m := range a.manifests {
+					a.Lock()
+					defer a.Unlock()
+					a.State.InvariantViolation = "worker_certificates_are_the_files"
+					for _, m := range a.Manifests {
 						if !m.InPlaceOps {
 							reloads++
 						}
@@ -236,16 +235,16 @@ func TestInPlaceOps_DoNotFetchPlanOfSlowPod(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
 	a.supportOps(plan.OperationKinds()...)
-	a.delay = time.Second
+	a.Delay = time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		var before, after int
 		for sequence := range uint64(maxCachedPlans + 2) {
 			d.Deploy(outputWithMap(t, sequence+1, "one", fmt.Sprintf("a %d\n", sequence)))
 			synctest.Wait()
 		}
-		a.with(func() { before = a.reads })
+		a.With(func() { before = a.Reads })
 		advanceTime(3 * time.Second)
-		a.with(func() { after = a.reads })
+		a.With(func() { after = a.Reads })
 		if ops := a.receivedOps(); after != before || len(ops) != 1 {
 			t.Errorf("%d state requests and operations %v, want no request and one update", after-before, ops)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
 func TestStartPod(t *testing.T) {
@@ -26,24 +27,24 @@ func TestStartPod(t *testing.T) {
 		{name: "a single apply", sent: 1, landed: 1},
 		{name: "a pod that was just configured is not started", sent: 1,
 			setup: func(env *testEnv, a *fakeAgent) {
-				a.before = func(a *fakeAgent) { a.state = configuredState(env.t, siteOutput(env.t, "two")) }
+				a.Before = func() { a.State = configuredState(env.t, siteOutput(env.t, "two")) }
 			}},
 		{name: "a lost apply is retried after another check", sent: 2, landed: 1,
-			setup: func(env *testEnv, a *fakeAgent) { a.dropApplies = 1 }},
+			setup: func(env *testEnv, a *fakeAgent) { a.DropApplies = 1 }},
 		{name: "an earlier rejection is not attributed to a lost apply", sent: 2, landed: 1, setup: func(env *testEnv, a *fakeAgent) {
-			a.dropApplies = 1
-			a.state.LastApply = &api.Result{PlanID: siteOutput(env.t, "one").Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload}}
+			a.DropApplies = 1
+			a.State.LastApply = &api.Result{PlanID: siteOutput(env.t, "one").Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload}}
 		}},
 		{name: "a lost response is resolved by reading the state", sent: 1, landed: 1,
-			setup: func(env *testEnv, a *fakeAgent) { a.dropResponse = true }},
+			setup: func(env *testEnv, a *fakeAgent) { a.DropResponse = true }},
 		{name: "a lost response is resolved once the pod responds again", sent: 1, landed: 1,
-			setup: func(env *testEnv, a *fakeAgent) { a.dropResponse, a.failReads = true, 5 }},
+			setup: func(env *testEnv, a *fakeAgent) { a.DropResponse, a.FailReads = true, 5 }},
 		{name: "a scheduled reload is awaited", sent: 1, landed: 1,
-			setup: func(env *testEnv, a *fakeAgent) { a.schedule = 3 * time.Second }},
+			setup: func(env *testEnv, a *fakeAgent) { a.Schedule = 3 * time.Second }},
 		{name: "a rejected scheduled reload is reported", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: unknown keyword",
-			setup: func(env *testEnv, a *fakeAgent) { a.schedule, a.rejectLater = 3*time.Second, "unknown keyword" }},
+			setup: func(env *testEnv, a *fakeAgent) { a.Schedule, a.RejectLater = 3*time.Second, "unknown keyword" }},
 		{name: "a rejection is not retried immediately", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: cannot bind socket",
-			setup: func(env *testEnv, a *fakeAgent) { a.reject = "cannot bind socket" }},
+			setup: func(env *testEnv, a *fakeAgent) { a.Rejects = fakeagent.RejectAll("cannot bind socket") }},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -60,8 +61,8 @@ func TestStartPod(t *testing.T) {
 					if want := float64(max(tc.sent-1, 1-tc.landed)); moved != want {
 						t.Errorf("%v PodMoved refusals, want %v", moved, want)
 					}
-					if len(a.manifests) != tc.sent || a.applies != tc.landed {
-						t.Errorf("%d applies sent and %d carried out, want %d and %d", len(a.manifests), a.applies, tc.sent, tc.landed)
+					if len(a.Manifests) != tc.sent || a.Applies != tc.landed {
+						t.Errorf("%d applies sent and %d carried out, want %d and %d", len(a.Manifests), a.Applies, tc.sent, tc.landed)
 					}
 					unavailable := slices.DeleteFunc(env.recordedEvents(), func(event string) bool { return strings.HasPrefix(event, "RetainedConfigActive") })
 					if tc.refusal == "" && len(unavailable) > 0 || !strings.Contains(strings.Join(unavailable, "\n"), tc.refusal) {
@@ -92,7 +93,7 @@ func TestStartPod_RequiresBootstrapState(t *testing.T) {
 				IdentityVersion: api.IdentityVersion, PlanID: one.Plan.ID, PlanProof: o.planProof, PlanSchemaVersion: api.PlanSchemaVersion,
 				Token: api.Token{LeaderEpoch: 5}, ExpectedPhase: api.PhaseBootstrap, Files: o.files, Mode: api.ModeAuto,
 			}
-			if diff := cmp.Diff([]api.Manifest{want}, a.manifests); diff != "" {
+			if diff := cmp.Diff([]api.Manifest{want}, a.Manifests); diff != "" {
 				t.Errorf("manifests (-want +got):\n%s", diff)
 			}
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
 // While rendering fails, existing pods keep serving, and new pods must not stay NotReady. See
@@ -26,15 +27,15 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 		a, b, c := env.add("a", configuredState(t, two)), env.add("b", configuredState(t, two)), env.add("c", bootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if diff := cmp.Diff([]int{0, 0, 1}, []int{a.applies, b.applies, c.applies}); diff != "" {
+			if diff := cmp.Diff([]int{0, 0, 1}, []int{a.Applies, b.Applies, c.Applies}); diff != "" {
 				t.Errorf("applies of a, b and c (-want +got):\n%s", diff)
 			}
 			// The pod must receive exactly the published files.
-			if diff := cmp.Diff(fileStates(two), c.state.Files); diff != "" {
+			if diff := cmp.Diff(fileStates(two), c.State.Files); diff != "" {
 				t.Errorf("files (-want +got):\n%s", diff)
 			}
-			if c.state.RunningPlanID != two.Plan.ID {
-				t.Errorf("runs plan %s, want %s", c.state.RunningPlanID, two.Plan.ID)
+			if c.State.RunningPlanID != two.Plan.ID {
+				t.Errorf("runs plan %s, want %s", c.State.RunningPlanID, two.Plan.ID)
 			}
 			want := []string{"RetainedConfigActive: Checkpoint " + two.Checksum() +
 				" is used to start new pods because rendering failed: RenderFailed: line 3: missing key. Ignored pods: job (has ended)"}
@@ -51,8 +52,8 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 			if diff := cmp.Diff(want, env.recordedEvents()); diff != "" {
 				t.Errorf("events later on (-want +got):\n%s", diff)
 			}
-			if c.applies != 1 || env.checks != 1 {
-				t.Errorf("%d applies and %d checks in the end, want 1 and 1", c.applies, env.checks)
+			if c.Applies != 1 || env.checks != 1 {
+				t.Errorf("%d applies and %d checks in the end, want 1 and 1", c.Applies, env.checks)
 			}
 		})
 		if running := env.health; running != "" {
@@ -74,7 +75,7 @@ func TestRecovery_ReadsNoObjectsWithoutBootstrapPod(t *testing.T) {
 			env.add("b", bootstrapState())
 			running.Wake()
 			env.advanceTime(time.Second)
-			if got := env.agent("b").applies; got != 1 {
+			if got := env.agent("b").Applies; got != 1 {
 				t.Errorf("%d applies to the new pod a second after its discovery, want 1", got)
 			}
 		})
@@ -85,15 +86,15 @@ func TestRecovery_StartsFleetOfOnlyBootstrapPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		for i := range 100 {
-			env.add(fmt.Sprintf("pod-%d", i), bootstrapState()).delay = time.Second
+			env.add(fmt.Sprintf("pod-%d", i), bootstrapState()).Delay = time.Second
 		}
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(10 * time.Second)
 			reads := 0
 			for _, p := range env.agents {
-				reads += p.reads
-				if p.applies != 1 {
-					t.Errorf("%s had %d applies, want 1", p.pod.Name, p.applies)
+				reads += p.Reads
+				if p.Applies != 1 {
+					t.Errorf("%s had %d applies, want 1", p.pod.Name, p.Applies)
 				}
 			}
 			// The pods share the checks of the fleet, so the number of reads must not be
@@ -110,11 +111,11 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 		one := siteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		bad, good := env.add("bad", bootstrapState()), env.add("good", bootstrapState())
-		bad.reject = "cannot bind socket, password hunter22"
+		bad.Rejects = fakeagent.RejectAll("cannot bind socket, password hunter22")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(rejectedRetryDelay - time.Second)
-			if bad.applies != 1 || good.applies != 1 {
-				t.Errorf("applies %d and %d before the retry delay, want 1 and 1", bad.applies, good.applies)
+			if bad.Applies != 1 || good.Applies != 1 {
+				t.Errorf("applies %d and %d before the retry delay, want 1 and 1", bad.Applies, good.Applies)
 			}
 			events := strings.Join(env.recordedEvents(), "\n")
 			if !strings.Contains(events, "PodRejected: pod bad: HAProxy rejected the checkpoint: cannot bind socket, [redacted] [redacted].") {
@@ -124,18 +125,19 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 				t.Errorf("health = %q, want it to name the rejection", env.health)
 			}
 			env.advanceTime(5 * time.Second)
-			if bad.applies != 2 {
-				t.Errorf("%d applies after the retry delay, want 2", bad.applies)
+			if bad.Applies != 2 {
+				t.Errorf("%d applies after the retry delay, want 2", bad.Applies)
 			}
 			if got := strings.Count(strings.Join(env.recordedEvents(), "\n"), "PodRejected"); got != 1 {
 				t.Errorf("the same rejection was reported %d times, want once", got)
 			}
 			// A container restart triggers an immediate retry.
-			env.with(func() { bad.reject, bad.pod.Incarnation = "", "2" })
+			bad.With(func() { bad.Rejects = nil })
+			env.with(func() { bad.pod.Incarnation = "2" })
 			running.Wake()
 			env.advanceTime(time.Second)
-			if bad.applies != 3 {
-				t.Errorf("%d applies after a restart, want 3", bad.applies)
+			if bad.Applies != 3 {
+				t.Errorf("%d applies after a restart, want 3", bad.Applies)
 			}
 		})
 	})
@@ -145,17 +147,17 @@ func TestRecovery_ReportsUnresolvedApplyWithoutRepeatingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		fresh := env.add("new", bootstrapState())
-		fresh.dropResponse, fresh.failReads = true, 1<<20
+		fresh.DropResponse, fresh.FailReads = true, 1<<20
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(resolveTimeout + time.Second)
 			if !strings.Contains(strings.Join(env.recordedEvents(), "\n"), "PodNotStarted: pod new: no response to the request to apply the checkpoint: connection reset") {
 				t.Errorf("events = %q, want PodNotStarted", env.recordedEvents())
 			}
 			// The apply had succeeded, which the next state request shows.
-			fresh.with(func() { fresh.failReads = 0 })
+			fresh.With(func() { fresh.FailReads = 0 })
 			env.advanceTime(time.Minute)
-			if fresh.applies != 1 {
-				t.Errorf("%d applies, want 1: a configured pod receives nothing", fresh.applies)
+			if fresh.Applies != 1 {
+				t.Errorf("%d applies, want 1: a configured pod receives nothing", fresh.Applies)
 			}
 		})
 	})
@@ -185,7 +187,7 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 				}
 				env.duringCheck = func() {
 					for i, floor := range tc.floors {
-						pods[i].with(func() { pods[i].fence = api.Token{LeaderEpoch: max(floor, pods[i].fence.LeaderEpoch)} })
+						pods[i].With(func() { pods[i].Fence = api.Token{LeaderEpoch: max(floor, pods[i].Fence.LeaderEpoch)} })
 					}
 				}
 				env.runBlocked(t, func(running *runningFleet) {
@@ -196,8 +198,8 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 					if got := strings.Contains(strings.Join(env.recordedEvents(), "\n"), "EpochOutranked"); got != tc.event {
 						t.Errorf("events = %q, want EpochOutranked: %v", env.recordedEvents(), tc.event)
 					}
-					if started := pods[0].applies == 1; started == tc.event {
-						t.Errorf("%d applies, want a start unless an event is expected (%v)", pods[0].applies, tc.event)
+					if started := pods[0].Applies == 1; started == tc.event {
+						t.Errorf("%d applies, want a start unless an event is expected (%v)", pods[0].Applies, tc.event)
 					}
 				})
 			})
@@ -210,32 +212,32 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 		one := siteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		slow := env.add("slow", bootstrapState())
-		slow.delay = 8 * time.Second
+		slow.Delay = 8 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			fresh := env.add("fresh", bootstrapState())
 			running.Wake()
 			env.advanceTime(time.Second)
-			if fresh.applies != 1 || slow.applies != 0 {
-				t.Errorf("applies of fresh and slow: %d and %d, want 1 and 0 yet", fresh.applies, slow.applies)
+			if fresh.Applies != 1 || slow.Applies != 0 {
+				t.Errorf("applies of fresh and slow: %d and %d, want 1 and 0 yet", fresh.Applies, slow.Applies)
 			}
 			env.advanceTime(10 * time.Second)
-			if slow.applies != 1 || len(env.recordedEvents()) != 1 {
-				t.Errorf("%d applies of slow, events %q, want 1 and one event", slow.applies, env.recordedEvents())
+			if slow.Applies != 1 || len(env.recordedEvents()) != 1 {
+				t.Errorf("%d applies of slow, events %q, want 1 and one event", slow.Applies, env.recordedEvents())
 			}
 			// A start that takes longer than callTimeout blocks other pods, but no event advises
 			// deleting the slow pod.
 			stuck := env.add("stuck", bootstrapState())
-			env.with(func() { stuck.delay = time.Minute })
+			env.with(func() { stuck.Delay = time.Minute })
 			running.Wake()
 			env.advanceTime(time.Second)
-			stuck.with(func() { stuck.hang = true })
+			stuck.With(func() { stuck.Hang = true })
 			env.advanceTime(15 * time.Second)
 			late := env.add("late", bootstrapState())
 			running.Wake()
 			env.advanceTime(15 * time.Second)
-			if late.applies != 0 || len(env.recordedEvents()) != 1 || !strings.Contains(env.health, "PodStarting: pod stuck") {
-				t.Errorf("%d applies to late, events %q, health %q, want no applies, one event and PodStarting", late.applies, env.recordedEvents(), env.health)
+			if late.Applies != 0 || len(env.recordedEvents()) != 1 || !strings.Contains(env.health, "PodStarting: pod stuck") {
+				t.Errorf("%d applies to late, events %q, health %q, want no applies, one event and PodStarting", late.Applies, env.recordedEvents(), env.health)
 			}
 		})
 	})
@@ -245,16 +247,16 @@ func TestRecovery_WaitsForStartingAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		fresh, late := env.add("fresh", bootstrapState()), env.add("late", bootstrapState())
-		late.down = errors.New("connection refused")
+		late.Down = errors.New("connection refused")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(3 * time.Second)
-			if fresh.applies != 0 || !strings.Contains(env.health, "PodStarting") || len(env.recordedEvents()) > 0 {
-				t.Errorf("%d applies, health %q, events %q, want no applies or events until every pod responds", fresh.applies, env.health, env.recordedEvents())
+			if fresh.Applies != 0 || !strings.Contains(env.health, "PodStarting") || len(env.recordedEvents()) > 0 {
+				t.Errorf("%d applies, health %q, events %q, want no applies or events until every pod responds", fresh.Applies, env.health, env.recordedEvents())
 			}
-			late.with(func() { late.down = nil })
+			late.With(func() { late.Down = nil })
 			env.advanceTime(time.Second)
-			if fresh.applies != 1 || late.applies != 1 {
-				t.Errorf("applies %d and %d one second after the pod responded, want 1 and 1", fresh.applies, late.applies)
+			if fresh.Applies != 1 || late.Applies != 1 {
+				t.Errorf("applies %d and %d one second after the pod responded, want 1 and 1", fresh.Applies, late.Applies)
 			}
 		})
 	})
@@ -268,7 +270,7 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 			env := newTestEnv(t, publish(t, one))
 			a := env.add("a", configuredState(t, one))
 			b, c := env.add("b", bootstrapState()), env.add("c", bootstrapState())
-			b.delay, c.delay = 50*time.Millisecond, 150*time.Millisecond
+			b.Delay, c.Delay = 50*time.Millisecond, 150*time.Millisecond
 			first := env.startFleet()
 			first.SetRenderError("RenderFailed", "x")
 			env.advanceTime(time.Duration(at) * 10 * time.Millisecond)
@@ -278,7 +280,7 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 			}
 			env.runBlocked(t, func(running *runningFleet) {
 				env.advanceTime(5 * time.Second)
-				if diff := cmp.Diff([]int{0, 1, 1}, []int{a.applies, b.applies, c.applies}); diff != "" {
+				if diff := cmp.Diff([]int{0, 1, 1}, []int{a.Applies, b.Applies, c.Applies}); diff != "" {
 					t.Errorf("applies to a, b and c after stopping at step %d (-want +got):\n%s", at, diff)
 				}
 			})
@@ -293,8 +295,8 @@ func TestRecovery_StartsPodsIfLeaseWriteFails(t *testing.T) {
 		fresh := env.add("new", bootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if fresh.applies != 1 || running.gauge() != 1 {
-				t.Errorf("%d applies, gauge %v, want 1 and 1", fresh.applies, running.gauge())
+			if fresh.Applies != 1 || running.gauge() != 1 {
+				t.Errorf("%d applies, gauge %v, want 1 and 1", fresh.Applies, running.gauge())
 			}
 		})
 	})
@@ -310,8 +312,8 @@ func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 		env.activateErr = errors.New("the API server is unreachable")
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Minute)
-			if a.applies != 1 || len(env.activations) != 0 {
-				t.Fatalf("%d applies and %d writes of the active recovery, want 1 and 0", a.applies, len(env.activations))
+			if a.Applies != 1 || len(env.activations) != 0 {
+				t.Fatalf("%d applies and %d writes of the active recovery, want 1 and 0", a.Applies, len(env.activations))
 			}
 			env.with(func() { env.activateErr = nil })
 			env.advanceTime(time.Minute)

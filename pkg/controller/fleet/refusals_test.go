@@ -50,7 +50,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 		}},
 		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
 			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
-			setup:    func(env *testEnv) { env.add("b", bootstrapState()).hang = true }},
+			setup:    func(env *testEnv) { env.add("b", bootstrapState()).Hang = true }},
 		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonGateRefused, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
 				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
@@ -65,7 +65,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			setup: func(env *testEnv) { env.duringCheck = func() { env.with(func() { env.intent = intentFor(two) }) } }},
 		{name: "when a pod turns out to run something else before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod a",
 			setup: func(env *testEnv) {
-				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].state = configuredState(env.t, two) }) }
+				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].State = configuredState(env.t, two) }) }
 			}},
 		{name: "when a pod with something else is discovered before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod d",
 			setup: func(env *testEnv) { env.duringCheck = func() { env.add("d", configuredState(env.t, two)) } }},
@@ -75,7 +75,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			}},
 		{name: "when the pod itself was configured before the apply", outcome: "scheduled", quiet: true,
 			setup: func(env *testEnv) {
-				env.duringCheck = func() { env.with(func() { env.agents["new:9444"].state = configuredState(env.t, one) }) }
+				env.duringCheck = func() { env.with(func() { env.agents["new:9444"].State = configuredState(env.t, one) }) }
 			}},
 		{name: "when the pod itself is gone before the apply", outcome: "scheduled", quiet: true,
 			setup: func(env *testEnv) { env.beforeConfirm = func() { env.remove("new") } }},
@@ -90,8 +90,8 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 				tc.setup(env)
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Minute)
-					if fresh.applies != 0 {
-						t.Errorf("%d applies, want none", fresh.applies)
+					if fresh.Applies != 0 {
+						t.Errorf("%d applies, want none", fresh.Applies)
 					}
 					unavailable := slices.DeleteFunc(env.recordedEvents(), func(event string) bool {
 						return !strings.HasPrefix(event, selection.EventUnavailable)
@@ -108,8 +108,8 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 							tc.want != "" && testutil.ToFloat64(refused.WithLabelValues(string(tc.want))) == 0 {
 							t.Errorf("%d refusal reasons were counted, want %q; health: %q", testutil.CollectAndCount(refused), tc.want, env.health)
 						}
-						if len(fresh.manifests) > 0 {
-							t.Errorf("%d applies were sent, want none", len(fresh.manifests))
+						if len(fresh.Manifests) > 0 {
+							t.Errorf("%d applies were sent, want none", len(fresh.Manifests))
 						}
 						return
 					}
@@ -166,12 +166,12 @@ func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 		}
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if events := env.recordedEvents(); fresh.applies != 0 || len(events) != 1 || !strings.Contains(events[0], "SnapshotChanged") {
-				t.Errorf("%d applies and events %q, want none and SnapshotChanged", fresh.applies, events)
+			if events := env.recordedEvents(); fresh.Applies != 0 || len(events) != 1 || !strings.Contains(events[0], "SnapshotChanged") {
+				t.Errorf("%d applies and events %q, want none and SnapshotChanged", fresh.Applies, events)
 			}
 			env.advanceTime(recoveryRetryDelay)
-			if fresh.applies != 1 {
-				t.Errorf("%d applies after the pointers stopped changing, want 1", fresh.applies)
+			if fresh.Applies != 1 {
+				t.Errorf("%d applies after the pointers stopped changing, want 1", fresh.Applies)
 			}
 		})
 	})
@@ -184,8 +184,8 @@ func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 		env.duringCheck = func() { env.with(func() { env.fenced = true }) }
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
-			if fresh.applies != 0 || strings.Contains(strings.Join(env.recordedEvents(), " "), selection.EventUnavailable) {
-				t.Errorf("%d applies, events %q, want none", fresh.applies, env.recordedEvents())
+			if fresh.Applies != 0 || strings.Contains(strings.Join(env.recordedEvents(), " "), selection.EventUnavailable) {
+				t.Errorf("%d applies, events %q, want none", fresh.Applies, env.recordedEvents())
 			}
 		})
 	})
@@ -196,14 +196,14 @@ func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 		one, two := siteOutput(t, "one"), siteOutput(t, "two")
 		env := newTestEnv(t, publish(t, one))
 		fresh := env.add("new", bootstrapState())
-		fresh.conflicts = 1
+		fresh.Conflicts = 1
 		// The fleet changes between the first apply and its retry.
-		fresh.before = func(*fakeAgent) { env.add("b", configuredState(t, two)) }
+		fresh.Before = func() { env.add("b", configuredState(t, two)) }
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if env.confirmed() != 1 || len(fresh.manifests) != 1 || fresh.applies != 0 || !strings.Contains(env.health, "PodOnAnotherPlan: pod b") {
+			if env.confirmed() != 1 || len(fresh.Manifests) != 1 || fresh.Applies != 0 || !strings.Contains(env.health, "PodOnAnotherPlan: pod b") {
 				t.Errorf("%d intent checks passed, %d applies sent, %d performed, health %q, want 1, 1, 0 and pod b",
-					env.confirmed(), len(fresh.manifests), fresh.applies, env.health)
+					env.confirmed(), len(fresh.Manifests), fresh.Applies, env.health)
 			}
 		})
 	})

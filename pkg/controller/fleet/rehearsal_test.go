@@ -106,13 +106,13 @@ func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 			// A starting pod is transient and is not reported. A pod that rejects the checkpoint
 			// is.
 			late := env.add("late", bootstrapState())
-			late.down = errors.New("connection refused")
+			late.Down = errors.New("connection refused")
 			running.Wake()
 			env.advanceTime(startGrace - 2*time.Second)
 			env.wantRehearsals(t, "while a pod starts")
-			late.with(func() {
-				late.down = nil
-				late.state = modifiedState(bootstrapState(), func(s *api.State) {
+			late.With(func() {
+				late.Down = nil
+				late.State = modifiedState(bootstrapState(), func(s *api.State) {
 					s.LastApply = &api.Result{PlanID: one.Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload, Message: "cannot bind socket"}}
 				})
 			})

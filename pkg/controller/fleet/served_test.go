@@ -74,7 +74,7 @@ func TestServed(t *testing.T) {
 				}
 				if tc.extra != "" {
 					a := env.add("extra", bootstrapState())
-					a.hang = true
+					a.Hang = true
 					a.pod.Status.NotReady = tc.extra == "not ready"
 				}
 				if tc.intended != nil {

@@ -12,7 +12,7 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		slow := env.add("slow", bootstrapState())
-		slow.delay = 30 * time.Second
+		slow.Delay = 30 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
@@ -24,15 +24,15 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 			if err := running.StopRecovery(context.Background()); err != nil {
 				t.Error(err)
 			}
-			if took := time.Since(began); slow.applies != 1 || took < 20*time.Second {
-				t.Errorf("StopRecovery() returned after %v with %d applies, want it to wait for the apply", took, slow.applies)
+			if took := time.Since(began); slow.Applies != 1 || took < 20*time.Second {
+				t.Errorf("StopRecovery() returned after %v with %d applies, want it to wait for the apply", took, slow.Applies)
 			}
 			fresh := env.add("fresh", bootstrapState())
 			running.SetRenderError("RenderFailed", "again")
 			running.Wake()
 			env.advanceTime(5 * time.Minute)
-			if fresh.applies != 0 || fresh.reads != 0 {
-				t.Errorf("%d applies and %d reads after StopRecovery, want none", fresh.applies, fresh.reads)
+			if fresh.Applies != 0 || fresh.Reads != 0 {
+				t.Errorf("%d applies and %d reads after StopRecovery, want none", fresh.Applies, fresh.Reads)
 			}
 		})
 	})
@@ -42,7 +42,7 @@ func TestStopRecovery_DoesNotWaitForRemovedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		lost := env.add("lost", bootstrapState())
-		lost.dropResponse, lost.failReads = true, 1<<20
+		lost.DropResponse, lost.FailReads = true, 1<<20
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			ended := make(chan error)
@@ -74,7 +74,7 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 		"while stored objects are read":      func(env *testEnv, cancel func()) { env.store.onChildren = cancel },
 		"during the HAProxy check":           func(env *testEnv, cancel func()) { env.duringCheck = cancel },
 		"just before the final intent check": func(env *testEnv, cancel func()) { env.beforeConfirm = cancel },
-		"while a pod is unresponsive":        func(env *testEnv, cancel func()) { env.agent("a").hang = true; go cancel() },
+		"while a pod is unresponsive":        func(env *testEnv, cancel func()) { env.agent("a").Hang = true; go cancel() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -94,8 +94,8 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 				})
 				running.SetRenderError("RenderFailed", "x")
 				env.advanceTime(time.Minute)
-				if fresh.applies != 0 || env.health != "" {
-					t.Errorf("%d applies, health %q after StopRecovery, want none", fresh.applies, env.health)
+				if fresh.Applies != 0 || env.health != "" {
+					t.Errorf("%d applies, health %q after StopRecovery, want none", fresh.Applies, env.health)
 				}
 				running.stop()
 			})

@@ -15,11 +15,11 @@ func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor ui
 	state := configuredState(e.t, o)
 	state.TemplateUID, state.TemplateName = "other-uid", templateName
 	a := e.add("a", state)
-	a.fence, a.term = api.Token{LeaderEpoch: floor}, "other-claim"
+	a.Fence, a.Term = api.Token{LeaderEpoch: floor}, "other-claim"
+	a.Applied.Files = map[string][]byte{api.ConfigPath: o.Configuration}
 	for _, artifact := range o.Artifacts {
-		a.contents[artifact.RuntimePath] = artifact.Content
+		a.Applied.Files[artifact.RuntimePath] = artifact.Content
 	}
-	a.contents[api.ConfigPath] = o.Configuration
 	return a
 }
 
@@ -42,7 +42,7 @@ func TestTakeover_Deploy(t *testing.T) {
 			env := newTestEnv(t)
 			env.epoch = 1
 			a := env.addForeign(tc.storedName, siteOutput(t, "1"), 40)
-			a.schedule = tc.schedule
+			a.Schedule = tc.schedule
 			inTerm(t, env, func(t *testing.T, f *Fleet) {
 				f.Deploy(prepared(t, siteOutput(t, tc.version), 1))
 				env.advanceTime(2 * DefaultDriftInterval)
@@ -51,7 +51,7 @@ func TestTakeover_Deploy(t *testing.T) {
 					wantUID, wantEpoch, wantApplies = web.UID, 41, 1
 				}
 				var uid string
-				a.with(func() { uid = a.state.TemplateUID })
+				a.With(func() { uid = a.State.TemplateUID })
 				if uid != wantUID || env.Epoch() != wantEpoch || a.applyCount() != wantApplies || env.lastReport().Receipt != tc.wantTakeover {
 					t.Errorf("template UID %s, epoch %d, %d applies, report %q; want %s, %d and %d",
 						uid, env.Epoch(), a.applyCount(), env.entries()["a"], wantUID, wantEpoch, wantApplies)

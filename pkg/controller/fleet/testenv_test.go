@@ -3,7 +3,6 @@ package fleet
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,11 +24,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
 // testEnv fakes all dependencies of a Fleet: the term, the agents, the Sink and the HAProxy check.
 // The fakes enforce the same preconditions as the real implementations.
 type testEnv struct {
+	fakeagent.Client
 	t *testing.T
 
 	mu       sync.Mutex
@@ -83,7 +84,9 @@ func newEnvWithPods(t *testing.T, names ...string) *testEnv {
 }
 
 func (e *testEnv) join(pod Pod, state *api.State) *fakeAgent {
-	a := &fakeAgent{pod: pod, state: state, contents: map[string][]byte{}}
+	a := &fakeAgent{Agent: fakeagent.New(pod.Name, pod.UID, new(sync.Mutex)), pod: pod}
+	a.State = state
+	a.OnApply = func(m *api.Manifest) { e.note("apply %s %s", pod.Name, m.PlanID) }
 	e.with(func() { e.agents[pod.Address] = a })
 	return a
 }
@@ -130,80 +133,23 @@ func (e *testEnv) discovered() ([]Pod, []string) {
 	return out, e.excluded
 }
 
-func (e *testEnv) lockAgent(ctx context.Context, target client.Target) (*fakeAgent, error) {
+func (e *testEnv) agentAt(address string) *fakeagent.Agent {
 	e.mu.Lock()
-	a := e.agents[target.Address]
-	e.mu.Unlock()
-	if a == nil {
-		return nil, errors.New("no route to host")
+	defer e.mu.Unlock()
+	if a := e.agents[address]; a != nil {
+		return a.Agent
 	}
-	a.mu.Lock()
-	if err := a.check(ctx, target); err != nil {
-		a.mu.Unlock()
-		return nil, err
-	}
-	return a, nil
+	return nil
 }
 
-func (e *testEnv) State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
-	a, err := e.lockAgent(ctx, target)
-	if err != nil {
-		return nil, err
-	}
-	defer a.mu.Unlock()
-	return a.read(opts.Verify)
-}
-
-func (e *testEnv) Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
-	a, err := e.lockAgent(ctx, target)
-	if err != nil {
-		return nil, err
-	}
-	defer a.mu.Unlock()
-	e.note("apply %s %s", target.PodName, request.Manifest.PlanID)
-	a.manifests = append(a.manifests, request.Manifest)
-	if a.dropApplies > 0 {
-		a.dropApplies--
-		return nil, &client.NoResponseError{Pod: a.pod.Name, Err: errors.New("connection reset")}
-	}
-	if a.delay > 0 {
-		delay := a.delay
-		a.mu.Unlock()
-		select {
-		case <-time.After(delay):
-			a.mu.Lock()
-		case <-ctx.Done():
-			a.mu.Lock()
-			return nil, &client.NoResponseError{Pod: target.PodName, Err: ctx.Err()}
-		}
-	}
-	a.term = target.Term
-	return a.apply(target, request)
-}
-
+// Announce adds accepted announcements to the call order.
 func (e *testEnv) Announce(ctx context.Context, target client.Target, epoch uint64) (api.Floor, error) {
-	a, err := e.lockAgent(ctx, target)
-	if err != nil {
-		return api.Floor{}, err
+	floor, err := e.Client.Announce(ctx, target, epoch)
+	if err == nil {
+		e.note("announce %s %d", target.PodName, epoch)
 	}
-	defer a.mu.Unlock()
-	announceDelay := a.announceDelay
-	a.mu.Unlock()
-	time.Sleep(announceDelay)
-	a.mu.Lock()
-	if epoch < a.fence.LeaderEpoch || epoch == a.fence.LeaderEpoch && target.Term != a.term {
-		return api.Floor{}, a.conflict(api.ReasonStaleEpoch)
-	}
-	a.term = target.Term
-	e.note("announce %s %d", target.PodName, epoch)
-	a.announced = append(a.announced, epoch)
-	if epoch > a.fence.LeaderEpoch {
-		a.fence = api.Token{LeaderEpoch: epoch}
-	}
-	return api.Floor{Floor: epoch}, nil
+	return floor, err
 }
-
-func (e *testEnv) Close() {}
 
 func (e *testEnv) termError() error {
 	switch {
@@ -428,7 +374,7 @@ func (e *testEnv) syncLocks() {
 	var agents []*fakeAgent
 	e.with(func() { agents = slices.Collect(maps.Values(e.agents)) })
 	for _, a := range agents {
-		a.with(func() {})
+		a.With(func() {})
 	}
 	e.store.mu.Lock()
 	defer e.store.mu.Unlock()

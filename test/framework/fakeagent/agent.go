@@ -1,0 +1,299 @@
+// Package fakeagent simulates the agent and the HAProxy of a proxy pod in memory, so that tests can
+// run in virtual time. Package agenttest runs the real agent instead.
+//
+// The fake checks what the real agent checks: the target, the epoch, the token, the phase, the
+// baseline and the digests of all files. Every reload succeeds unless the test injects a fault.
+package fakeagent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+)
+
+// DefaultVersion is the HAProxy version that a new Agent reports.
+const DefaultVersion = "3.0"
+
+var (
+	errRefused = errors.New("connection refused")
+	errReset   = errors.New("connection reset")
+)
+
+// Output is the content of one apply.
+type Output struct {
+	PlanID string
+	// Files holds the content of all files, by path.
+	Files map[string][]byte
+}
+
+// Contains reports whether any file contains text.
+func (o Output) Contains(text string) bool {
+	for _, content := range o.Files {
+		if bytes.Contains(content, []byte(text)) {
+			return true
+		}
+	}
+	return false
+}
+
+// Agent is the agent of one pod. Its lock guards all fields, and is held while hooks run.
+type Agent struct {
+	sync.Locker
+	name, uid string
+
+	State *api.State
+	// Fence is the highest token that the pod has seen, and Term the term that sent it.
+	Fence api.Token
+	Term  string
+	// Applied is the output that State describes, and AppliedTerm the term that sent it.
+	Applied     Output
+	AppliedTerm string
+	// CanaryPlan is the plan of the last canary that the pod committed.
+	CanaryPlan string
+
+	Behavior
+	Record
+
+	// fencePlan is the plan that was sent with Fence.
+	fencePlan planRef
+	reloaded  time.Time
+	// beforeSchedule is restored if the scheduled reload fails.
+	beforeSchedule appliedSet
+	// waiting cancels the requests that are delayed or hang.
+	waiting []context.CancelFunc
+}
+
+// Behavior configures an Agent. The zero value is a healthy agent that responds immediately.
+type Behavior struct {
+	// Delay is the duration of an apply, and AnnounceDelay that of an announcement. A request that
+	// is canceled in that time has no effect.
+	Delay, AnnounceDelay time.Duration
+	// Down is returned for every request. Hang blocks every request until it is canceled.
+	Down error
+	Hang bool
+
+	// Rejects returns HAProxy's error message for an output, or "" if HAProxy loads it.
+	Rejects func(Output) string
+	// FailsProbes reports whether all probes of a canary fail while HAProxy runs an output.
+	FailsProbes func(Output) bool
+	// CrashInCanary is the step of the next canary at which the agent crashes and restarts.
+	CrashInCanary CanaryStep
+
+	// DropApplies is the number of applies that are lost before the agent sees them, and Conflicts
+	// the number that fail with a conflict. FailReads is the number of state requests that fail
+	// after the first apply. DropResponse loses the response to the next apply.
+	DropApplies, Conflicts, FailReads int
+	DropResponse                      bool
+
+	// ReloadInterval is the minimum time between two reloads. An earlier reload is scheduled.
+	// Schedule delays every reload by at least that duration.
+	ReloadInterval, Schedule time.Duration
+	// RejectLater makes HAProxy reject a scheduled reload with that message. CancelReload cancels
+	// it, as a newer epoch does.
+	RejectLater  string
+	CancelReload bool
+	// ClockSkew is how far the pod's clock is ahead of the controller's.
+	ClockSkew time.Duration
+
+	// ForceReload reloads even if an apply has runtime operations. KeepWorker makes reloads keep the
+	// worker's identity, as runtime operations do.
+	ForceReload, KeepWorker bool
+
+	// OnApply is called when an apply arrives. Before is called once, just before the fence and the
+	// baseline of the next apply are checked.
+	OnApply func(*api.Manifest)
+	Before  func()
+	// OnLoad is called when an apply takes effect, even if the pod already ran the output. A
+	// scheduled reload calls the function that was set when its apply was accepted.
+	OnLoad func(*api.Manifest, Output)
+}
+
+// Record lists the requests that an Agent has received.
+type Record struct {
+	// Reads counts the state requests that succeeded. Applies counts the applies that passed the
+	// agent's checks, whether or not HAProxy rejected them.
+	Reads, Applies int
+	// Announced holds the accepted epochs.
+	Announced []uint64
+	// Manifests holds every apply that was sent, and InPlace the accepted ones with runtime
+	// operations.
+	Manifests, InPlace []api.Manifest
+}
+
+// New returns the agent of a pod that runs the bootstrap configuration. Agents may share a lock, so
+// that a hook of one can inspect the others.
+func New(name, uid string, lock sync.Locker) *Agent {
+	return &Agent{Locker: lock, name: name, uid: uid, State: &api.State{
+		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
+		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
+		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
+	}}
+}
+
+// With runs do while it holds the lock.
+func (a *Agent) With(do func()) {
+	a.Lock()
+	defer a.Unlock()
+	do()
+}
+
+// RejectAll returns a value for Behavior.Rejects that rejects every output.
+func RejectAll(message string) func(Output) string {
+	return func(Output) string { return message }
+}
+
+// RejectContent makes HAProxy reject the outputs that contain text, for example a port that it
+// cannot bind. It replaces any earlier rule.
+func (a *Agent) RejectContent(text, message string) {
+	a.With(func() {
+		a.Rejects = func(o Output) string {
+			if o.Contains(text) {
+				return message
+			}
+			return ""
+		}
+	})
+}
+
+// SetVersion changes the HAProxy version that the pod reports.
+func (a *Agent) SetVersion(version string) {
+	a.With(func() { a.State.HAProxy.Version = version })
+}
+
+// SetHang sets Behavior.Hang. Requests that already hang stay blocked.
+func (a *Agent) SetHang(hang bool) {
+	a.With(func() { a.Hang = hang })
+}
+
+// Kill ends the requests in progress without a response, and refuses new ones until Revive.
+func (a *Agent) Kill() {
+	a.Lock()
+	defer a.Unlock()
+	a.Down = errRefused
+	a.Hang = false
+	for _, cancel := range a.waiting {
+		cancel()
+	}
+	a.waiting = nil
+}
+
+// Revive restarts a killed agent with its previous state, which the real agent keeps on disk.
+func (a *Agent) Revive() {
+	a.With(func() { a.Down = nil })
+}
+
+// ReadLocked responds to a state request. The caller must hold the lock.
+func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
+	if err := a.receive(ctx, target); err != nil {
+		return nil, err
+	}
+	if len(a.Manifests) > 0 && a.FailReads > 0 {
+		a.FailReads--
+		return nil, errRefused
+	}
+	a.Reads++
+	state := *a.State
+	state.Files = maps.Clone(state.Files)
+	state.Verified = state.Verified && opts.Verify
+	state.EpochFloor = a.Fence.LeaderEpoch
+	if opts.WithoutPlan {
+		state.AppliedPlan = nil
+	}
+	return &state, nil
+}
+
+// AnnounceLocked responds to the announcement of an epoch. The caller must hold the lock.
+func (a *Agent) AnnounceLocked(ctx context.Context, target client.Target, epoch uint64) (api.Floor, error) {
+	if err := a.receive(ctx, target); err != nil {
+		return api.Floor{}, err
+	}
+	if err := a.sleep(ctx, a.AnnounceDelay); err != nil {
+		return api.Floor{}, err
+	}
+	if err := a.checkEpoch(epoch, target.Term); err != nil {
+		return api.Floor{}, err
+	}
+	a.Announced = append(a.Announced, epoch)
+	if epoch > a.Fence.LeaderEpoch {
+		a.Fence = api.Token{LeaderEpoch: epoch}
+		a.Term = target.Term
+		a.fencePlan = planRef{}
+	}
+	return api.Floor{Floor: epoch}, nil
+}
+
+// receive fails a request that does not reach the agent, or that is for another pod or template.
+func (a *Agent) receive(ctx context.Context, target client.Target) error {
+	s := a.State
+	switch {
+	case a.Hang:
+		return a.wait(ctx, nil)
+	case a.Down != nil:
+		return a.Down
+	case target.PodUID != a.uid:
+		return a.conflict(api.ReasonWrongPod)
+	case s.TemplateUID != "" && s.TemplateUID != target.TemplateUID && (s.TemplateName == "" || s.TemplateName != target.TemplateName):
+		return a.conflict(api.ReasonWrongTemplate)
+	}
+	return nil
+}
+
+func (a *Agent) checkEpoch(epoch uint64, term string) error {
+	floor := a.Fence.LeaderEpoch
+	switch {
+	case epoch < floor, epoch == floor && floor > 0 && term != a.Term:
+		return a.conflict(api.ReasonStaleEpoch)
+	case floor > 0 && epoch-floor > api.MaxEpochJump:
+		return a.conflict(api.ReasonEpochJump)
+	}
+	return nil
+}
+
+func (a *Agent) conflict(reason api.Reason) error {
+	s := a.State
+	return &client.ConflictError{Pod: a.name, Conflict: api.Conflict{
+		Reason: reason, Message: "simulated", Plans: s.Plans, AppliedToken: s.AppliedToken, EpochFloor: a.Fence.LeaderEpoch,
+		Phase: s.Phase, PodUID: a.uid, TemplateUID: s.TemplateUID, TemplateName: s.TemplateName,
+	}}
+}
+
+func (a *Agent) noResponse(err error) error { return &client.NoResponseError{Pod: a.name, Err: err} }
+
+func (a *Agent) sleep(ctx context.Context, d time.Duration) error {
+	if d == 0 {
+		return nil
+	}
+	// If ctx ends at the same virtual instant, the request still completes.
+	end := time.Now().Add(d)
+	if err := a.wait(ctx, time.After(d)); time.Now().Before(end) {
+		return err
+	}
+	return nil
+}
+
+// wait releases the lock until done fires. It fails if ctx ends or the agent is killed first.
+func (a *Agent) wait(ctx context.Context, done <-chan time.Time) error {
+	// The Agent holds no channel of its own, because it may outlive a synctest bubble.
+	killed, kill := context.WithCancel(ctx)
+	defer kill()
+	a.waiting = append(a.waiting, kill)
+	a.Unlock()
+	select {
+	case <-done:
+	case <-killed.Done():
+	}
+	a.Lock()
+	switch {
+	case ctx.Err() != nil:
+		return a.noResponse(ctx.Err())
+	case killed.Err() != nil:
+		return a.noResponse(errReset)
+	}
+	return nil
+}
