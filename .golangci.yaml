@@ -32,8 +32,7 @@ linters:
           - "**/internal/views/inventory/*.go"
           - "**/internal/ingress/*.go"
           - "**/internal/routing/*.go"
-          - "**/pkg/controller/quarantine/*.go"
-          - "**/pkg/controller/canary/*.go"
+          - "**/pkg/controller/core/*.go"
           - "**/pkg/controller/capacity/*.go"
           - "!$test"
           allow:

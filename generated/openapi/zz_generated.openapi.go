@@ -1433,6 +1433,13 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 							Format:      "int64",
 						},
 					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "override is set while the gate or the canary refuses a change that an operator may force. To force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition says what would be lost.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"conditions": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{

@@ -241,8 +241,19 @@ func (t *TemplateStatus) setServing(template *unstructured.Unstructured) {
 	}
 }
 
-// reasonWouldRemoveRoutes is the reason of the Validated condition that the override resolves.
-const reasonWouldRemoveRoutes = "WouldRemoveRoutes"
+// overrideCommand returns the command that lifts the template's current refusal, or "" if there is none. template
+// may be nil.
+func overrideCommand(template *unstructured.Unstructured) string {
+	if template == nil {
+		return ""
+	}
+	// A backup has not passed the CRD's validation, and the value is printed in a shell command.
+	value, _, _ := unstructured.NestedString(template.Object, "status", "override")
+	if value == "" || strings.Trim(value, "0123456789abcdef,-") != "" {
+		return ""
+	}
+	return v1alpha1.OverrideCommand(template, value)
+}
 
 // reasonEndpointsLimited is the reason of the CapacityAvailable condition while servers are omitted.
 const reasonEndpointsLimited = "EndpointsLimited"
@@ -254,9 +265,7 @@ func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *
 		conditions = intent.Status.Conditions // the DeploymentIntent also has the UsingLastKnownGood condition
 	}
 	validated, fallback := inventory.FindCondition(conditions, v1alpha1.ConditionValidated), inventory.FindCondition(conditions, v1alpha1.ConditionUsingLastKnownGood)
-	if validated.Reason == reasonWouldRemoveRoutes {
-		t.Override = v1alpha1.ForceGenerationCommand(template)
-	}
+	t.Override = overrideCommand(template)
 	t.Capacity = meta.FindStatusCondition(conditions, v1alpha1.ConditionCapacityAvailable)
 	switch {
 	case fallback.Reason == string(checkpoint.ReasonUsingLastKnownGood):

@@ -223,14 +223,14 @@ func TestStatus_ShowsFallbackAndOverride(t *testing.T) {
 		},
 		"routes would be removed": {
 			conditions: []any{map[string]any{"type": "Validated", "status": "False", "reason": "WouldRemoveRoutes"}},
-			want:       []string{"NOT RENDERING", " kubectl -n edge annotate --overwrite haproxytemplateconfig web haproxy-haptic.org/force-generation=7\n"},
+			want:       []string{"NOT RENDERING", " kubectl -n edge annotate --overwrite haproxytemplateconfig web haproxy-haptic.org/override=7-abc\n"},
 		},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			template := &unstructured.Unstructured{Object: map[string]any{
 				"metadata": map[string]any{"namespace": "edge", "name": "web", "generation": int64(7)},
-				"status":   map[string]any{"conditions": tc.conditions},
+				"status":   map[string]any{"conditions": tc.conditions, "override": "7-abc"},
 			}}
 			status := TemplateStatus{Namespace: "edge", Starts: RecoverabilityYes, Blocked: failedConditions(template)}
 			status.readHoldfast(nil, template)

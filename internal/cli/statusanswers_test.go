@@ -157,8 +157,9 @@ func TestStatus_AnswersBothQuestions(t *testing.T) {
 				Message: "pod proxy-1 is silent. If its node is dead, delete the pod: kubectl delete pod -n edge proxy-1 --force --grace-period=0; otherwise check the agent's log"})
 		}, RecoverabilityNo, []string{" kubectl delete pod -n edge proxy-1 --force --grace-period=0\n"}},
 		{"the override is part of the message", func(e *fixture) {
-			e.setCondition(v1alpha1.ConditionValidated, no, "WouldRemoveRoutes", "Deploy without them: "+v1alpha1.ForceGenerationCommand(e.template))
-		}, RecoverabilityYes, []string{"force-generation=0\n"}},
+			e.template.Status.Override = "0-abc"
+			e.setCondition(v1alpha1.ConditionValidated, no, "WouldRemoveRoutes", "Deploy without them: "+v1alpha1.OverrideCommand(e.template, "0-abc"))
+		}, RecoverabilityYes, []string{"override=0-abc\n"}},
 
 		{"the checkpoint is being written", func(e *fixture) { e.deployAt(now.Add(-3 * time.Second)) }, RecoverabilityPending,
 			[]string{"configuration: YES\n", "checkpoint PENDING", "!Fix"}},

@@ -36,7 +36,7 @@ func (t *TemplateStatus) readCanary(intent *views.DeploymentIntent, template *un
 		t.Canary = &views.Canary{State: canaryWaiting, Generation: generation, Since: passed.LastTransitionTime, Message: passed.Message}
 	case t.Canary == nil || t.Canary.State != views.CanaryRejected:
 	case t.Canary.Generation == generation, validated.Reason == reasonCanaryFailed && validated.ObservedGeneration == generation:
-		t.Override = v1alpha1.ForceGenerationCommand(template)
+		t.Override = overrideCommand(template)
 	default:
 		t.Canary = nil // the template has changed since the rejection
 	}
@@ -89,10 +89,10 @@ func (t *TemplateStatus) addCanaryRemedy(s *screen) {
 		remedy += " Until then, routes and endpoints are updated with the previous template."
 	}
 	if t.Override == "" {
-		s.add("do", "%s The template's force-generation annotation skips the canary.", remedy)
+		s.add("do", "%s The template's Validated condition shows whether an override is possible.", remedy)
 		return
 	}
-	s.add("do", "%s To skip the canary, at the risk of stopping all proxies, run:", remedy)
+	s.add("do", "%s To repeat the canary without its probes, at the risk of stopping all proxies, run:", remedy)
 	s.run(t.Override)
 }
 

@@ -41,8 +41,9 @@ func (e *fixture) rejectCanary(reason fencing.CanaryReason) {
 	e.template.Generation++
 	c := &fencing.Canary{Generation: e.template.Generation, PodName: "proxy-0", Since: created.Add(-time.Second), Reason: reason, Probe: "ready"}
 	e.setCanary(c)
-	e.setValidated(metav1.ConditionFalse, "CanaryFailed", c.Describe()+" (status 503). Fix the template or its probes, or deploy it without a canary: "+
-		v1alpha1.ForceGenerationCommand(e.template))
+	e.setValidated(metav1.ConditionFalse, "CanaryFailed", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+
+		v1alpha1.OverrideCommand(e.template, "2-abc"))
+	e.template.Status.Override = "2-abc"
 	e.setCondition(v1alpha1.ConditionCanaryPassed, metav1.ConditionFalse, "CanaryFailed", c.Describe())
 	e.setCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "UsingLastKnownGood", "Using template.")
 }
@@ -70,7 +71,7 @@ func TestStatus_ShowsCanary(t *testing.T) {
 		{"running", (*fixture).startCanary, []string{"configuration: PENDING", "canary RUNNING for 59m", "Generation 2 is being tested on pod proxy-0", "!Fix"}},
 		{"rejected", reject, []string{
 			"configuration: PARTLY", "start: YES, from last known good inputs\n", "canary REJECTED", rejection + " (status 503) do",
-			"Fix the template or its probes", "updated with the previous template", "force-generation=2\n", "!NOT IN USE",
+			"Fix the template or its probes", "updated with the previous template", "override=2-abc\n", "!NOT IN USE",
 		}},
 		{"rejected in strict mode", func(e *fixture) {
 			reject(e)
@@ -87,16 +88,18 @@ func TestStatus_ShowsCanary(t *testing.T) {
 			reject(e)
 			e.template.Generation++
 			e.setValidated(metav1.ConditionFalse, "CanaryFailed", rejection)
-		}, []string{rejection, "force-generation=3\n"}},
-		{"the fix is being tested", func(e *fixture) { reject(e); e.startCanary() }, []string{"configuration: PENDING", "!rejected", "!Fix", "!force-generation"}},
+		}, []string{rejection, "override=2-abc\n"}},
+		{"the fix is being tested", func(e *fixture) { reject(e); e.startCanary() }, []string{"configuration: PENDING", "!rejected", "!Fix", "!override="}},
 		{"the fix has a typo", func(e *fixture) {
 			reject(e)
 			e.template.Generation++
 			e.setValidated(metav1.ConditionFalse, "RenderFailed", "a typo")
-		}, []string{"a typo", "!canary", "!force-generation"}},
+			e.template.Status.Override = ""
+		}, []string{"a typo", "!canary", "!override="}},
 		{"the fix has passed", func(e *fixture) {
 			reject(e)
-			e.template.Generation, e.template.Status.Conditions = 3, nil
+			e.template.Generation = 3
+			e.template.Status = v1alpha1.HAProxyTemplateConfigStatus{}
 			e.setCanary(nil)
 			e.setValidated(metav1.ConditionTrue, "Accepted", "")
 		}, []string{"configuration: YES\n", "!canary"}},
@@ -116,7 +119,7 @@ func TestStatus_ShowsCanaryWithoutTemplate(t *testing.T) {
 	report := mustVerify(t, e.yaml(t))
 	report.input = &Input{} // the user can only read the views
 	status := NewStatus(report)
-	checkScreen(t, status, RecoverabilityYes, []string{"configuration: PARTLY", rejection, "annotation skips the canary"})
+	checkScreen(t, status, RecoverabilityYes, []string{"configuration: PARTLY", rejection, "an override is possible"})
 
 	var out strings.Builder
 	if err := status.Print(&out, "json"); err != nil {

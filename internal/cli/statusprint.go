@@ -144,12 +144,13 @@ var conditionTexts = map[string]conditionText{
 	v1alpha1.ConditionHTTPResources:       {"HTTP resources are out of date", "HTTP resource unavailable", "Make the URLs reachable again. Until then, a restarted controller may be unable to render."},
 	v1alpha1.ConditionLastKnownGoodStored: {"the last known good inputs are INCOMPLETE", "Inputs not stored", "Fix the cause above. Until then, a new leader may be unable to fall back to them."},
 
-	"InputUnavailable":      {title: renderingFailed, remedy: "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it." + untilThen},
-	"TooLarge":              {title: renderingFailed, remedy: "Reduce the size of the output, or split the template." + untilThen},
-	"CapacityExceeded":      {title: renderingFailed, remedy: "Delete the new Ingresses that do not fit, or raise namespaceLimits."},
-	"GateRefused":           {title: renderingFailed, remedy: "Fix the reported line, or roll back to the HAProxy version that accepted it." + untilThen},
-	"GateUnknown":           {title: renderingFailed, remedy: "Find out why the controller cannot run HAProxy to validate the output." + untilThen},
-	reasonWouldRemoveRoutes: {title: renderingFailed, remedy: "Fix the named object or the template." + untilThen + " To deploy without the invalid objects and lose their routes, run:"},
+	"InputUnavailable":  {title: renderingFailed, remedy: "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it." + untilThen},
+	"TooLarge":          {title: renderingFailed, remedy: "Reduce the size of the output, or split the template." + untilThen},
+	"CapacityExceeded":  {title: renderingFailed, remedy: "Delete the new Ingresses that do not fit, or raise namespaceLimits."},
+	"GateRefused":       {title: renderingFailed, remedy: "Fix the reported line, or roll back to the HAProxy version that accepted it." + untilThen},
+	"GateUnknown":       {title: renderingFailed, remedy: "Find out why the controller cannot validate the change. Until then, it is not deployed."},
+	"WouldRemoveRoutes": {title: renderingFailed, remedy: "Fix the named object or the template." + untilThen},
+	"LoadFailed":        {title: renderingFailed, remedy: "Fix the cause that the pod reports." + untilThen},
 
 	hapticConfigInvalid:    {"the newest template is NOT IN USE", "Template rejected", "Fix the template. Until then, the running leader continues with the previous one."},
 	hapticLoadGateFailed:   {"NO NEW CONTROLLER CAN START", "Template rejected", "Fix the template. Until then, do not restart a running controller."},
@@ -286,6 +287,9 @@ func (t *TemplateStatus) addConditions(s *screen) {
 		}
 		if t.Override != "" {
 			message = strings.TrimSuffix(message, ": "+t.Override) // the command gets its own row
+		}
+		if t.Override != "" && c.Type == v1alpha1.ConditionValidated {
+			remedy += " To accept the loss that is named above, run:"
 		}
 		s.add(label, "%s %s", summary, s.since(c.LastTransitionTime.Time))
 		s.add("why", "%s", abbreviate(message))

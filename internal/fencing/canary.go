@@ -17,8 +17,8 @@ const (
 	CanaryProbeFailed CanaryReason = "ProbeFailed"
 	// CanaryLoadFailed means that HAProxy in the pod did not load the output.
 	CanaryLoadFailed CanaryReason = "LoadFailed"
-	// CanaryNoResult means that the apply may have begun but its result is unknown, for example
-	// because the agent restarted.
+	// CanaryNoResult means that several canaries in a row had no result, for example because the
+	// agent restarted.
 	CanaryNoResult CanaryReason = "NoResult"
 )
 
@@ -29,8 +29,10 @@ type CanaryOutcome string
 const (
 	// CanaryPassed means that the pod proved that it runs the output and that the probes passed.
 	CanaryPassed CanaryOutcome = "passed"
-	// CanaryRejected means that the apply failed, or that it may have begun and has no result.
+	// CanaryRejected means that HAProxy did not load the output, or that a probe failed.
 	CanaryRejected CanaryOutcome = "rejected"
+	// CanaryUndecided means that the apply may have begun, but has no result.
+	CanaryUndecided CanaryOutcome = "undecided"
 	// CanaryNotStarted means that the apply provably never began, so another pod may be tried.
 	CanaryNotStarted CanaryOutcome = "not_started"
 )
@@ -43,6 +45,9 @@ type CanaryResult struct {
 	Probe  string
 	// Detail is a redacted message for operators. It is not stored in the intent.
 	Detail string
+	// Version is the pod's HAProxy version. PodDeleted means that the pod is terminating or gone.
+	Version    string
+	PodDeleted bool
 }
 
 // Canary records the trial of a new template revision on one pod. It authorizes an apply of that
@@ -68,6 +73,16 @@ type Canary struct {
 	WithoutProbes bool `json:"withoutProbes,omitempty"`
 	// Search marks a trial of objects on one pod, rather than of a new template.
 	Search bool `json:"search,omitempty"`
+	// Displaced is the template's canary that a search has replaced, so that a rejection stays in force.
+	Displaced *Canary `json:"displaced,omitempty"`
+}
+
+// OfTemplate returns the last canary of a template revision, or nil. c may be nil.
+func (c *Canary) OfTemplate() *Canary {
+	if c != nil && c.Search {
+		return c.Displaced
+	}
+	return c
 }
 
 // IsRejected reports whether the canary has failed. c may be nil.
@@ -78,14 +93,18 @@ func (c *Canary) Equal(other *Canary) bool {
 	if c == nil || other == nil {
 		return c == other
 	}
-	a, b := *c, *other
-	a.Since, b.Since = a.Since.UTC(), b.Since.UTC()
-	return a == b
+	return c.comparable() == other.comparable() && c.Displaced.Equal(other.Displaced)
+}
+
+func (c Canary) comparable() Canary {
+	c.Since = c.Since.UTC()
+	c.Displaced = nil
+	return c
 }
 
 // Describe returns one sentence, without a final period, for conditions and events.
 func (c *Canary) Describe() string {
-	cause := "its result is unknown"
+	cause := "its result is unknown after several attempts, so the template may be stopping the pods"
 	switch c.Reason {
 	case "":
 		return fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
@@ -100,7 +119,7 @@ func (c *Canary) Describe() string {
 // SetCanary replaces the canary, or removes it if canary is nil. A rejection is also added to
 // RejectedCanaries. The recorded output does not change.
 func (i *Intent) SetCanary(canary *Canary) {
-	if canary.IsRejected() && !canary.Equal(i.Canary) {
+	if canary.IsRejected() && !canary.Equal(i.Canary.OfTemplate()) {
 		earlier := i.RejectedCanaries[:min(len(i.RejectedCanaries), MaxRejectedCanaries-1)]
 		i.RejectedCanaries = slices.Concat([]Canary{*canary}, earlier)
 	}

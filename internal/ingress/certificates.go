@@ -114,7 +114,6 @@ type Secret struct {
 	pairOfAnyType *KeyPair
 	// invalidReason explains why pair is nil.
 	invalidReason string
-	heldBack      bool
 }
 
 // ParseSecret parses a TLS Secret. If the Secret is invalid, Decide reports a Problem on each
@@ -147,7 +146,7 @@ func (d *decision) secretsByName() map[Object]*Secret {
 	for _, s := range d.in.RejectedSecrets {
 		// An accepted revision stands in for a rejected one, unless the Secret was recreated.
 		if accepted := secrets[s.Object]; accepted == nil || accepted.id != s.id {
-			secrets[s.Object] = &Secret{Object: s.Object, id: s.id, heldBack: true, invalidReason: cmp.Or(s.invalidReason, "was rejected; see its InputRejected event")}
+			secrets[s.Object] = &Secret{Object: s.Object, id: s.id, invalidReason: cmp.Or(s.invalidReason, "was rejected; see its InputRejected event")}
 		}
 	}
 	return secrets
@@ -158,7 +157,6 @@ func (d *decision) secretsByName() map[Object]*Secret {
 // so that losing a Secret never exposes the host over plain HTTP.
 func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	// Earlier results share the previous maps.
-	d.result.InvalidSecrets = map[Object]string{}
 	d.result.KeptCertificates = map[Object]string{}
 	d.result.RenderAgainAt = time.Time{}
 	secrets, chosen := d.secretsByName(), map[string]candidate{}
@@ -237,9 +235,6 @@ func (d *decision) checkSecret(name, subject Object, prefix string, secrets map[
 	case secret == nil:
 		d.report(subject, ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
 	case secret.pair == nil:
-		if !secret.heldBack {
-			d.result.InvalidSecrets[name] = name.String() + " " + secret.invalidReason
-		}
 		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
 	case d.in.Now.Before(secret.pair.notBefore):
 		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.notBefore.UTC().Format(time.RFC3339))

@@ -140,32 +140,6 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 	}
 }
 
-func TestDecide_ListsReferencedInvalidSecrets(t *testing.T) {
-	invalid := func(namespace, name string) *Secret {
-		return ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS})
-	}
-	in := inputOf(t, "1 a/one x.example tls:bad tls:gone tls:expired tls:other; held 2 a/two y.example tls:held")
-	in.Secrets = []*Secret{
-		invalid("a", "bad"), invalid("a", "held"), invalid("a", "later"), invalid("edge", "d"),
-		secretOf(t, "a/expired", 2025, "x.example"), secretOf(t, "a/other", 2027, "y.example"),
-	}
-	decider := Decider{Options: Options{Class: "holdfast", DefaultCertificate: Object{"Secret", "edge", "d"}}}
-	first := decider.Decide(in)
-	next := *in
-	next.Ingresses = append(next.Ingresses, parseIngress(t, "3 a/three z.example tls:later"))
-	second := decider.Decide(&next)
-
-	const reason = " does not contain a valid certificate in tls.crt and a matching key in tls.key"
-	want := map[Object]string{{"Secret", "a", "bad"}: "Secret a/bad" + reason, {"Secret", "edge", "d"}: "Secret edge/d" + reason}
-	if diff := cmp.Diff(want, first.InvalidSecrets); diff != "" {
-		t.Errorf("first result (-want +got):\n%s", diff)
-	}
-	want[Object{"Secret", "a", "later"}] = "Secret a/later" + reason
-	if diff := cmp.Diff(want, second.InvalidSecrets); diff != "" {
-		t.Errorf("after a new Ingress (-want +got):\n%s", diff)
-	}
-}
-
 // Regression test for kubernetes/ingress-nginx #2204.
 func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 	name := Object{"Secret", "edge", "f"}
@@ -175,8 +149,8 @@ func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 	options.FallbackCertificate = name
 	for state, secrets := range map[string][]*Secret{"missing": nil, "empty": {empty}, "issued": {secretOf(t, "edge/f", 2027, "fallback.invalid")}} {
 		got := decide(t, &Input{Secrets: secrets}, options)
-		if diff := cmp.Diff(want, got.Problems); diff != "" || len(want) == 0 || len(got.InvalidSecrets) > 0 {
-			t.Errorf("%s: invalid Secrets %v, problems (-want +got):\n%s", state, got.InvalidSecrets, diff)
+		if diff := cmp.Diff(want, got.Problems); diff != "" || len(want) == 0 {
+			t.Errorf("%s: problems (-want +got):\n%s", state, diff)
 		}
 		if got.HasDefaultCertificate != (state == "issued") {
 			t.Errorf("%s: HasDefaultCertificate = %t", state, got.HasDefaultCertificate)

@@ -51,10 +51,6 @@ type Report struct {
 	Unserved []*networkingv1.Ingress `json:"-"`
 	// Addresses are the addresses for status.loadBalancer. The list is empty until they are known.
 	Addresses []networkingv1.IngressLoadBalancerIngress
-	// InvalidSecrets are the existing Secrets that have no usable certificate and key, and that a
-	// served Ingress or the default certificate references. Each has a message that never quotes
-	// its data. Certificates that have expired or are for other hosts are not listed.
-	InvalidSecrets map[Object]string `json:"-"`
 	// ServedCertificates are the certificates of this result. Once it is served, pass them as Input.Served.
 	ServedCertificates ServedCertificates `json:"-"`
 	// KeptCertificates are the Secrets whose content is not used for some name, which keeps an earlier

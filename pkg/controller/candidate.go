@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -19,6 +20,10 @@ import (
 // reasonTermRefused means that LeaderElected is False: a controller is running but cannot
 // become the leader, for example because it cannot write a Lease.
 const reasonTermRefused = string(checkpoint.ReasonTermRefused)
+
+// headStart is how long a replica that has never deployed leaves the election of a recreated template to the others.
+// The previous leader remembers the served certificates, whose checkpoints are deleted with the template.
+const headStart = 3 * time.Second
 
 // candidate takes part in leader election for as long as the template's UID and settings
 // stay the same. It keeps no state from one term to the next.
@@ -37,6 +42,7 @@ type candidate struct {
 // process reports itself as ready once runElections has started, unless a HAPTIC controller holds the template's
 // Lease.
 func (c *Controller) runElections(ctx context.Context) error {
+	var previous *v1alpha1.HAProxyTemplateConfig
 	for ctx.Err() == nil {
 		template := c.templates.current()
 		if template == nil {
@@ -53,6 +59,14 @@ func (c *Controller) runElections(ctx context.Context) error {
 			return err
 		}
 		c.health.started()
+		if previous != nil && previous.UID != template.UID && c.certificates.Load() == nil {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(headStart):
+			}
+		}
+		previous = template
 		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.templateClient, Template: template, Cached: c.templates.current})
 		if err := (&candidate{controller: c, template: template, status: writer}).run(ctx); err != nil {
 			return err
@@ -134,7 +148,7 @@ func (cand *candidate) Lead(ctx context.Context, term *election.Term) {
 	c.term.Store(t)
 	defer c.term.Store(nil)
 	cand.reportStartFailure(nil)
-	t.run(ctx, c.inputsChanged)
+	t.run(ctx)
 }
 
 // Drain drains the running term, if there is one.

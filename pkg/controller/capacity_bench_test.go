@@ -14,7 +14,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -52,14 +54,14 @@ func measureUsedBytes(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, ob
 		b.Fatal(err)
 	}
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
-	bytes, err := publisher.CheckSize(rendered.Output, 0)
+	builder := build.Builder{Limit: publish.MaxCheckpointBytes, StoredSize: publisher.CheckSize}
+	bytes, err := builder.Usage(&build.Output{Prepared: &fleet.Prepared{Output: rendered.Output}})
 	if e, ok := errors.AsType[*publish.SizeError](err); ok {
-		bytes = e.Bytes
+		return e.Bytes
 	} else if err != nil {
 		b.Fatal(err)
 	}
-	c := capacityState{limit: publish.MaxCheckpointBytes}
-	return c.usedBytes(c.outputBytes(bytes, rendered.Output), rendered.Plan)
+	return bytes
 }
 
 // applicationShape describes an application with its own host, Service and, if tls is true, certificate.

@@ -10,13 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
@@ -232,24 +227,4 @@ func TestCapacity_NewLeaderFitsServersToOtherLimits(t *testing.T) {
 			t.Errorf("the shop has %d servers, want 12", got)
 		}
 	})
-}
-
-func TestCapacity_SizeCoversPlanAndFileLimits(t *testing.T) {
-	c := capacityState{limit: 1000}
-	if got := c.outputBytes(1, &checkpoint.Output{PlanJSON: make([]byte, api.MaxPlanBytes+1)}); got != 1001 {
-		t.Errorf("outputBytes() = %d for a plan just above its limit, want 1001", got)
-	}
-	if got := c.usedBytes(1, &plan.Plan{Files: make([]plan.File, api.MaxFiles/2)}); got != 500 {
-		t.Errorf("usedBytes() = %d for half of the files, want 500", got)
-	}
-}
-
-func TestCapacity_IngressEditsDoNotDisplaceServers(t *testing.T) {
-	r := &reconciler{lastGood: &revision{}}
-	for kind, want := range map[string]bool{"EndpointSlice": true, "Secret": true, "Ingress": false} {
-		o := &quarantine.Object{Object: map[string]any{"kind": kind}}
-		if got := r.mayOmitServers(r.lastGood, quarantine.Attempt{Changes: []render.Change{{Old: o, New: o}}}); got != want {
-			t.Errorf("mayOmitServers() = %t for an edited %s, want %t", got, kind, want)
-		}
-	}
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/httpsource"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
@@ -120,6 +121,8 @@ type Controller struct {
 	pods   *fleet.Discovery
 	// inputsChanged is raised when the next render might differ.
 	inputsChanged fleet.Signal
+	// certificates are those of the last output that this process deployed, or nil.
+	certificates atomic.Pointer[ingress.ServedCertificates]
 	// term is the running term, or nil.
 	term atomic.Pointer[leaderTerm]
 }

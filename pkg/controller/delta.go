@@ -18,14 +18,13 @@ type deltaInputs struct {
 
 // deltaSettings says whether and how server deltas are recorded.
 type deltaSettings struct {
-	// strict is spec.recovery.strict, which disables deltas.
-	strict bool
+	disabled bool
 	// key signs the delta. It is nil if it could not be read or stored.
 	key []byte
 }
 
 func (in deltaInputs) equal(other deltaInputs) bool {
-	return in.output == other.output && in.newest == other.newest && in.strict == other.strict && bytes.Equal(in.key, other.key)
+	return in.output == other.output && in.newest == other.newest && in.disabled == other.disabled && bytes.Equal(in.key, other.key)
 }
 
 // recoverySource says how a successor would restore an output.
@@ -43,7 +42,7 @@ type recoverySource struct {
 // source can be computed, it keeps previous, which may be inherited from an earlier leader.
 func chooseSource(templateUID string, in deltaInputs, previous recoverySource) recoverySource {
 	id := in.output.OutputID()
-	if in.strict {
+	if in.disabled {
 		return recoverySource{output: id}
 	}
 	for _, base := range slices.Compact([]*checkpoint.Base{in.newest, previous.base}) {

@@ -19,7 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -42,6 +41,8 @@ func runChurnScenario(t *testing.T, strict bool, test func(t *testing.T, s *chur
 		s.spec.Files = version(1).Files
 		s.spec.HAProxyConfig.Template += "# {{ http \"list\" }}\n"
 		s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {URL: "https://lists.example.org/list", Critical: true, Retain: new(false)}}
+		s.spec.HAProxyConfig.Template += `{{ $_ := required "no Service" (resource "services" "platform" "auth") }}`
+		s.put("Service", "platform/auth", map[string]any{})
 		s.web.serve("/list", "one")
 		s.setEndpoint(s.address())
 		s.restart()
@@ -380,10 +381,7 @@ func TestDrain_PublishesReceiptWhileRenderingIsBlocked(t *testing.T) {
 			pass(time.Second)
 			s.setSite("shop/shop", "two") // its checkpoint waits for the publish interval
 			pass(time.Second)
-			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "timed out"})
-			s.setSite("shop/shop", "timeout")
-			pass(time.Second)
-			s.expectCondition(v1alpha1.ConditionValidated, "False "+reasonCheckUnknown)
+			s.blockRendering()
 			s.leader.end()
 			if stored := s.newest().Checksum == s.intent().Checksum; stored == strict {
 				t.Errorf("strict = %t, but the intended output has a checkpoint = %t", strict, stored)

@@ -1,14 +1,13 @@
 // Package controller runs the controller process for one HAProxyTemplateConfig.
 //
 // Controller owns the state that outlives a leadership term: the clients, the watches and the HTTP fetches. A
-// candidate takes part in leader election and creates a leaderTerm for each term that it wins. The term's reconciler
-// does the work, in one function:
+// candidate takes part in leader election and creates a leaderTerm for each term that it wins. The term's loop
+// passes events to the state machine of package core, which makes all decisions, and runs the effects that it returns:
 //
-//  1. Restore the previous leader's last known good inputs (package store).
-//  2. Read the inputs and choose which ones to try (package quarantine).
-//  3. Render them and validate the output with HAProxy.
-//  4. Store the inputs, record the intent, and deploy (packages election and fleet).
-//  5. Report the result (package status).
+//  1. Render an output and validate it with HAProxy (package build).
+//  2. Try it on one pod (package fleet).
+//  3. Store its inputs, record the intent, and deploy (packages store, election and fleet).
+//  4. Report the machine's state (reporter.go and package status).
 //
 // No output is recorded or applied unless HAProxy accepts it. An invalid template, HTTP
 // resource or object is replaced by its last known good revision, so endpoint changes and

@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
@@ -81,11 +82,6 @@ type revision struct {
 	err      error
 	// firstSeen is when the revision was compiled. Its syncGrace starts at that time.
 	firstSeen time.Time
-	// validated is the revision's last output that HAProxy accepted, or nil. During a canary, renders
-	// alternate between two revisions.
-	validated *validOutput
-	// checked is true if `haproxy -c` has accepted an output of the revision.
-	checked bool
 }
 
 // compile compiles spec as a revision of template.
@@ -101,15 +97,15 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTem
 
 // load returns everything that a revision is rendered from. A snapshot is complete or
 // absent, because partial inputs could render a valid configuration that lacks routes.
-func (in *inputs) load(ctx context.Context, rev *revision) quarantine.Source {
-	source := quarantine.Source{Template: rev.hash}
+func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
+	source := core.Source{Template: rev.hash}
 	err := rev.err
 	if err == nil {
 		source.Objects, err = in.snapshot(ctx, rev.spec)
 	}
 	syncing := errors.Is(err, render.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
 	if source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace; err != nil && !source.Pending {
-		source.Failure = renderFailure(err, nil)
+		source.Failure = build.FailureOf(err, nil)
 	}
 	return source
 }
@@ -134,7 +130,7 @@ func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateCo
 }
 
 // documentObject wraps an HTTP resource as an object, so that it is quarantined like one.
-func documentObject(d httpsource.Document) *quarantine.Object {
+func documentObject(d httpsource.Document) *core.Object {
 	o := render.NewDocument(d.Name, d.Text)
 	if d.Critical {
 		render.MarkCritical(o)
@@ -156,7 +152,7 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
 // returns them as accepted objects.
-func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*quarantine.Object) {
+func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
 	for name, resource := range spec.HTTPResources {
 		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
 			content := in.documents.Restore(name, resource.URL, text)
@@ -167,7 +163,7 @@ func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigS
 }
 
 // documentsToStore returns the accepted bodies that may be retained, by URL hash.
-func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, accepted []*quarantine.Object) map[string]string {
+func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, accepted []*core.Object) map[string]string {
 	texts := render.Snapshot{render.DocumentResource: {Objects: accepted}}.Documents()
 	bodies := map[string]string{}
 	for _, o := range accepted {

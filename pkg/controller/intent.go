@@ -11,7 +11,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -29,8 +30,9 @@ type intentWriter struct {
 	publisher   *publish.Publisher
 	observer    *observer
 
-	// current is the output that the fleet was last given, or nil.
+	// current is the output that the fleet was last given, or nil. check is the check that it relies on.
 	current *fleet.Prepared
+	check   *build.Check
 	// inputs are the references to the stored last known good inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
@@ -45,20 +47,20 @@ type intentWriter struct {
 	// may have changed it.
 	canary            *fencing.Canary
 	canaryUnconfirmed bool
-	// table is that of the last described output.
-	table *routing.Table
-	// checked means that `haproxy -c` has run since the last output was recorded.
-	checked bool
 }
 
-// sync makes output the intent, with the given references, and deploys it. It does nothing
-// if both are already recorded, unless a new checkpoint changes the server delta. A write also
-// stores canary, which may be nil.
+// sync makes the record's output the intent, with the given references, and deploys it. It does
+// nothing if both are already recorded, unless a new checkpoint changes the server delta. A write
+// also stores the record's canary.
 //
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write
 // that has begun is completed and its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepared, inputs fencing.Inputs, canary *fencing.Canary, settings deltaSettings) error {
-	newOutput := w.unconfirmed || w.current == nil || w.current.Plan.ID != output.Plan.ID || w.current.Checksum() != output.Checksum()
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, settings deltaSettings) error {
+	output := w.current
+	if output == nil || output.Sequence != record.Sequence {
+		output = record.Output.Prepared.WithSequence(record.Sequence)
+	}
+	newOutput := w.unconfirmed || output != w.current
 	sourceInputs := deltaInputs{output: output, newest: w.publisher.PinNewestBase(), deltaSettings: settings}
 	source := w.sourceFor(sourceInputs)
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
@@ -72,23 +74,35 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, output *fleet.Prepar
 		return err
 	}
 	described := w.describe(output, inputs, source.delta)
-	described.Canary = canary
+	described.Canary = record.Inputs.Canary
+	described.Routes = int32(record.Output.Table.Counts().Routes)
+	described.Inherits = record.Output.Check == w.check
 	err := w.term.Record(ctx, described)
-	if w.unconfirmed, w.canaryUnconfirmed = err != nil, err != nil; err != nil {
+	w.unconfirmed = err != nil
+	w.canaryUnconfirmed = err != nil
+	if err != nil {
 		return err
 	}
-	w.inputs, w.canary, w.writtenAt = inputs, canary, time.Now()
+	w.inputs = inputs
+	w.canary = described.Canary
+	w.writtenAt = time.Now()
 	w.confirmSource(source, sourceInputs)
 	if newOutput {
 		// Tell the publisher about the output before any pod can return a receipt for it. The publisher needs the
 		// output to decide whether that receipt's checkpoint can be deferred.
 		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 		w.fleet.Deploy(output)
-		w.current, w.checked = output, false
+		w.current = output
+		w.check = record.Output.Check
 		klog.FromContext(ctx).Info("Recorded and deployed an output",
 			"plan", output.Plan.ID, "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
 	}
 	return nil
+}
+
+// isCurrent reports whether output is the confirmed intent.
+func (w *intentWriter) isCurrent(output *build.Output) bool {
+	return w.current != nil && !w.unconfirmed && w.current.OutputID() == output.ID
 }
 
 // syncCanary stores a canary, which may be nil, unless the intent already has it.
@@ -144,13 +158,11 @@ func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, d
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.
 		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},
-		Inherits: !w.checked, Time: time.Now(), Outcomes: w.publisher.Outcomes(),
+		Time:     time.Now(), Outcomes: w.publisher.Outcomes(),
 	}
 	if checksum := w.observer.rejected.Load(); checksum != nil {
 		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
 	}
-	w.table = routing.Of(output.Output, w.table)
-	o.Routes = int32(w.table.Counts().Routes)
 	return o
 }
 

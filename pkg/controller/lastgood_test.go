@@ -18,7 +18,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
@@ -310,11 +309,9 @@ func TestLastKnownGood_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 			s.update(convert.WithIntent(s.lease(retainedName), intent))
 		})
 		s.expectHistory("a1 b1")
-		s.expectCondition(v1alpha1.ConditionValidated, "False "+reasonWouldRemoveRoutes, "backend a_site", "sites a/site", v1alpha1.AnnotationForceGeneration+"=1")
+		s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes", "backend a_site", "sites a/site", v1alpha1.AnnotationOverride+"=1-")
 
-		patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:"1"}}}`, v1alpha1.AnnotationForceGeneration)
-		_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Patch(t.Context(), tplName, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
-		s.must(err)
+		s.overrideRefusal()
 		pass(10 * time.Second)
 		s.expectHistory("a1 b1", "b1")
 		s.expectQuarantined("sites a/site")

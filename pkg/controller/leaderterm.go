@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -24,22 +25,22 @@ const flushReserve = 4 * time.Second
 
 // leaderTerm owns the components that exist only during one leadership term.
 type leaderTerm struct {
-	fleet      *fleet.Fleet
-	publisher  *publish.Publisher
-	store      *store.Store
-	reporter   *reporter
-	reconciler *reconciler
-	conflicts  *conflictMonitor
+	fleet     *fleet.Fleet
+	publisher *publish.Publisher
+	store     *store.Store
+	reporter  *reporter
+	loop      *loop
+	conflicts *conflictMonitor
 
-	// renderCtx ends when a drain starts, ahead of the term. reconcilerDone is closed when
-	// the reconciler has stopped.
-	renderCtx      context.Context
-	stopRendering  context.CancelFunc
-	reconcilerDone chan struct{}
+	// renderCtx ends when a drain starts, ahead of the term. loopDone is closed when
+	// the loop has stopped.
+	renderCtx     context.Context
+	stopRendering context.CancelFunc
+	loopDone      chan struct{}
 }
 
 func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *leaderTerm {
-	t := &leaderTerm{reconcilerDone: make(chan struct{})}
+	t := &leaderTerm{loopDone: make(chan struct{})}
 	t.renderCtx, t.stopRendering = context.WithCancel(ctx)
 	t.reporter = &reporter{
 		template: template, events: c.events, health: c.health, metrics: c.metrics, lastEvent: map[string]string{},
@@ -58,10 +59,12 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	t.store = store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	t.fleet = c.newFleet(template, term, observer, t.publisher.Promoted)
 
-	t.reconciler = &reconciler{
-		templates: c.templates, templateClient: c.templateClient, inputs: c.inputs, checker: c.checker, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
-		store: t.store, capacity: capacityState{limit: c.sizeLimit},
-		intent: &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
+	t.loop = &loop{
+		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
+		certificates: &c.certificates, changed: c.inputsChanged,
+		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, byHash: map[string]*revision{}},
+		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
+		intent:    &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
 	return t
 }
@@ -85,7 +88,7 @@ func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *el
 }
 
 // run works until ctx ends and all goroutines have stopped.
-func (t *leaderTerm) run(ctx context.Context, inputsChanged fleet.Signal) {
+func (t *leaderTerm) run(ctx context.Context) {
 	defer t.reporter.reset()
 	defer t.stopRendering()
 	var wg sync.WaitGroup
@@ -97,8 +100,8 @@ func (t *leaderTerm) run(ctx context.Context, inputsChanged fleet.Signal) {
 	wg.Go(func() { t.reporter.ingresses.Run(ctx) })
 	wg.Go(func() { t.conflicts.run(ctx) })
 	wg.Go(func() {
-		defer close(t.reconcilerDone)
-		t.reconciler.run(ctx, t.renderCtx, inputsChanged)
+		defer close(t.loopDone)
+		t.loop.run(ctx, t.renderCtx)
 	})
 	wg.Wait()
 }
@@ -111,7 +114,7 @@ func (t *leaderTerm) drain(ctx context.Context) {
 	defer cancel()
 	t.stopRendering()
 	select {
-	case <-t.reconcilerDone:
+	case <-t.loopDone:
 	case <-waitCtx.Done():
 	}
 	if err := t.reporter.status.Sync(waitCtx); err != nil {

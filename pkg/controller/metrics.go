@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 )
 
 // Metrics are the controller's metrics about rendering and deployment.
@@ -50,7 +50,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected or not_started (will be retried)."),
+		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
 		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
 		CapacityUsed:       gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
 		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit or the fleet is full. Only the leader reports it."),
@@ -63,20 +63,20 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-func (m *Metrics) observeRender(decision quarantine.Decision, took time.Duration) {
+func (m *Metrics) observeRender(outcome build.Outcome, took time.Duration) {
 	result := "accepted"
-	if decision == quarantine.Blocked {
+	if outcome != build.Valid {
 		result = "failed"
 	}
 	m.Renders.WithLabelValues(result).Inc()
 	m.RenderSeconds.Observe(took.Seconds())
 }
 
-func (m *Metrics) observeState(s reconcileState) {
-	m.Blocked.Set(gaugeValue(s.status.Blocked != nil))
+func (m *Metrics) observeState(s termState) {
+	m.Blocked.Set(gaugeValue(s.Blocked != nil))
 	m.Rejected.Reset()
 	keepsObject := false
-	for _, e := range s.quarantined {
+	for _, e := range s.Quarantined {
 		m.Rejected.WithLabelValues(strings.TrimSuffix(e.Key.Resource, "/")).Inc()
 		keepsObject = keepsObject || e.Accepted != nil && e.Key.Resource != render.DocumentResource
 	}
@@ -85,7 +85,7 @@ func (m *Metrics) observeState(s reconcileState) {
 	}
 	m.UsingLastKnownGood.WithLabelValues(fallbackTemplate).Set(gaugeValue(hasFallback(fallbackTemplate)))
 	m.UsingLastKnownGood.WithLabelValues(render.KindDocument).Set(gaugeValue(hasFallback(render.KindDocument)))
-	m.UsingLastKnownGood.WithLabelValues("object").Set(gaugeValue(keepsObject && s.output != nil))
+	m.UsingLastKnownGood.WithLabelValues("object").Set(gaugeValue(keepsObject && s.Output != nil))
 }
 
 func (m *Metrics) observeIngressProblems(report ingress.Report) {

@@ -126,10 +126,6 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 			s.apply()
 		}, []string{"TooLarge", "large.txt"}},
 		{"rejected by HAProxy", config(configHead + "  faulty\n"), []string{"GateRefused HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
-		{"check timed out", func(s *scenario) {
-			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
-			s.setSite("a/site", "two")
-		}, []string{"GateUnknown haproxy -c did not finish: took too long"}},
 	}
 	for _, tc := range tests {
 		for _, strict := range []bool{false, true} {
@@ -155,6 +151,34 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestReconciler_UnfinishedCheckIsReportedAfter30Seconds(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			runScenario(t, func(t *testing.T, s *scenario) {
+				s.spec.Recovery.Strict = strict
+				s.setSite("a/site", "one")
+				s.restart()
+				before := s.intent()
+				s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
+				s.setSite("a/site", "two")
+				pass(29 * time.Second)
+				s.expectCondition(v1alpha1.ConditionValidated, "True")
+				pass(2 * time.Second)
+				s.expectCondition(v1alpha1.ConditionValidated, "False GateUnknown haproxy -c did not finish: took too long")
+				s.expectHistory("one")
+				if got := s.intent(); !got.Matches(before.PlanID, before.Checksum) {
+					t.Errorf("intent = %v, want %v", got, before)
+				}
+				s.haproxy.verdict.Store(nil)
+				s.setSite("a/site", "three")
+				pass(5 * time.Second)
+				s.expectHistory("one", "three")
+				s.expectCondition(v1alpha1.ConditionValidated, "True")
+			})
+		})
 	}
 }
 

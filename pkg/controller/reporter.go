@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -17,10 +18,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/canary"
-	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -29,7 +29,7 @@ const (
 	messageAccepted = "The configuration rendered and passed haproxy -c."
 	messageRetained = "The last acknowledged output is stored and verified."
 
-	messageCanaryWaiting = "The newest revision is valid, and waits for a proxy pod whose agent responds. To deploy it without a canary: "
+	messageCanaryWaiting = "The newest revision is valid, and waits for a proxy pod on which its canary can run."
 )
 
 // Reasons of events. Their comments appear in docs/reference/conditions.md, like those of all reasons.
@@ -59,6 +59,9 @@ const (
 
 // Reasons of conditions. Those of failures are also the reasons of their events.
 const (
+	// reasonAccepted means that Validated or InputsAccepted is True. The message of Validated
+	// includes HAProxy's warnings.
+	reasonAccepted = "Accepted"
 	// reasonCurrent means that the newest data is in use. WatchesCurrent and HTTPResourcesCurrent
 	// are True with this reason, and UsingLastKnownGood is False.
 	reasonCurrent = "Current"
@@ -97,9 +100,6 @@ const (
 	// reasonCanaryRunning means that CanaryPassed is Unknown, because one pod is testing the newest
 	// template revision.
 	reasonCanaryRunning = "Running"
-	// reasonCanaryFailed means that CanaryPassed and Validated are False, because the newest
-	// template revision failed on the canary pod.
-	reasonCanaryFailed = "CanaryFailed"
 
 	// reasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
 	// routes.
@@ -114,18 +114,16 @@ const (
 	fallbackTemplate = "template"
 	// maxListedInputs bounds the names in the InputsAccepted condition.
 	maxListedInputs = 50
+	// usageInterval is the minimum time between two reports of the usage. Each needs the exact size of
+	// an output, and may write the template's status.
+	usageInterval = 15 * time.Second
 )
 
-// reconcileState is the reconciler's state after a decision, which the reporter turns into conditions.
-type reconcileState struct {
+// termState is everything that the conditions of a term are derived from.
+type termState struct {
+	core.Status
 	template *v1alpha1.HAProxyTemplateConfig
-	status   quarantine.Status
-	// newestAccepted is true if template is the last known good one.
-	newestAccepted bool
-	quarantined    []quarantine.Entry
-	// output is the intended output, and inputs are the intent's references to its stored inputs. output is nil until
-	// the term has deployed.
-	output *validOutput
+	// inputs are the intent's references to the stored inputs of Output.
 	inputs fencing.Inputs
 
 	storeProblems, watchProblems, fetchProblems []string
@@ -140,11 +138,14 @@ type reporter struct {
 	metrics   *Metrics
 	ingresses *status.IngressWriter
 
-	// Only the reconciler's goroutine uses the following fields. lastEvent has the text of the last event about each
+	// Only the loop's goroutine uses the following fields. lastEvent has the text of the last event about each
 	// condition. notified has the hash of each quarantined revision for which an event was emitted.
 	lastEvent  map[string]string
-	notified   map[quarantine.Key]string
-	lastOutput *validOutput
+	notified   map[core.Key]string
+	lastOutput *build.Output
+	// usageOutput is the output whose usage was reported at usageAt.
+	usageOutput *build.Output
+	usageAt     time.Time
 
 	// retentionMu guards retention, the last message about checkpoints.
 	retentionMu sync.Mutex
@@ -174,12 +175,12 @@ func (r *reporter) isNew(conditionType, text string) bool {
 	return changed
 }
 
-func (r *reporter) report(ctx context.Context, s reconcileState) {
+func (r *reporter) report(ctx context.Context, s termState) {
 	r.metrics.observeState(s)
-	if s.output != nil && s.output != r.lastOutput {
-		r.lastOutput = s.output
-		r.metrics.observeIngressProblems(s.output.ingresses)
-		r.ingresses.Report(s.output.ingresses)
+	if s.Output != nil && s.Output != r.lastOutput {
+		r.lastOutput = s.Output
+		r.metrics.observeIngressProblems(s.Output.Ingresses)
+		r.ingresses.Report(s.Output.Ingresses)
 	}
 	documents := metav1.Condition{Type: v1alpha1.ConditionHTTPResources}
 	if len(s.template.Spec.HTTPResources) > 0 || len(s.fetchProblems) > 0 {
@@ -188,13 +189,14 @@ func (r *reporter) report(ctx context.Context, s reconcileState) {
 	conditions := []metav1.Condition{
 		r.currentCondition(v1alpha1.ConditionWatchesCurrent, eventWatches, s.watchProblems),
 		documents,
-		r.quarantineCondition(s.quarantined),
+		r.quarantineCondition(s.Quarantined),
 		r.fallbackCondition(s),
 		r.storeCondition(s),
 		{Type: v1alpha1.ConditionLeaderElected}, // removes the condition
 	}
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
-	if failure := cmp.Or(s.status.TemplateFailure, s.status.Blocked); failure != nil || s.newestAccepted {
+	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
+		r.status.SetOverride(s.override())
 		conditions = append(conditions, r.validatedCondition(ctx, s, failure))
 	}
 	for i := range conditions {
@@ -203,12 +205,22 @@ func (r *reporter) report(ctx context.Context, s reconcileState) {
 	r.status.Set(conditions...)
 }
 
+// override returns the value of the override annotation that lifts the first failure that has one.
+func (s termState) override() string {
+	for _, failure := range []*build.Failure{s.TemplateFailure, s.Blocked} {
+		if failure != nil && failure.Override != "" {
+			return failure.Override
+		}
+	}
+	return ""
+}
+
 // validatedCondition describes the newest template. failure is nil if it is accepted.
-func (r *reporter) validatedCondition(ctx context.Context, s reconcileState, failure *quarantine.Failure) metav1.Condition {
+func (r *reporter) validatedCondition(ctx context.Context, s termState, failure *build.Failure) metav1.Condition {
 	if failure == nil {
 		message := messageAccepted
-		if len(s.output.warnings) > 0 {
-			message += " HAProxy warns: " + strings.Join(s.output.warnings, "; ")
+		if len(s.Output.Check.Warnings) > 0 {
+			message += " HAProxy warns: " + strings.Join(s.Output.Check.Warnings, "; ")
 		}
 		r.health.set(componentRender, "")
 		if r.isNew(v1alpha1.ConditionValidated, message) {
@@ -218,19 +230,27 @@ func (r *reporter) validatedCondition(ctx context.Context, s reconcileState, fai
 	}
 
 	message := fleet.Truncate(failure.Message, maxMessageBytes)
-	if blocked := s.status.Blocked; blocked != nil && blocked != failure {
+	if blocked := s.Blocked; blocked != nil && blocked != failure {
 		message += ". The last known good template also fails: " + fleet.Truncate(blocked.Message, maxMessageBytes)
 	}
-	if failure.Reason == reasonWouldRemoveRoutes && !failure.Transient {
-		message += ". Fix the input, or deploy without the invalid objects: " + v1alpha1.ForceGenerationCommand(s.template)
+	if override := s.override(); override != "" {
+		advice := ". Fix the input, or accept this loss: "
+		if failure.Reason == core.ReasonCanaryFailed {
+			advice = ". Fix the template or its probes, or repeat the canary without probes: "
+		}
+		message += advice + v1alpha1.OverrideCommand(s.template, override)
 	}
 	r.health.set(componentRender, failure.Reason+": "+message)
 	if r.isNew(v1alpha1.ConditionValidated, failure.Reason+": "+message) {
 		r.event(corev1.EventTypeWarning, failure.Reason, message)
-		if s.status.Blocked != nil {
-			klog.FromContext(ctx).Error(errors.New(message), "Rendered no valid output, so the proxies keep their configuration", "reason", failure.Reason)
-		} else {
-			klog.FromContext(ctx).Error(errors.New(message), "The newest template is invalid, so the last known good one is used", "reason", failure.Reason)
+		logger := klog.LoggerWithValues(klog.FromContext(ctx), "reason", failure.Reason)
+		switch {
+		case s.Blocked != nil:
+			logger.Error(errors.New(message), "Rendered no valid output, so the proxies keep their routes")
+		case s.TemplateFailure != nil:
+			logger.Error(errors.New(message), "The newest template is invalid, so the last known good one is used")
+		default:
+			logger.Error(errors.New(message), "Some changes are not deployed")
 		}
 	}
 	return newCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
@@ -250,13 +270,14 @@ func (r *reporter) currentCondition(conditionType, eventReason string, problems 
 }
 
 // quarantineCondition lists the quarantined inputs. Each one gets an event per revision.
-func (r *reporter) quarantineCondition(entries []quarantine.Entry) metav1.Condition {
-	notified := make(map[quarantine.Key]string, len(entries))
+func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
+	notified := make(map[core.Key]string, len(entries))
 	for _, e := range entries {
-		if e.Rejected == nil {
-			continue // restored from the predecessor, which has emitted the event
+		if e.Rejected == nil || e.Undecided() {
+			continue // the predecessor has emitted the event, or the object has not been found invalid
 		}
-		if notified[e.Key] = e.Hash; r.notified[e.Key] == e.Hash {
+		notified[e.Key] = e.Hash
+		if r.notified[e.Key] == e.Hash {
 			continue
 		}
 		consequence := "is quarantined and not used: "
@@ -287,8 +308,8 @@ func (r *reporter) quarantineCondition(entries []quarantine.Entry) metav1.Condit
 
 // fallbackCondition returns the UsingLastKnownGood condition, which names the inputs whose newest revision the intent
 // does not use.
-func (r *reporter) fallbackCondition(s reconcileState) metav1.Condition {
-	if s.output == nil {
+func (r *reporter) fallbackCondition(s termState) metav1.Condition {
+	if s.Output == nil {
 		return metav1.Condition{Type: v1alpha1.ConditionUsingLastKnownGood} // this term has not deployed anything
 	}
 	message := s.inputs.DescribeFallbacks()
@@ -298,20 +319,20 @@ func (r *reporter) fallbackCondition(s reconcileState) metav1.Condition {
 	if message == "" {
 		return newCondition(v1alpha1.ConditionUsingLastKnownGood, false, reasonCurrent, "")
 	}
-	if s.status.Blocked != nil {
+	if s.Blocked != nil {
 		return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonRenderingBlocked, message)
 	}
 	return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonUsingLastKnownGood, message)
 }
 
 // storeCondition describes the Secrets that hold the last known good inputs.
-func (r *reporter) storeCondition(s reconcileState) metav1.Condition {
+func (r *reporter) storeCondition(s termState) metav1.Condition {
 	const conditionType = v1alpha1.ConditionLastKnownGoodStored
 	text := fleet.Truncate(strings.Join(s.storeProblems, "; "), maxMessageBytes)
 	switch {
-	case s.output == nil && text == "":
+	case s.Output == nil && text == "":
 		return metav1.Condition{Type: conditionType}
-	case s.output == nil:
+	case s.Output == nil:
 		return newCondition(conditionType, false, reasonInputsNotRestored, text)
 	}
 	if r.isNew(conditionType, text) && text != "" {
@@ -323,8 +344,24 @@ func (r *reporter) storeCondition(s reconcileState) metav1.Condition {
 	return newCondition(conditionType, false, reasonInputsNotStored, text)
 }
 
-// reportUsage reports how full the deployed output is. bytes is the size of its checkpoint.
-func (r *reporter) reportUsage(template *v1alpha1.HAProxyTemplateConfig, limit capacity.Limit, bytes int, usage *ingress.Usage) {
+// reportUsage reports how full an output is, which may be nil. If a report has to wait, it returns the time at which
+// that is due.
+func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, builder build.Builder, output *build.Output) (at time.Time, due bool) {
+	if output == nil || output == r.usageOutput {
+		return time.Time{}, false
+	}
+	if at := r.usageAt.Add(usageInterval); at.After(time.Now()) {
+		return at, true
+	}
+	r.usageOutput = output
+	r.usageAt = time.Now()
+	bytes, err := builder.Usage(output)
+	if err != nil {
+		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", output.ID.PlanID, err), "Could not report the usage")
+		return time.Time{}, false
+	}
+	limit := builder.Limit
+	usage := &output.Ingresses.Usage
 	r.metrics.CapacityUsed.Set(float64(bytes) / float64(limit))
 	r.metrics.OmittedEndpoints.Set(float64(usage.OmittedServers))
 	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
@@ -335,41 +372,42 @@ func (r *reporter) reportUsage(template *v1alpha1.HAProxyTemplateConfig, limit c
 	}
 	condition.ObservedGeneration = template.Generation
 	r.status.Set(condition)
+	return time.Time{}, false
 }
 
-// reportCanary sets the CanaryPassed condition, which exists only while the newest revision is held back.
-func (r *reporter) reportCanary(template *v1alpha1.HAProxyTemplateConfig, m *canary.Machine) {
+// reportCanary sets the CanaryPassed condition, which exists only while a canary keeps the newest revision from being used.
+func (r *reporter) reportCanary(template *v1alpha1.HAProxyTemplateConfig, s core.Status) {
 	condition := metav1.Condition{Type: v1alpha1.ConditionCanaryPassed, Status: metav1.ConditionUnknown, ObservedGeneration: template.Generation}
-	switch m.Phase() {
-	case canary.Untested:
+	switch s.CanaryPhase {
+	case core.CanaryUntested:
 		condition.Status = ""
-	case canary.Waiting:
-		condition.Reason, condition.Message = reasonCanaryWaiting, messageCanaryWaiting+v1alpha1.ForceGenerationCommand(template)
-	case canary.Running, canary.Passed:
-		condition.Reason, condition.Message = reasonCanaryRunning, m.Record().Describe()+"."
-	case canary.Rejected:
-		condition.Status, condition.Reason, condition.Message = metav1.ConditionFalse, reasonCanaryFailed, m.Record().Describe()+"."
+	case core.CanaryWaiting:
+		condition.Reason = reasonCanaryWaiting
+		condition.Message = messageCanaryWaiting
+	case core.CanaryRunning, core.CanaryPassed:
+		condition.Reason = reasonCanaryRunning
+		condition.Message = s.Canary.Describe() + "."
+	case core.CanaryRejected:
+		condition.Status = metav1.ConditionFalse
+		condition.Reason = core.ReasonCanaryFailed
+		condition.Message = s.Canary.Describe() + "."
 	}
-	r.metrics.CanaryRejected.Set(gaugeValue(m.Phase() == canary.Rejected))
+	r.metrics.CanaryRejected.Set(gaugeValue(s.CanaryPhase == core.CanaryRejected))
 	r.status.Set(condition)
 }
 
-func (r *reporter) reportCanaryStart(ctx context.Context, record *fencing.Canary) {
-	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName)
-}
-
-// reportCanaryResult emits an event unless the canary will be tried again. A rejection is emitted only on the
-// DeploymentIntent, because the template already gets an event when its Validated condition changes.
-func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
+// reportCanaryResult emits an event unless the canary will be tried again. after is the state that the result led to.
+// A rejection is emitted only on the DeploymentIntent, because the template already gets an event when its Validated
+// condition changes.
+func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult, after core.Status) {
 	r.metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
 	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)
-	switch result.Outcome {
-	case fencing.CanaryPassed:
+	switch {
+	case result.Outcome == fencing.CanaryPassed:
 		r.event(corev1.EventTypeNormal, eventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
-	case fencing.CanaryRejected:
+	case after.CanaryPhase == core.CanaryRejected:
 		view := convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID))
-		r.events.Event(view, corev1.EventTypeWarning, reasonCanaryFailed, record.Describe())
-	case fencing.CanaryNotStarted:
+		r.events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, after.Canary.Describe())
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -60,16 +61,16 @@ func (s *fakeTemplateAPI) validated() metav1.Condition {
 	return ptr.Deref(meta.FindStatusCondition(s.object.Status.Conditions, v1alpha1.ConditionValidated), metav1.Condition{})
 }
 
-func failedState(reason, message string) reconcileState {
-	return reconcileState{status: quarantine.Status{Blocked: &quarantine.Failure{Reason: reason, Message: message}}}
+func failedState(reason, message string) termState {
+	return termState{Status: core.Status{Blocked: &build.Failure{Reason: reason, Message: message}}}
 }
 
-func acceptedState() reconcileState {
-	return reconcileState{newestAccepted: true, output: &validOutput{}}
+func acceptedState() termState {
+	return termState{Status: core.Status{NewestAccepted: true, Output: &build.Output{Check: &build.Check{}}}}
 }
 
 // withReporter runs a test with a reporter for the template, in virtual time.
-func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, report func(reconcileState))) {
+func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, report func(termState))) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeTemplateAPI()
@@ -83,7 +84,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, repo
 		var running sync.WaitGroup
 		running.Go(func() { r.status.Run(ctx) })
 		running.Go(func() { r.ingresses.Run(ctx) })
-		test(t, s, func(o reconcileState) {
+		test(t, s, func(o termState) {
 			o.template = current()
 			r.report(ctx, o)
 			pass(time.Second)
@@ -94,7 +95,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, repo
 }
 
 func TestReporter_ReportsOnlyChanges(t *testing.T) {
-	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, report func(reconcileState)) {
+	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, report func(termState)) {
 		for range 3 {
 			report(failedState("RenderFailed", "line 3: no key"))
 		}
@@ -118,7 +119,7 @@ func TestReporter_ReportsOnlyChanges(t *testing.T) {
 }
 
 func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
-	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, tell func(reconcileState)) {
+	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, tell func(termState)) {
 		s.object.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://host/"}}
 		report := func(problems ...string) []metav1.Condition {
 			state := acceptedState()

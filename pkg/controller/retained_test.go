@@ -6,17 +6,15 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// blockRendering makes `haproxy -c` time out on a new route.
+// blockRendering deletes an object that the template requires.
 func (s *churnScenario) blockRendering() {
-	s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "timed out"})
-	s.setSite("shop/new", "timeout")
+	s.remove("Service", "platform/auth")
 	pass(time.Second)
-	s.expectCondition(v1alpha1.ConditionValidated, "False "+reasonCheckUnknown)
+	s.expectCondition(v1alpha1.ConditionValidated, "False RenderFailed")
 }
 
 // deployWithoutCheckpoint deploys an output whose checkpoint waits for the publish interval.
@@ -36,13 +34,15 @@ func TestRetained_EndpointChangeWhileBlockedLeavesIntentRecoverable(t *testing.T
 			runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 				s.blockRendering()
 				s.churn(3)
+				if got := s.pod.serves(s.address() + ":80"); got == strict {
+					t.Errorf("strict = %t, but the new endpoint is served = %t", strict, got)
+				}
 				pass(10 * time.Minute)
 				if newest, intent := s.newest().Checksum, s.intent().Checksum; newest != intent {
 					t.Errorf("the newest checkpoint is %s, want the intent's, %s", newest, intent)
 				}
 				s.expectCondition(v1alpha1.ConditionRetained, "True")
 				s.crash()
-				s.haproxy.verdict.Store(nil)
 				if loaded := s.recoverPod().loaded(); len(loaded) != 1 || loaded[0] != "recovered "+s.intent().PlanID {
 					t.Errorf("the new pod loaded %q, want the intended plan from its checkpoint", loaded)
 				}
@@ -61,8 +61,7 @@ func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
 
 		// The next render releases the latch, although its output is unchanged.
 		held := s.intent().Checksum
-		s.haproxy.verdict.Store(nil)
-		s.remove("ConfigMap", "shop/new")
+		s.put("Service", "platform/auth", map[string]any{})
 		pass(time.Minute)
 		s.expectCondition(v1alpha1.ConditionRetained, "True")
 		if got := s.newest().Checksum; got != held {

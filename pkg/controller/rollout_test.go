@@ -2,7 +2,6 @@ package controller
 
 import (
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -30,6 +28,18 @@ func runCanaryScenario(t *testing.T, test func(t *testing.T, s *scenario)) {
 		s.spec.Rollout.Probes = []v1alpha1.RolloutProbe{{Name: "ready", Protocol: v1alpha1.ProbeProtocolHTTP, Port: 8404, Path: "/ready"}}
 		test(t, s)
 	})
+}
+
+// overrideRefusal sets the override annotation to the value that the template's status offers.
+func (s *scenario) overrideRefusal() {
+	s.t.Helper()
+	client := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace)
+	template, err := client.Get(s.t.Context(), tplName, metav1.GetOptions{})
+	s.must(err)
+	s.expectCondition(v1alpha1.ConditionValidated, "False", v1alpha1.OverrideCommand(template, template.Status.Override))
+	metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.AnnotationOverride, template.Status.Override)
+	_, err = client.Update(s.t.Context(), template, metav1.UpdateOptions{})
+	s.must(err)
 }
 
 func (s *scenario) expectCanaries(want int, pods ...*proxyPod) {
@@ -67,7 +77,7 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 				s.setConfig(harmfulConfig)
 				pass(time.Second)
 				s.expectCondition(v1alpha1.ConditionCanaryPassed, "False CanaryFailed", "pod p1", `probe "ready"`)
-				s.expectCondition(v1alpha1.ConditionValidated, "False CanaryFailed", "responded with 503", v1alpha1.AnnotationForceGeneration)
+				s.expectCondition(v1alpha1.ConditionValidated, "False CanaryFailed", "responded with 503", v1alpha1.AnnotationOverride)
 				s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "template (CanaryFailed")
 				if got := testutil.ToFloat64(s.leader.metrics.CanaryRejected); got != 1 {
 					t.Errorf("the gauge is %v, want 1", got)
@@ -169,12 +179,7 @@ func TestCanary_OverrideDeploysRejectedRevision(t *testing.T) {
 		s.startSites()
 		s.setConfig(harmfulConfig)
 		pass(time.Second)
-		client := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace)
-		template, err := client.Get(t.Context(), tplName, metav1.GetOptions{})
-		s.must(err)
-		metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.AnnotationForceGeneration, strconv.FormatInt(template.Generation, 10))
-		_, err = client.Update(t.Context(), template, metav1.UpdateOptions{})
-		s.must(err)
+		s.overrideRefusal()
 		pass(time.Second)
 		s.expectServed(harmfulLine)
 		if record := s.intent().Canary; record != nil {
@@ -228,7 +233,7 @@ func TestCanary_TriesAnotherPodIfApplyNeverBegan(t *testing.T) {
 	})
 }
 
-func TestCanary_TimeoutRejectsAndFencesLateApply(t *testing.T) {
+func TestCanary_TimeoutTriesAnotherPodAndFencesLateApply(t *testing.T) {
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		other := s.addPod()
 		s.startSites()
@@ -237,10 +242,8 @@ func TestCanary_TimeoutRejectsAndFencesLateApply(t *testing.T) {
 		pass(time.Second)
 		s.pod.setDelay(0)
 		pass(time.Minute)
-		if record := s.intent().Canary; !record.IsRejected() || record.Reason != fencing.CanaryNoResult {
-			t.Errorf("the canary is %+v, want reason %s", record, fencing.CanaryNoResult)
-		}
-		s.expectCanaries(0, other)
+		s.expectServed("maxconn 10")
+		s.expectCanaries(1, other)
 		if applied, late := s.pod.State.AppliedToken, s.pod.lastCanary; !late.Before(applied) {
 			t.Errorf("the pod has token %v, so it would still accept the canary with token %v", applied, late)
 		}

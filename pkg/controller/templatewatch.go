@@ -29,7 +29,7 @@ func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHan
 			c.templates.template.Store(template)
 			return
 		}
-		// Start the watches first, so that the reconciler never sees a template without them.
+		// Start the watches first, so that the loop never sees a template without them.
 		var spec *v1alpha1.HAProxyTemplateConfigSpec
 		if template != nil {
 			spec = &template.Spec
@@ -51,5 +51,5 @@ func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHan
 // unrelated metadata. It compares specs, because an etcd restore can reuse a generation.
 func affectsOutput(before, after *v1alpha1.HAProxyTemplateConfig) bool {
 	return before == nil || after == nil || before.UID != after.UID || !reflect.DeepEqual(before.Spec, after.Spec) ||
-		before.Annotations[v1alpha1.AnnotationForceGeneration] != after.Annotations[v1alpha1.AnnotationForceGeneration]
+		before.Annotations[v1alpha1.AnnotationOverride] != after.Annotations[v1alpha1.AnnotationOverride]
 }

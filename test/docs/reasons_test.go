@@ -20,7 +20,8 @@ const remediesPage = "docs/troubleshooting/reasons.md"
 var reasonFiles = []string{
 	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
 	"internal/render/errors.go", "internal/ingress/result.go",
-	"pkg/controller/validate.go", "pkg/controller/reporter.go", "pkg/controller/quarantine/types.go",
+	"pkg/controller/reporter.go", "pkg/controller/build/types.go",
+	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
 }
 
 // reasons returns the values of the file's constants whose names start with "Reason" or "reason".

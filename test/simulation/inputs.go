@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -132,7 +133,7 @@ func (s *schedule) switchMode(string) error {
 func (s *schedule) override(string) error {
 	s.overridden = append(s.overridden, s.inputs)
 	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) {
-		metav1.SetMetaDataAnnotation(&t.ObjectMeta, v1alpha1.AnnotationForceGeneration, strconv.FormatInt(t.Generation, 10))
+		metav1.SetMetaDataAnnotation(&t.ObjectMeta, v1alpha1.AnnotationOverride, t.Status.Override)
 	})
 	return nil
 }
@@ -153,7 +154,7 @@ func (w *world) updateTemplate(change func(*v1alpha1.HAProxyTemplateConfig)) {
 		}
 		change(stored)
 		if stored, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{}); err == nil {
-			w.overriding = stored.Annotations[v1alpha1.AnnotationForceGeneration] == strconv.FormatInt(stored.Generation, 10)
+			w.overriding = strings.HasPrefix(stored.Annotations[v1alpha1.AnnotationOverride], strconv.FormatInt(stored.Generation, 10)+"-")
 		}
 		return err
 	}))

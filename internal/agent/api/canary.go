@@ -39,6 +39,8 @@ type Probe struct {
 	Path     string   `json:"path,omitempty"`
 	// ExpectedStatus is the status code that the response must have. Zero accepts 200 to 399.
 	ExpectedStatus int32 `json:"expected_status,omitempty"`
+	// Required means that the probe must pass after the reload even if it failed before.
+	Required bool `json:"required,omitempty"`
 }
 
 // Limits on probes. They match the schema of spec.rollout.probes.

@@ -23,7 +23,7 @@ func errCanaryNotStarted(reason string) error {
 // canary holds the probes that must pass before a canary apply is committed.
 type canary struct {
 	client probeClient
-	// probes are the probes that passed before the output was loaded.
+	// probes are the required probes, and those that passed before the output was loaded.
 	probes []api.Probe
 	// handoverTimeout limits the wait for the previous worker to close its listeners.
 	handoverTimeout time.Duration
@@ -103,9 +103,9 @@ func (a *agent) isOwnPort(up *upload, port int32) bool {
 	return port == int32(up.local.Port()) || strconv.Itoa(int(port)) == health
 }
 
-// probeBaseline runs the probes against the current worker. A probe that fails here is ignored after the reload.
-// probeBaseline therefore returns an error if probes may have failed for a reason other than the configuration, such
-// as a stopping worker.
+// probeBaseline runs the probes against the current worker. A probe that fails here is ignored after the reload,
+// unless it is required. probeBaseline therefore returns an error if probes may have failed for a reason other than
+// the configuration, such as a stopping worker.
 func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.Probe) (*canary, error) {
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
@@ -133,7 +133,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	// timeouts in total.
 	c := &canary{client: p, handoverTimeout: max(3*p.timeout-time.Since(began), p.timeout/2)}
 	for i, probe := range probes {
-		if errs[i] != nil {
+		if errs[i] != nil && !probe.Required {
 			klog.FromContext(ctx).Info("Ignoring a probe that fails before the canary", "probe", probe.Name, "reason", errs[i])
 			continue
 		}

@@ -48,5 +48,5 @@ func canaryPassed(c *views.Canary) conditionState {
 		return conditionUnknown(checkpoint.ReasonCanaryRunning, c.Message, c.Since.Time)
 	}
 	return conditionFalse(checkpoint.ReasonCanaryFailed,
-		c.Message+". Fix the template or its probes. The template's force-generation annotation skips the canary", c.Since.Time)
+		c.Message+". Fix the template or its probes. The template's status.override names the refusal for an override", c.Since.Time)
 }

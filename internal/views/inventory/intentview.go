@@ -105,8 +105,8 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 	for i := range intent.History {
 		status.History = append(status.History, in.historyEntry(i))
 	}
-	if intent.Canary != nil {
-		status.Canary = new(canaryView(*intent.Canary, in.Template.Created))
+	if canary := intent.Canary.OfTemplate(); canary != nil {
+		status.Canary = new(canaryView(*canary, in.Template.Created))
 	}
 	for _, rejected := range intent.RejectedCanaries {
 		if rejected.IsRejected() && len(status.RejectedCanaries) < fencing.MaxRejectedCanaries {

@@ -42,7 +42,7 @@ type canaryRun struct {
 }
 
 // ChooseCanaryPod returns the pod for the next canary. It prefers pods that are Ready, run the deployed
-// output, and have not failed to start a canary, in that order. Among those it takes the newest, which
+// output, and have had no inconclusive canary, in that order. Among those it takes the newest, which
 // has the newest image during an upgrade. The error is ErrNoCanaryPod or ErrNothingServed.
 //
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
@@ -87,7 +87,7 @@ func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
 		case deployed && !m.responded && m.failures == 0 && !pod.Status.NotReady:
 			awaited = true
 		case deployed && m.responded, !deployed && !pod.Status.NotReady:
-			candidates = append(candidates, canaryCandidate{pod, m.failures > 0 || m.lastGood == nil, m.canariesNotStarted})
+			candidates = append(candidates, canaryCandidate{pod, m.failures > 0 || m.lastGood == nil, m.inconclusiveCanaries})
 		}
 	}
 	slices.SortStableFunc(candidates, canaryCandidate.compare)
@@ -103,9 +103,9 @@ func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
 }
 
 type canaryCandidate struct {
-	pod        Pod
-	failing    bool
-	notStarted int
+	pod          Pod
+	failing      bool
+	inconclusive int
 }
 
 // compare sorts the better candidate first.
@@ -116,7 +116,7 @@ func (c canaryCandidate) compare(other canaryCandidate) int {
 	case c.failing != other.failing:
 		return lastIf(c.failing)
 	}
-	return cmp.Or(cmp.Compare(c.notStarted, other.notStarted), other.pod.Created.Compare(c.pod.Created))
+	return cmp.Or(cmp.Compare(c.inconclusive, other.inconclusive), other.pod.Created.Compare(c.pod.Created))
 }
 
 func lastIf(worse bool) int {
@@ -217,13 +217,17 @@ func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRu
 	result := f.applyCanary(ctx, m, pod, run.Canary)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if result.Outcome == fencing.CanaryNotStarted {
-		m.canariesNotStarted++
+	result.Version = m.version
+	result.PodDeleted = ctx.Err() != nil || m.pod.Terminating
+	// A pod that cannot load the output that it should be running is itself at fault.
+	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
+	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
+		m.inconclusiveCanaries++
 	}
 	f.finishCanary(run, result)
 }
 
-// applyCanary sends the canary once. It is never repeated, because every attempt can harm traffic.
+// applyCanary sends the canary once. Every attempt can harm traffic, so only the caller decides to repeat it.
 func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) fencing.CanaryResult {
 	state, err := f.stateForCanary(ctx, pod)
 	if err != nil {
@@ -237,6 +241,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) f
 	}
 	request := f.newApplyRequest(o, state, f.currentEpoch(applyCtx))
 	request.Manifest.Canary = &api.Canary{Probes: c.Probes}
+	m.version = state.HAProxy.Version
 	m.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)
 	if err == nil {
@@ -264,7 +269,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) f
 		return notStarted(err) // the agent failed before the reload, for example on a full disk
 	}
 	m.needsApply = true // the request may still arrive
-	return fencing.CanaryResult{Outcome: fencing.CanaryRejected, Reason: fencing.CanaryNoResult, Detail: describeError(err)}
+	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: describeError(err)}
 }
 
 func notStarted(err error) fencing.CanaryResult {
@@ -288,7 +293,7 @@ func isStatusError(err error) bool {
 // canaryResult converts the agent's response to a canary.
 func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryResult {
 	applied, err := o.parseResponse(pod, response)
-	result := fencing.CanaryResult{Outcome: fencing.CanaryRejected, Reason: fencing.CanaryNoResult}
+	result := fencing.CanaryResult{Outcome: fencing.CanaryUndecided}
 	if err == nil {
 		if applied.isScheduled() { // no probe has run
 			return result
@@ -298,8 +303,12 @@ func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryRes
 	result.Detail = Truncate(o.redact(err.Error()), maxErrorBytes)
 	if detail := response.Error; detail != nil && detail.Stage == api.StageProbe {
 		// The message is built from the probe and a status code, so it quotes no output.
-		result.Reason, result.Probe, result.Detail = fencing.CanaryProbeFailed, truncateDetail(response.FailedProbe), Truncate(detail.Message, maxErrorBytes)
+		result.Outcome = fencing.CanaryRejected
+		result.Reason = fencing.CanaryProbeFailed
+		result.Probe = truncateDetail(response.FailedProbe)
+		result.Detail = Truncate(detail.Message, maxErrorBytes)
 	} else if detail != nil && detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
+		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryLoadFailed
 	}
 	return result

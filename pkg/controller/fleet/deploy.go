@@ -164,6 +164,8 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 				return applyResult{}, errors.Join(lastErr, err)
 			}
 			m.verifiedAt = time.Now()
+			m.version = state.HAProxy.Version
+			f.noteScheduledRejection(m, o, state)
 		}
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
@@ -285,6 +287,9 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	report.Entry, report.Receipt, report.Scheduled = result.entry, m.confirmed, m.scheduled
 	_, report.Rejected = errors.AsType[*rejectedError](err)
 	m.responded = err == nil || report.Rejected || errors.Is(err, errInvariantViolated)
+	if !m.scheduled {
+		f.noteResult(m, report.Output, err)
+	}
 	delay := f.settings.DriftInterval
 	switch {
 	case m.confirmed:

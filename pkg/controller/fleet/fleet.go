@@ -31,6 +31,8 @@ const maxParallel = 128
 type Fleet struct {
 	// CanaryEnded is raised when a canary has a result.
 	CanaryEnded Signal
+	// ResultsChanged is raised when Results would return something else.
+	ResultsChanged Signal
 
 	settings Settings
 	deps     Dependencies
@@ -64,6 +66,8 @@ type Fleet struct {
 	// deployed is the output that every pod should run. converged is the last output that all pods
 	// ran at the same time.
 	deployed, converged *Prepared
+	// lastLoaded is the highest sequence that a pod has loaded.
+	lastLoaded uint64
 	// deployedAt is the time of the last deployment.
 	deployedAt time.Time
 	// canary is the last canary that was started. It is nil after EndCanary.
@@ -108,10 +112,11 @@ type member struct {
 	confirmed, scheduled bool
 	// responded is true if the agent processed the last attempt, even if it rejected the output.
 	responded bool
-	// pendingCanary is a canary that the pod's worker has not started yet. canariesNotStarted counts the canaries that
-	// the worker could not send.
-	pendingCanary      *canaryRun
-	canariesNotStarted int
+	result    PodResult
+	// pendingCanary is a canary that the pod's worker has not started yet. inconclusiveCanaries counts the canaries
+	// that gave no verdict about their output.
+	pendingCanary        *canaryRun
+	inconclusiveCanaries int
 	// failures counts the failed attempts since the last receipt, across outputs. failedAt is the
 	// time of the last one that was counted.
 	failures int
@@ -122,7 +127,9 @@ type member struct {
 
 	// Only the pod's worker goroutine accesses the fields in this group.
 	announcement announcement
-	lastGood     *checkpoint.PodEntry
+	// version is the HAProxy version in the pod's last state.
+	version  string
+	lastGood *checkpoint.PodEntry
 	// lastState is the pod's predicted state after the last apply, or nil if the state must be
 	// read.
 	lastState *api.State
@@ -162,7 +169,7 @@ func New(settings Settings, deps Dependencies, metrics *Metrics) *Fleet {
 	}
 	f := &Fleet{
 		settings: settings, deps: deps, metrics: metrics, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
-		wake: NewSignal(), podsChanged: NewSignal(), progress: NewSignal(), CanaryEnded: NewSignal(),
+		wake: NewSignal(), podsChanged: NewSignal(), progress: NewSignal(), CanaryEnded: NewSignal(), ResultsChanged: NewSignal(),
 		epochLock: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
 	}
 	f.recoveryCtx, f.cancelRecovery = context.WithCancel(context.Background())
@@ -319,6 +326,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 			}
 			m.pod = pod
 			f.podsChanged.Raise()
+			f.ResultsChanged.Raise()
 		}
 	}
 	for uid, m := range f.members {
@@ -335,6 +343,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 	if changed {
 		f.deps.Sink.OnPodsChanged(pods)
 		f.podsChanged.Raise()
+		f.ResultsChanged.Raise()
 		f.updateProgress()
 	}
 	return excluded

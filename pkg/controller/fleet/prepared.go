@@ -85,6 +85,14 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	return o, nil
 }
 
+// WithSequence returns a copy of o with another sequence. The copy shares o's bytes.
+func (o *Prepared) WithSequence(sequence uint64) *Prepared {
+	return &Prepared{
+		Output: o.Output, Sequence: sequence, digests: o.digests, redact: o.redact,
+		blob: o.blob, planProof: o.planProof, files: o.files, states: o.states, parts: o.parts,
+	}
+}
+
 // identify returns the digests of one of o's files. It hashes the file only if its digests are not
 // known from o.digests or from before, which may be nil.
 func (o *Prepared) identify(path string, before *Prepared) api.FileState {

@@ -47,6 +47,8 @@ type TemplateWriter struct {
 
 	mu      sync.Mutex
 	desired []metav1.Condition
+	// override is the desired status.override. It is written together with the Validated condition.
+	override string
 	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in the API server's last
 	// response. Until then, the cached status may be outdated, so the template is read from the API server.
 	cacheBehind   bool
@@ -68,6 +70,13 @@ func (w *TemplateWriter) Set(conditions ...metav1.Condition) {
 			w.queue.Add(w.key)
 		}
 	}
+}
+
+// SetOverride sets the desired status.override. Call it before Set, with the Validated condition that explains it.
+func (w *TemplateWriter) SetOverride(value string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.override = value
 }
 
 // TemplateChanged tells the writer that the cache has a new version of the template.
@@ -93,8 +102,9 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 		}
 		w.mu.Lock()
 		desired := slices.Clone(w.desired)
+		override := w.override
 		w.mu.Unlock()
-		if next, changed := withConditions(stored, desired); changed {
+		if next, changed := withConditions(stored, desired, override); changed {
 			if err := w.write(ctx, next); err != nil {
 				return err
 			}
@@ -149,7 +159,7 @@ func (w *TemplateWriter) awaitVersion(version string) {
 }
 
 // withConditions returns a copy of stored that has the desired conditions.
-func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
+func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
 	next = new(*stored) // the spec can be large, and is not modified
 	next.Status = *stored.Status.DeepCopy()
 	for _, condition := range desired {
@@ -160,7 +170,8 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 		}
 		if condition.Type == v1alpha1.ConditionValidated {
 			next.Status.ObservedGeneration = condition.ObservedGeneration
+			next.Status.Override = override
 		}
 	}
-	return next, changed || next.Status.ObservedGeneration != stored.Status.ObservedGeneration
+	return next, changed || next.Status.ObservedGeneration != stored.Status.ObservedGeneration || next.Status.Override != stored.Status.Override
 }

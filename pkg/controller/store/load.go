@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
 // Inherited is what a term takes over from its predecessor.
@@ -129,7 +129,7 @@ func (l *loader) unmarshal(what string, content []byte, into any) bool {
 
 // quarantined reads the quarantine list with its revisions. It fails if any part is missing, because an entry without
 // its revision would remove the routes of that revision.
-func (l *loader) quarantined(ctx context.Context, reference string) (entries []quarantine.Entry, ok bool) {
+func (l *loader) quarantined(ctx context.Context, reference string) (entries []core.Entry, ok bool) {
 	var list quarantineList
 	if reference != "" && !l.decode(ctx, "the quarantine list", reference, &list) {
 		return nil, false
@@ -143,12 +143,12 @@ func (l *loader) quarantined(ctx context.Context, reference string) (entries []q
 		byNamespace[namespace] = stored
 	}
 	for _, stored := range list.Entries {
-		e := quarantine.Entry{
-			Key: quarantine.Key{Resource: stored.Resource, Namespace: stored.Namespace, Name: stored.Name},
+		e := core.Entry{
+			Key: core.Key{Resource: stored.Resource, Namespace: stored.Namespace, Name: stored.Name},
 			UID: stored.UID, Hash: stored.Hash, Reason: stored.Reason,
 		}
 		if raw := byNamespace[e.Key.Namespace][revisionKey(e.Key)]; raw != nil {
-			e.Accepted = &quarantine.Object{}
+			e.Accepted = &core.Object{}
 			if !l.unmarshal(describeRevisions(e.Key.Namespace), raw, &e.Accepted.Object) {
 				return nil, false
 			}

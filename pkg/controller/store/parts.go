@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
 // maxHTTPResources bounds the references in the intent.
@@ -62,7 +62,7 @@ func (p *parts) has(reference string) bool {
 	return slices.ContainsFunc(p.all, func(other part) bool { return other.reference == reference })
 }
 
-func (p *parts) addQuarantined(entries []quarantine.Entry) {
+func (p *parts) addQuarantined(entries []core.Entry) {
 	list := quarantineList{Revisions: map[string]string{}}
 	for _, e := range entries {
 		list.Entries = append(list.Entries, storedEntry{

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/quarantine"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
 // namespaceBudget bounds the stored revisions of one namespace, in bytes of JSON, so that
@@ -28,8 +28,8 @@ type State struct {
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
 	// HTTPResources are the last accepted bodies, by URLHash.
 	HTTPResources map[string]string
-	// Quarantined and ResourceVersions are the fields of the same name in quarantine.Record.
-	Quarantined      []quarantine.Entry
+	// Quarantined and ResourceVersions are the fields of the same name in core.Stored.
+	Quarantined      []core.Entry
 	ResourceVersions map[string]uint64
 	// Override is the field of the same name in fencing.Inputs. It needs no Secret.
 	Override string
@@ -39,7 +39,7 @@ type State struct {
 // it is cheap enough to call for every endpoint change.
 func (s State) sameContent(other State) bool {
 	return s.Spec == other.Spec && maps.Equal(s.HTTPResources, other.HTTPResources) &&
-		slices.EqualFunc(s.Quarantined, other.Quarantined, func(a, b quarantine.Entry) bool {
+		slices.EqualFunc(s.Quarantined, other.Quarantined, func(a, b core.Entry) bool {
 			return a.Key == b.Key && a.UID == b.UID && a.Hash == b.Hash && a.Reason == b.Reason && a.Accepted == b.Accepted
 		})
 }
@@ -93,11 +93,11 @@ type storedEntry struct {
 // revisions is the stored form of one namespace's last accepted revisions, by revisionKey.
 type revisions map[string]json.RawMessage
 
-func revisionKey(key quarantine.Key) string { return key.Resource + "/" + key.Name }
+func revisionKey(key core.Key) string { return key.Resource + "/" + key.Name }
 
 // groupRevisions encodes the last accepted revisions by namespace. It also returns the
 // keys of those that exceed their namespace's budget.
-func groupRevisions(entries []quarantine.Entry) (byNamespace map[string]revisions, overBudget []quarantine.Key) {
+func groupRevisions(entries []core.Entry) (byNamespace map[string]revisions, overBudget []core.Key) {
 	byNamespace, used := map[string]revisions{}, map[string]int{}
 	for _, e := range entries {
 		// HTTP resources are stored separately, and only if they may be retained.

@@ -226,21 +226,20 @@ func (c *cluster) checkStoredOutputsLack(ctx context.Context, text string) error
 // A harmless change reaches every proxy without a failed request, with and without a canary.
 func goodTemplateChange(s *scenario) (repair func()) {
 	s.serve(s.newHTTPSSite(bystander, "shop"))
-	var tested, forced []time.Duration
+	var tested, untested []time.Duration
 	for i := range goodChanges {
 		tested = append(tested, s.timeTemplateChange(fmt.Sprint("tested-", i), false))
-		forced = append(forced, s.timeTemplateChange(fmt.Sprint("forced-", i), true))
+		untested = append(untested, s.timeTemplateChange(fmt.Sprint("untested-", i), true))
 	}
 	median := func(d []time.Duration) float64 { return slices.Sorted(slices.Values(d))[len(d)/2].Seconds() }
 	s.report("a change reached every proxy in %.2f s with a canary and in %.2f s without one, so the canary adds %.2f s (medians of %v and %v)",
-		median(tested), median(forced), median(tested)-median(forced), tested, forced)
-	kubectl(s.t, "", "-n", fleetNamespace, "annotate", "haproxytemplateconfig", templateName, v1alpha1.AnnotationForceGeneration+"-")
+		median(tested), median(untested), median(tested)-median(untested), tested, untested)
 	return s.restoreTemplate
 }
 
 // timeTemplateChange makes the template respond with a marker, and returns the time until every
-// proxy does so. force skips the canary.
-func (s *scenario) timeTemplateChange(marker string, force bool) time.Duration {
+// proxy does so. Strict mode has no canary.
+func (s *scenario) timeTemplateChange(marker string, strict bool) time.Duration {
 	s.t.Helper()
 	time.Sleep(reloadPause)
 	spec := s.baseline.DeepCopy()
@@ -252,9 +251,8 @@ func (s *scenario) timeTemplateChange(marker string, force bool) time.Duration {
 		if err != nil {
 			return err
 		}
-		if template.Spec = *spec; force {
-			metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.AnnotationForceGeneration, strconv.FormatInt(template.Generation+1, 10))
-		}
+		template.Spec = *spec
+		template.Spec.Recovery.Strict = strict
 		began = time.Now()
 		_, err = s.templates.Update(ctx, template, metav1.UpdateOptions{})
 		return err
@@ -270,8 +268,8 @@ func (s *scenario) timeTemplateChange(marker string, force bool) time.Duration {
 	})
 	took := time.Since(began).Round(time.Millisecond)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
-	if hadCanary := s.countCanaries() > before; hadCanary == force {
-		s.t.Errorf("change %s had a canary: %t, want %t", marker, hadCanary, !force)
+	if hadCanary := s.countCanaries() > before; hadCanary == strict {
+		s.t.Errorf("change %s had a canary: %t, want %t", marker, hadCanary, !strict)
 	}
 	return took
 }

@@ -533,6 +533,14 @@ spec:
                   last rendered.
                 format: int64
                 type: integer
+              override:
+                description: |-
+                  override is set while the gate or the canary refuses a change that an operator may force. To
+                  force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
+                  says what would be lost.
+                maxLength: 128
+                pattern: ^[0-9a-f,-]*$
+                type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true
         required:

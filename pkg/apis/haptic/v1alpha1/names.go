@@ -47,16 +47,15 @@ const (
 	SecretTypeSensitiveMap  = "sensitive-map"
 )
 
-// AnnotationForceGeneration is the operator's override on a template. While its value is the
-// template's metadata.generation, the controller deploys that generation without a canary, and
-// even if it has to quarantine objects that are being served.
-const AnnotationForceGeneration = "haproxy-haptic.org/force-generation"
+// AnnotationOverride is the operator's override on a template. Its value is copied from
+// status.override, and names one refusal by the gate or the canary. The controller then deploys
+// despite that refusal, once. The annotation has no effect on any later one.
+const AnnotationOverride = "haproxy-haptic.org/override"
 
-// ForceGenerationCommand returns the kubectl command that sets AnnotationForceGeneration for the
-// current generation of a template.
-func ForceGenerationCommand(template metav1.Object) string {
-	return fmt.Sprintf("kubectl -n %s annotate --overwrite haproxytemplateconfig %s %s=%d",
-		template.GetNamespace(), template.GetName(), AnnotationForceGeneration, template.GetGeneration())
+// OverrideCommand returns the kubectl command that sets AnnotationOverride on a template.
+func OverrideCommand(template metav1.Object, value string) string {
+	return fmt.Sprintf("kubectl -n %s annotate --overwrite haproxytemplateconfig %s %s=%s",
+		template.GetNamespace(), template.GetName(), AnnotationOverride, value)
 }
 
 // Annotations on stored objects and Leases.

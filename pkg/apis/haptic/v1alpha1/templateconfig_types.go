@@ -389,6 +389,13 @@ type HAProxyTemplateConfigStatus struct {
 	// observedGeneration is the metadata.generation that was last rendered.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+	// override is set while the gate or the canary refuses a change that an operator may force. To
+	// force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
+	// says what would be lost.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	// +kubebuilder:validation:Pattern=`^[0-9a-f,-]*$`
+	Override string `json:"override,omitempty"`
 	// conditions are the latest observations of the template's state. The Validated condition
 	// indicates whether the last render succeeded and passed HAProxy's configuration check.
 	// +optional

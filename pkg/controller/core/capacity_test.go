@@ -1,30 +1,39 @@
-package quarantine
+package core
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
 // checkRoom refuses the attempt's new objects with the value "route" if the output has more than
 // h.room of them. The first round of a term admits those that are being served.
-func (h *harness) checkRoom(attempt Attempt, output map[string]string, result *Result) {
+func (h *harness) checkRoom(attempt build.Attempt, values map[string]string, output *build.Output) *build.Failure {
+	if h.room == 0 {
+		return nil
+	}
 	used := 0
-	for _, value := range output {
+	for _, value := range values {
 		used += strings.Count(value, "route")
 	}
-	result.NearlyFull = used >= h.room
-	failure := &Failure{Reason: ReasonCapacityExceeded, Refused: map[Key]*Failure{}}
+	output.NearlyFull = used >= h.room
+	failure := &build.Failure{Reason: build.ReasonCapacityExceeded, NoRoom: map[Key]*build.Failure{}}
 	for _, c := range attempt.Changes {
-		if attempt.FirstOfTerm && h.served[c.Key.Namespace+"/"+c.Key.Name] != "" {
+		if attempt.Intended == nil && h.served[c.Key.Namespace+"/"+c.Key.Name] != "" {
 			continue
 		}
 		if used > h.room && c.Old == nil && strings.Contains(c.New.Object["value"].(string), "route") {
-			failure.Refused[c.Key], failure.Suspects = &Failure{Reason: ReasonCapacityExceeded}, append(failure.Suspects, c.Key)
-			result.Failure = failure
+			failure.NoRoom[c.Key] = &build.Failure{Reason: build.ReasonCapacityExceeded}
+			failure.Suspects = append(failure.Suspects, c.Key)
 		}
 	}
+	if len(failure.NoRoom) == 0 {
+		return nil
+	}
+	return failure
 }
 
 func TestCapacity_RefusesAndRetriesInGroups(t *testing.T) {
@@ -78,7 +87,7 @@ func TestCapacity_NewLeaderKeepsRefusedObjectWithoutStoredRevision(t *testing.T)
 	h.set("a/served:route route", "b/new:route")
 	for _, o := range h.objects {
 		key := Key{Resource: "Route", Namespace: o.GetNamespace(), Name: o.GetName()}
-		h.record.Quarantined = append(h.record.Quarantined, Entry{Key: key, UID: o.GetUID(), Hash: ContentHash(o), Reason: ReasonCapacityExceeded})
+		h.record.Quarantined = append(h.record.Quarantined, Entry{Key: key, UID: o.GetUID(), Hash: ContentHash(o), Reason: build.ReasonCapacityExceeded})
 	}
 	h.restart()
 	h.settle()
@@ -88,7 +97,8 @@ func TestCapacity_NewLeaderKeepsRefusedObjectWithoutStoredRevision(t *testing.T)
 
 func TestCapacity_RefusalDoesNotRejectNewTemplate(t *testing.T) {
 	h := newHarness(t, "a/served:route")
-	h.room, h.strict = 1, true
+	h.room = 1
+	h.policy.Strict = true
 	h.settle()
 	h.template = "v2"
 	h.set("b/new:route")

@@ -1,4 +1,4 @@
-package quarantine
+package core
 
 import (
 	"crypto/sha256"
@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 )
@@ -34,13 +36,28 @@ func find(s render.Snapshot, key Key) *Object {
 	return nil
 }
 
-// isEndpoints reports whether an object lists the endpoints of a Service. Such objects
-// change constantly, and traffic fails if their changes are delayed.
-func isEndpoints(o *Object) bool {
-	return o != nil && (o.GetKind() == "EndpointSlice" || o.GetKind() == "Endpoints")
+// without returns a copy of s that has no revision of the changed objects.
+func without(s render.Snapshot, changes []render.Change) render.Snapshot {
+	removed := map[string]sets.Set[Key]{}
+	for _, change := range changes {
+		if removed[change.Key.Resource] == nil {
+			removed[change.Key.Resource] = sets.New[Key]()
+		}
+		removed[change.Key.Resource].Insert(change.Key)
+	}
+	out := maps.Clone(s)
+	for resource, keys := range removed {
+		kind, watched := s[resource]
+		if !watched {
+			continue
+		}
+		filter := func(objects []*Object) []*Object {
+			return slices.DeleteFunc(slices.Clone(objects), func(o *Object) bool { return keys.Has(render.KeyOf(resource, o)) })
+		}
+		out[resource] = render.Kind{Objects: filter(kind.Objects), HeldBack: filter(kind.HeldBack), Rejected: filter(kind.Rejected)}
+	}
+	return out
 }
-
-func isEndpointChange(c render.Change) bool { return isEndpoints(c.Old) || isEndpoints(c.New) }
 
 // resourceVersion returns an object's resourceVersion as a number. ok is false for HTTP
 // resources and for API servers whose versions are not numbers.

@@ -1,4 +1,4 @@
-package quarantine
+package core
 
 import (
 	"fmt"
@@ -35,8 +35,8 @@ func TestMachine_TemplateErrorQuarantinesNoObjects(t *testing.T) {
 		}
 
 		h.template = "v3"
-		h.settle()
-		if status := h.machine.Status(); status != (Status{}) || h.servedTemplate != "v3" {
+		h.wait(fixDelay)
+		if status := h.machine.Status(); status.TemplateFailure != nil || status.Blocked != nil || h.servedTemplate != "v3" {
 			t.Errorf("after the fix, Status() = %+v with template %q, want no failure and v3", status, h.servedTemplate)
 		}
 	})
@@ -45,7 +45,7 @@ func TestMachine_TemplateErrorQuarantinesNoObjects(t *testing.T) {
 func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
 		h := newHarness(t, "a/route:x", "a/ep:1")
-		h.strict = true
+		h.policy.Strict = true
 		h.settle()
 		h.template = "v2 rejects=x"
 		handover(h)
@@ -102,10 +102,6 @@ func TestMachine_QuarantinesChangedObjects(t *testing.T) {
 		{
 			name: "an invalid new object is omitted", changes: []string{"c/route:bad", "d/route:1"},
 			served: []string{"a/route:host=a", "b/route:1", "d/route:1"}, quarantined: []string{"c/route"},
-		},
-		{
-			name: "an unusable change keeps the accepted revision", changes: []string{"b/route:unusable", "c/route:unusable"},
-			served: []string{"a/route:host=a", "b/route:1", "c/route:unusable"}, quarantined: []string{"b/route"},
 		},
 		{
 			name: "a change loses a conflict with an unchanged object", changes: []string{"b/route:host=a"},
@@ -177,7 +173,7 @@ func TestMachine_RetriesQuarantinedObject(t *testing.T) {
 		h.template = "v1 rejects=modern"
 		h.settle()
 		h.template = "v2"
-		h.settle()
+		h.wait(fixDelay)
 		h.wantServed("a/route:modern")
 	})
 	t.Run("not while nothing changes", func(t *testing.T) {
@@ -234,7 +230,7 @@ func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
 					t.Errorf("a served route was removed: %v", h.served)
 				}
 
-				h.template, h.override = "v2", true
+				h.override()
 				h.settle()
 				h.wantBlocked(false)
 				if _, served := h.served["a/route"]; served || h.served["b/route"] == "" {
@@ -248,7 +244,9 @@ func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
 func TestMachine_OverrideLetsNewTemplateQuarantine(t *testing.T) {
 	h := newHarness(t, "a/route:x", "b/route:y")
 	h.settle()
-	h.template, h.override = "v2 rejects=x", true
+	h.template = "v2 rejects=x"
+	h.settle()
+	h.override()
 	h.settle()
 	h.wantServed("b/route:y")
 	h.wantQuarantined("a/route")
@@ -258,7 +256,7 @@ func TestMachine_WithoutRecordKeepsServedRoutes(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:1")
 	h.settle()
 	h.set("a/route:bad", "c/route:bad")
-	h.record = Record{}
+	h.record = Stored{}
 	h.restart()
 	h.settle()
 	h.wantServed("a/route:1", "b/route:1")
@@ -321,7 +319,7 @@ func TestMachine_DeploysEndpointsDuringSearch(t *testing.T) {
 	h.settle()
 	h.set(routes("x", 20, "bad")...)
 	last := ""
-	for i := 1; len(h.machine.Record().Quarantined) == 0; i++ {
+	for i := 1; len(h.machine.Stored().Quarantined) == 0; i++ {
 		last = fmt.Sprint(i)
 		h.set("a/ep:" + last)
 		for range 3 {
@@ -338,40 +336,6 @@ func TestMachine_DeploysEndpointsDuringSearch(t *testing.T) {
 	h.wantServed("a/route:1", "a/ep:"+last)
 }
 
-func TestMachine_RepeatsOvertakenAttemptOnce(t *testing.T) {
-	h := newHarness(t, "a/route:1", "a/ep:1")
-	h.settle()
-	h.set("a/route:2")
-	update := func(value string) bool {
-		h.set("a/ep:" + value)
-		return h.machine.UpdateEndpoints(h.inputs(), func(attempt Attempt) bool {
-			h.served, _ = h.evaluate(attempt)
-			return true
-		})
-	}
-
-	h.machine.Next(h.inputs())
-	if !update("2") {
-		t.Fatal("no endpoint update during the first attempt")
-	}
-	h.wantServed("a/route:1", "a/ep:2")
-	if h.machine.WouldAccept(Result{}) || h.machine.Observe(Result{}) != TryNext {
-		t.Fatal("accepted an attempt with older endpoints")
-	}
-
-	h.set("a/route:3")
-	repeat, _ := h.machine.Next(h.inputs())
-	if update("3") {
-		t.Error("an endpoint update overtook the repeat")
-	}
-	if h.served, _ = h.evaluate(repeat); h.machine.Observe(Result{}) != Deploy {
-		t.Fatal("the repeat was not accepted")
-	}
-	h.wantServed("a/route:2", "a/ep:2")
-	h.settle()
-	h.wantServed("a/route:3", "a/ep:3")
-}
-
 func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
 	invalid := routes("x", 20, "bad")
 	h := newHarness(t, invalid...)
@@ -381,20 +345,6 @@ func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
 	h.set("a/route:1")
 	h.step()
 	h.wantServed("a/route:1")
-}
-
-func TestMachine_TransientFailureQuarantinesNothing(t *testing.T) {
-	h := newHarness(t, "a/route:1")
-	h.settle()
-	h.set("a/route:2")
-	if _, ok := h.machine.Next(h.inputs()); !ok {
-		t.Fatal("Next() returned no attempt")
-	}
-	if got := h.machine.Observe(Result{Failure: &Failure{Transient: true}}); got != Blocked {
-		t.Errorf("Observe() = %v, want Blocked", got)
-	}
-	h.wait(fixDelay)
-	h.wantServed("a/route:2")
 }
 
 // TestMachine_RandomFaultsSpareOtherNamespaces interleaves attempts with faults of two
@@ -409,7 +359,7 @@ func TestMachine_RandomFaultsSpareOtherNamespaces(t *testing.T) {
 			namespace := pick("a", "b")
 			switch id := namespace + "/" + pick("route", "other", "config", "ep"); random.IntN(8) {
 			case 0, 1:
-				h.set(id + ":" + pick("1", "2", "bad", "unusable", "host=h", "needs="+namespace+"/config"))
+				h.set(id + ":" + pick("1", "2", "bad", "unloadable", "host=h", "needs="+namespace+"/config"))
 			case 2:
 				delete(h.objects, id)
 			case 3:
@@ -499,28 +449,44 @@ func TestMachine_RecreatedDependencyUnblocksNewLeaderDespiteInvalidObject(t *tes
 	h.wantQuarantined("b/route")
 }
 
-func TestMachine_OverrideRetriesCorrectedObjectWhoseAcceptedRevisionFails(t *testing.T) {
+func TestMachine_RetriesCorrectedObjectWhoseAcceptedRevisionFails(t *testing.T) {
 	h := newHarness(t, "a/route:old", "b/route:y")
 	h.settle()
 	h.set("a/route:bad")
 	h.settle()
 	h.set("a/route:fixed", "c/route:bad")
-	h.template, h.override = "v2 rejects=old", true
+	h.template = "v2 rejects=old"
 	h.restart()
 	h.wait(time.Minute)
 	h.wantServed("a/route:fixed", "b/route:y")
 	h.wantQuarantined("c/route")
 }
 
-func TestMachine_OverrideEndsWhenItsTemplateIsAccepted(t *testing.T) {
+func TestMachine_OverrideLiftsOneRefusalOnce(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
 		h := newHarness(t, "shared/config:1", "a/route:needs=shared/config")
 		h.settle()
-		h.template, h.override = "v2", true
+		delete(h.objects, "shared/config")
 		h.settle()
+		h.override()
+		h.settle()
+		h.wantServed()
+
+		// The annotation stays, and the same mistake is made again.
+		h.set("shared/config:1")
+		h.wait(10 * time.Minute)
 		handover(h)
 		delete(h.objects, "shared/config")
 		h.wait(time.Minute)
 		h.wantServed("shared/config:1", "a/route:needs=shared/config")
 	})
+}
+
+// The template needs a changed object, so the baseline is invalid, and only the error shows what to leave out.
+func TestMachine_FindsBaseFromErrorsIfTemplateNeedsChangedObjects(t *testing.T) {
+	h := newHarness(t, "edge/one:1", "edge/two:1", "a/route:bad")
+	h.template = "v1 needs=edge/one needs=edge/two"
+	h.settle()
+	h.wantServed("edge/one:1", "edge/two:1")
+	h.wantQuarantined("a/route")
 }

@@ -1,0 +1,173 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
+)
+
+// Builder builds outputs. Its methods use the given renderer, so calls with the same renderer must
+// not be concurrent.
+type Builder struct {
+	// Limit is the size limit of a checkpoint.
+	Limit capacity.Limit
+	// StoredSize returns the size of an output's checkpoint in bytes, or an error if the output
+	// cannot be stored. A result below exactAbove may be an upper bound.
+	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)
+}
+
+// Render renders an attempt and fits it into the fleet. The output has a Check if it differs from a
+// validated one only in ways that cannot make it invalid.
+func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
+	result := b.renderWithinCapacity(ctx, renderer, attempt)
+	output := result.Output
+	if output == nil {
+		return result
+	}
+	if attempt.Served == nil && slices.ContainsFunc(output.Ingresses.Problems, isCertificateProblem) {
+		return Result{NeedsServed: true} // the checkpoint may have a certificate to keep
+	}
+	for _, base := range slices.Compact(slices.Clone(attempt.Validated)) {
+		if base != nil && plan.InheritsValidation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
+			output.Check = base.Check
+			break
+		}
+	}
+	return result
+}
+
+func isCertificateProblem(p ingress.Problem) bool {
+	return p.Reason == ingress.ReasonCertificateInvalid
+}
+
+// Table returns the routing table of an attempt, whether or not its output fits or is valid. It
+// returns nil if the attempt cannot be rendered.
+func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt Attempt) *routing.Table {
+	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options(attempt.budget()))
+	if err != nil {
+		return nil
+	}
+	return routing.Of(rendered.Output, attempt.servedTable())
+}
+
+// Judge converts the result of `haproxy -c` for an output of an attempt.
+func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict haproxycheck.Verdict) Result {
+	redact := renderer.Redactor(output.Prepared.Output)
+	switch verdict.Outcome {
+	case haproxycheck.Valid:
+		checked := *output
+		checked.Check = &Check{Version: verdict.Version}
+		for _, warning := range verdict.Warnings {
+			checked.Check.Warnings = append(checked.Check.Warnings, redact(warning))
+		}
+		return Result{Output: &checked}
+	case haproxycheck.Refused:
+	default:
+		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnknown, Message: "haproxy -c did not finish: " + verdict.Message}}
+	}
+
+	logUnredacted(ctx, verdict.Message)
+	summary := fmt.Sprintf("HAProxy %s rejects the configuration", verdict.Version)
+	if verdict.Unsafe {
+		summary = "the configuration is not safe to validate"
+	}
+	options := attempt.options(output.budget)
+	suspects := renderer.Suspects(attempt.Objects, output.Prepared.Output, verdict.File, verdict.Line, options)
+	failure := &Failure{
+		Reason:   ReasonCheckFailed,
+		Message:  summary + ": " + redact(verdict.Message),
+		Suspects: KeysOf(suspects, attempt.Objects),
+	}
+	// Locating the template's line takes another render. A search needs it only for endpoints, which
+	// cannot be at fault themselves.
+	if verdict.File == plan.ConfigPath && (!attempt.Searching || len(attempt.Changes) == 1 && IsEndpointChange(attempt.Changes[0])) {
+		if location, ok := renderer.Locate(ctx, attempt.Objects, output.Prepared.Configuration, verdict.Line, options); ok {
+			failure.Message += fmt.Sprintf(" (from %s)", location)
+		}
+	}
+	if len(suspects) == 1 && !attempt.Searching {
+		failure.Message += fmt.Sprintf(" (see %s)", suspects[0])
+	}
+	return Result{Failure: failure}
+}
+
+func (a Attempt) options(budget capacity.ServerBudget) render.Options {
+	return render.Options{MaxServers: budget.MaxServers, Certificates: a.Certificates}
+}
+
+// budget returns the server budget to start from.
+func (a Attempt) budget() capacity.ServerBudget {
+	for _, output := range a.Validated {
+		if output != nil {
+			return output.budget
+		}
+	}
+	return capacity.ServerBudget{}
+}
+
+// servedTable returns nil if the served table is not known.
+func (a Attempt) servedTable() *routing.Table {
+	if a.Served == nil {
+		return nil
+	}
+	return a.Served.Table
+}
+
+// IsEndpointChange reports whether a change affects an object that lists the endpoints of a Service.
+// Such objects change constantly, and traffic fails if their changes are delayed.
+func IsEndpointChange(c render.Change) bool {
+	object := c.New
+	if object == nil {
+		object = c.Old
+	}
+	kind := object.GetKind()
+	return kind == "EndpointSlice" || kind == "Endpoints"
+}
+
+// logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it
+// uses the verbosity at which client-go logs Secrets too. --vmodule=builder=8 enables only this.
+func logUnredacted(ctx context.Context, message string) {
+	klog.FromContext(ctx).V(8).Info("Rejected an output", "unredacted", message)
+}
+
+// FailureOf converts an error of loading or rendering objects.
+func FailureOf(err error, objects render.Snapshot) *Failure {
+	e, ok := errors.AsType[*render.Error](err)
+	if !ok {
+		return &Failure{Undecided: true, Reason: string(render.ReasonRenderFailed), Message: err.Error()}
+	}
+	return &Failure{
+		Undecided: e.Reason == render.ReasonInputUnavailable,
+		Reason:    string(e.Reason),
+		Message:   err.Error(),
+		Suspects:  KeysOf(e.Objects, objects),
+	}
+}
+
+// KeysOf returns the sorted keys of the referenced objects. An object has one key for each name under
+// which the template watches it.
+func KeysOf(refs []render.ObjectRef, objects render.Snapshot) (keys []render.ObjectKey) {
+	for resource, kind := range objects {
+		if len(kind.Objects) == 0 {
+			continue
+		}
+		for _, ref := range refs {
+			if ref.Kind == kind.Objects[0].GetKind() {
+				keys = append(keys, render.ObjectKey{Resource: resource, Namespace: ref.Namespace, Name: ref.Name})
+			}
+		}
+	}
+	slices.SortFunc(keys, render.ObjectKey.Compare)
+	return keys
+}

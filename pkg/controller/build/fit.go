@@ -1,0 +1,245 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+)
+
+// This file applies the rules of package capacity to an attempt.
+
+// measured is the result of one render. output is nil if the render could not be measured. The output
+// cannot be deployed if failure is set.
+type measured struct {
+	output  *Output
+	failure *Failure
+	size    capacity.Size
+	// used is the size that the high-water marks apply to.
+	used int
+}
+
+// renderWithinCapacity returns an output that can be stored, or a failure. It renders more than once
+// only if it has to find a new server budget.
+func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
+	// An endpoint change needs the exact size only if it might not fit.
+	budget := attempt.budget()
+	exactAbove := b.Limit.Bytes()
+	if budget.MaxServers > 0 {
+		exactAbove = 0
+	} else if attempt.Searching || attempt.triesIngress() {
+		exactAbove = b.Limit.LowestMark()
+	}
+	result := b.renderAndMeasure(ctx, renderer, attempt, budget.MaxServers, exactAbove)
+	unmeasured := result.output == nil
+	if unmeasured && result.failure.Reason != string(render.ReasonTooLarge) {
+		return Result{Failure: result.failure}
+	}
+	if attempt.Served == nil && (result.failure != nil || len(b.withoutRoom(attempt, result)) > 0) {
+		return Result{NeedsServed: true} // to tell growth from routes that are being served
+	}
+
+	// 1. Refuse new routes above a mark or a namespace's limit.
+	if failure := b.admitRoutes(attempt, result); failure != nil {
+		return Result{Failure: failure}
+	}
+
+	// 2. Omit servers if the admitted routes no longer fit, and restore them when there is room.
+	if (unmeasured || budget.IsOutdated(b.Limit, result.size)) && (result.failure == nil || attempt.mayOmitServers()) {
+		displacing := result.failure != nil
+		results := map[capacity.Size]measured{result.size: result}
+		fitted := results[b.Limit.FitServers(result.size, func(maxServers int) capacity.Size {
+			next := b.renderAndMeasure(ctx, renderer, attempt, maxServers, 0)
+			results[next.size] = next
+			return next.size
+		})]
+		if displacing && fitted.failure == nil && attempt.activatesRoutes(fitted.output) {
+			return Result{Failure: result.failure}
+		}
+		result = fitted
+		if unmeasured && result.failure == nil {
+			result.failure = b.admitRoutes(attempt, result) // step 1 had no output
+		}
+		if result.failure == nil {
+			budget = capacity.BudgetFor(result.size)
+			klog.FromContext(ctx).Info("Changed the server budget to fit the size limit", "servers", result.size.Servers, "omitted", result.output.Ingresses.Usage.OmittedServers)
+		}
+	}
+	if result.failure != nil {
+		return Result{Failure: result.failure}
+	}
+	if result.size.AtMaxServers {
+		result.output.budget = budget
+	}
+	result.output.NearlyFull = b.Limit.IsNearlyFull(result.used)
+	return Result{Output: result.output}
+}
+
+// renderAndMeasure renders an attempt with at most maxServers servers, or with all if it is 0.
+func (b Builder) renderAndMeasure(ctx context.Context, renderer *render.Renderer, attempt Attempt, maxServers, exactAbove int) measured {
+	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options(capacity.ServerBudget{MaxServers: maxServers}))
+	if err != nil {
+		if e, ok := errors.AsType[*render.Error](err); ok {
+			logUnredacted(ctx, e.Unredacted())
+		}
+		return measured{failure: FailureOf(err, attempt.Objects)}
+	}
+	var previous *fleet.Prepared
+	if attempt.Intended != nil {
+		previous = attempt.Intended.Prepared
+	}
+	output := &Output{Table: routing.Of(rendered.Output, attempt.servedTable()), Ingresses: rendered.Report}
+	output.Prepared, err = fleet.Prepare(rendered.Output, 0, previous, renderer.Redactor(rendered.Output))
+	var stored int
+	if err == nil {
+		output.ID = output.Prepared.OutputID()
+		stored, err = b.StoredSize(rendered.Output, exactAbove)
+	}
+	limit := b.Limit.Bytes()
+	if stored > limit {
+		err = &publish.SizeError{File: rendered.ConfigurationPath, Subject: publish.SubjectCheckpoint, Bytes: stored, Limit: limit}
+	} else if e, ok := errors.AsType[*publish.SizeError](err); ok && e.Subject == publish.SubjectCheckpoint {
+		stored = e.Bytes
+	}
+	bytes := b.outputBytes(stored, rendered.Output)
+	result := measured{
+		output: output,
+		size:   capacity.Size{Bytes: bytes, Servers: rendered.Usage.Servers, AtMaxServers: rendered.Usage.AtMaxServers},
+		used:   b.usedBytes(bytes, rendered.Plan),
+	}
+	if err == nil {
+		return result
+	}
+	result.failure = &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
+	if bytes <= limit {
+		return measured{failure: result.failure} // it exceeds a limit that the size does not reflect
+	}
+	return result
+}
+
+// Usage returns the exact size of an output in bytes, as the high-water marks count it.
+func (b Builder) Usage(output *Output) (int, error) {
+	stored, err := b.StoredSize(output.Prepared.Output, 0)
+	if err != nil {
+		return 0, err
+	}
+	return b.usedBytes(b.outputBytes(stored, output.Prepared.Output), output.Prepared.Plan), nil
+}
+
+// outputBytes returns the size of an output whose checkpoint takes stored bytes. A plan that compresses
+// well reaches its own limit first, so it counts in proportion to that limit.
+func (b Builder) outputBytes(stored int, o *checkpoint.Output) int {
+	encoded, _ := o.EncodedPlan() // fleet.Prepare reports the error
+	return max(stored, b.Limit.Scale(len(encoded), api.MaxPlanBytes))
+}
+
+// usedBytes returns the size that the marks apply to, given the result of outputBytes. It also covers
+// the limit on files. The server budget ignores that limit, because omitting servers frees no file.
+func (b Builder) usedBytes(bytes int, p *plan.Plan) int {
+	return max(bytes, b.Limit.Scale(len(p.Files), api.MaxFiles))
+}
+
+func isIngressChange(c render.Change) bool { return c.New != nil && c.New.GetKind() == "Ingress" }
+
+func (a Attempt) triesIngress() bool { return slices.ContainsFunc(a.Changes, isIngressChange) }
+
+// admitRoutes returns a failure if the attempt tries Ingresses for whose new routes there is no room.
+// It never refuses other objects or Ingresses that do not grow, so the accepted inputs always pass.
+func (b Builder) admitRoutes(attempt Attempt, result measured) *Failure {
+	noRoom := b.withoutRoom(attempt, result)
+	if len(noRoom) == 0 {
+		return nil
+	}
+	suspects := slices.SortedFunc(maps.Keys(noRoom), render.ObjectKey.Compare)
+	failure := *noRoom[suspects[0]]
+	failure.Suspects = suspects
+	failure.NoRoom = noRoom
+	return &failure
+}
+
+// withoutRoom returns the value for Failure.NoRoom.
+func (b Builder) withoutRoom(attempt Attempt, result measured) map[render.ObjectKey]*Failure {
+	if result.output == nil || !attempt.triesIngress() {
+		return nil
+	}
+	report := &result.output.Ingresses
+	rendered := make(map[types.NamespacedName]*networkingv1.Ingress, len(report.Served))
+	for _, i := range report.Served {
+		rendered[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}] = i
+	}
+	servedKeys := sync.OnceValue(attempt.servedTable().Keys)
+	outputKeys := sync.OnceValue(result.output.Table.Keys)
+	noRoom := map[render.ObjectKey]*Failure{}
+	for _, change := range attempt.Changes {
+		after := rendered[types.NamespacedName{Namespace: change.Key.Namespace, Name: change.Key.Name}]
+		if after == nil || !isIngressChange(change) {
+			continue
+		}
+		message := b.Limit.Refusal(acceptedIngress(change), after, &report.Usage, result.used)
+		if message == "" {
+			continue
+		}
+		// The previous leader may have served a revision that this one does not know. Refusing the
+		// Ingress would remove its routes.
+		if change.Old == nil && attempt.Intended == nil && capacity.MayBeServed(after, servedKeys(), outputKeys()) {
+			continue
+		}
+		noRoom[change.Key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+	}
+	return noRoom
+}
+
+// acceptedIngress returns the accepted revision of a changed Ingress, or nil if it has none.
+func acceptedIngress(change render.Change) *networkingv1.Ingress {
+	var accepted networkingv1.Ingress
+	if change.Old == nil || runtime.DefaultUnstructuredConverter.FromUnstructured(change.Old.Object, &accepted) != nil {
+		return nil
+	}
+	return &accepted
+}
+
+// mayOmitServers reports whether an attempt that is too large may displace servers. Only changes that
+// keep admitted routes working may. Anything else is quarantined instead.
+func (a Attempt) mayOmitServers() bool {
+	switch {
+	case a.NewTemplate:
+		// Endpoints that fill the fleet must not veto a new template.
+		return a.Intended != nil && a.Intended.Ingresses.Usage.AtMaxServers
+	case a.Intended == nil:
+		return true // the previous leader may have omitted servers
+	}
+	return !slices.ContainsFunc(a.Changes, func(c render.Change) bool {
+		if c.New == nil {
+			return false
+		}
+		kind := c.New.GetKind()
+		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret")
+	})
+}
+
+// activatesRoutes reports whether an output has routes that are not served yet, although no Ingress
+// has changed. That happens when the owner of a host is deleted and a dormant Ingress takes it over.
+// Such growth must not displace the servers of admitted routes.
+func (a Attempt) activatesRoutes(output *Output) bool {
+	served := a.servedTable()
+	if a.NewTemplate || a.triesIngress() || served.Counts().Routes == 0 {
+		return false
+	}
+	gained := routing.Lost(output.Table, served)
+	return len(gained.Routes) > 0 || len(gained.TLSNames) > output.Table.Counts().Routes
+}

@@ -1,0 +1,129 @@
+// Package build turns one set of inputs into an output: it renders them, fits the output into the
+// fleet's capacity, and interprets the result of HAProxy's configuration check.
+//
+// A Builder keeps no state between calls. Everything that an attempt depends on is in its Attempt,
+// so a trial render cannot change a later one. Package core decides what to build.
+package build
+
+import (
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// Reasons of the Validated condition, in addition to those of package render.
+const (
+	// ReasonCheckFailed means that Validated is False, because `haproxy -c` rejected the output or
+	// the output has an unsafe directive.
+	ReasonCheckFailed = "GateRefused"
+	// ReasonCheckUnknown means that Validated is False, because a change has had no verdict for 30
+	// seconds, for example because `haproxy -c` times out. The change is retried.
+	ReasonCheckUnknown = "GateUnknown"
+)
+
+// ReasonCapacityExceeded is the reason of a valid object for which there is no room.
+const ReasonCapacityExceeded = "CapacityExceeded"
+
+// Outcome is the result of a step that judges an output.
+type Outcome int
+
+const (
+	// Valid means that the output may go to the next step.
+	Valid Outcome = iota
+	// Invalid means that the same inputs would fail again, so one of them is at fault.
+	Invalid
+	// Undecided means that the step gave no verdict, for example because it timed out. It is
+	// retried, and no input is blamed.
+	Undecided
+)
+
+// Failure explains why an outcome is not Valid.
+type Failure struct {
+	// Undecided distinguishes the outcome Undecided from Invalid.
+	Undecided bool
+	// Reason is a condition reason. Message may quote the template but no secret.
+	Reason, Message string
+	// Suspects are the inputs that the error names. They are a hint and may be wrong.
+	Suspects []render.ObjectKey
+	// NoRoom has a failure with ReasonCapacityExceeded for each of Attempt.Changes that makes the
+	// output grow, if there is no capacity left for its namespace.
+	NoRoom map[render.ObjectKey]*Failure
+	// Override is the value of the override annotation that lifts this failure, if there is one.
+	Override string
+}
+
+// Outcome returns the outcome that f stands for. A nil failure is Valid.
+func (f *Failure) Outcome() Outcome {
+	switch {
+	case f == nil:
+		return Valid
+	case f.Undecided:
+		return Undecided
+	}
+	return Invalid
+}
+
+// Attempt is a set of inputs to build.
+type Attempt struct {
+	// Template is the hash of the template revision to render.
+	Template string
+	Objects  render.Snapshot
+	// Changes are the changes that the attempt tries. They exclude those that an earlier step of a
+	// search has accepted.
+	Changes []render.Change
+	// NewTemplate means that another template is available as a fallback.
+	NewTemplate bool
+	// Searching means that the attempt is a step of a search. Its check has a lower priority.
+	Searching bool
+
+	// Intended is the output that the fleet should run now. It is nil until the term has one. A
+	// change without an old revision may then be an update of an object that is being served.
+	Intended *Output
+	// Served describes what the fleet serves. It is nil if that has not been read yet.
+	Served *Served
+	// Certificates may be kept for TLS names whose Secret has become unusable.
+	Certificates ingress.ServedCertificates
+	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
+	Validated []*Output
+}
+
+// Served describes what the fleet serves.
+type Served struct {
+	Table        *routing.Table
+	Certificates ingress.ServedCertificates
+}
+
+// Output is a rendered output that fits into the fleet. It is never modified.
+type Output struct {
+	ID    checkpoint.OutputID
+	Table *routing.Table
+	// Prepared is the output as agents receive it. Its sequence is not set.
+	Prepared *fleet.Prepared
+	// Ingresses is what the output means for the owners of Ingresses.
+	Ingresses ingress.Report
+	// NearlyFull means that the output leaves little room for new routes.
+	NearlyFull bool
+	// Check is the run of `haproxy -c` that the output relies on. It is nil if the output still
+	// needs one. Outputs that differ only in servers or map rows share a Check.
+	Check *Check
+
+	budget capacity.ServerBudget
+}
+
+// Check describes a successful run of `haproxy -c`.
+type Check struct {
+	// Version is the version of the controller's HAProxy.
+	Version  string
+	Warnings []string
+}
+
+// Result is the result of one step. Exactly one field is set.
+type Result struct {
+	Output  *Output
+	Failure *Failure
+	// NeedsServed asks for the same attempt with Attempt.Served.
+	NeedsServed bool
+}

@@ -1,0 +1,175 @@
+package core
+
+import (
+	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// Key identifies a watched object or an HTTP resource.
+type Key = render.ObjectKey
+
+// Object is one revision of a watched object or an HTTP resource. It is never modified.
+type Object = unstructured.Unstructured
+
+// Source is one revision of the template with the objects that it watches.
+type Source struct {
+	// Template is the hash of the revision.
+	Template string
+	// Objects is valid only if Pending is false and Failure is nil.
+	Objects render.Snapshot
+	// Pending means that a watch or the first fetch of an HTTP resource has not finished.
+	Pending bool
+	// Failure is set if the template does not compile or an input is unavailable.
+	Failure *build.Failure
+}
+
+func (s *Source) loaded() bool { return s != nil && !s.Pending && s.Failure == nil }
+
+// JobID identifies one output while it is being built. The machine ignores the results of jobs that
+// it has abandoned.
+type JobID uint64
+
+// Event is an input of Machine.Step.
+type Event interface{ event() }
+
+// Effect is work for the caller of Machine.Step.
+//
+// Render, RenderTable, ReadServed, StartTrial and Record are blocking: the machine returns no other
+// blocking effect until it has received the event that answers the last one.
+type Effect interface{ effect() }
+
+// Observed carries the newest inputs. Send it when they change, and at the time of Machine.NextWake.
+type Observed struct {
+	// Newest is the template as it is stored in the cluster.
+	Newest Source
+	// Previous is the template that Machine.Template names. It is nil if that template is the newest
+	// one or is not available.
+	Previous *Source
+	Policy   Policy
+}
+
+// Observe asks for an Observed event, because inputs changed while a round ran. Quiet is how long that
+// round took. Waiting as long for more changes keeps a burst from using more than half of a core.
+type Observe struct{ Quiet time.Duration }
+
+// Render asks for build.Builder.Render. Rendered answers it.
+type Render struct {
+	Job     JobID
+	Attempt build.Attempt
+}
+
+// Rendered answers Render.
+type Rendered struct {
+	Job    JobID
+	Result build.Result
+}
+
+// Check asks for `haproxy -c`, in the background. Checked answers it.
+type Check struct {
+	Job     JobID
+	Attempt build.Attempt
+	Output  *build.Output
+}
+
+// Checked answers Check.
+type Checked struct {
+	Job    JobID
+	Result build.Result
+}
+
+// CancelCheck stops the check of an abandoned job. That check needs no answer.
+type CancelCheck struct{ Job JobID }
+
+// RenderTable asks for build.Builder.Table. TableRendered answers it.
+type RenderTable struct {
+	Job     JobID
+	Attempt build.Attempt
+}
+
+// TableRendered answers RenderTable. Table is nil if the attempt cannot be rendered.
+type TableRendered struct {
+	Job   JobID
+	Table *routing.Table
+}
+
+// ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a trial, so it does
+// not count. ServedRead answers it.
+type ReadServed struct{ Canary *fencing.Canary }
+
+// ServedRead answers ReadServed.
+type ServedRead struct {
+	Served build.Served
+	Err    error
+}
+
+// StartTrial asks to choose a pod, to record the canary in the intent, and to apply the output to that
+// pod only. TrialStarted answers it.
+type StartTrial struct {
+	Job JobID
+	// Canary lacks the pod and the plan.
+	Canary   fencing.Canary
+	Output   *build.Output
+	Sequence uint64
+}
+
+// TrialStarted answers StartTrial. If Err is nil, TrialEnded follows.
+type TrialStarted struct {
+	Job    JobID
+	Canary fencing.Canary
+	// Err is fleet.ErrNothingServed if there is no traffic that a canary could protect.
+	Err error
+}
+
+// TrialEnded carries the result of the last trial.
+type TrialEnded struct{ Result fencing.CanaryResult }
+
+// Record asks to store the inputs, to record the intent, and to deploy. It writes nothing that is
+// already stored. Recorded answers it.
+type Record struct {
+	// Output is nil if the term has none yet. Only Canary is recorded then.
+	Output *build.Output
+	// Sequence numbers the outputs of a term. Receipts refer to it.
+	Sequence uint64
+	Inputs   Stored
+	// HoldsPod keeps the pod of the last trial on that trial's output.
+	HoldsPod bool
+}
+
+// Recorded answers Record. After an error, the caller must send Observed to retry.
+type Recorded struct{ Err error }
+
+// PodsReported carries the results of the deployments so far, for all pods.
+type PodsReported struct{ Pods []fleet.PodResult }
+
+// Decided reports that an output was accepted, or that no output is usable. It is only for metrics.
+type Decided struct {
+	Outcome build.Outcome
+	Took    time.Duration
+}
+
+func (Observed) event()      {}
+func (Rendered) event()      {}
+func (Checked) event()       {}
+func (TableRendered) event() {}
+func (ServedRead) event()    {}
+func (TrialStarted) event()  {}
+func (TrialEnded) event()    {}
+func (Recorded) event()      {}
+func (PodsReported) event()  {}
+
+func (Observe) effect()     {}
+func (Render) effect()      {}
+func (Check) effect()       {}
+func (CancelCheck) effect() {}
+func (RenderTable) effect() {}
+func (ReadServed) effect()  {}
+func (StartTrial) effect()  {}
+func (Record) effect()      {}
+func (Decided) effect()     {}

@@ -1,0 +1,169 @@
+package core
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// `haproxy -c` cannot tell whether a pod can load an output, for example because a port is in use. Inputs therefore
+// become last known good only with a pod's receipt. If the pods reject an output instead, the machine returns to the
+// proven inputs. The next round then loads each of its attempts on one pod, to find the object that is at fault.
+
+// ReasonLoadFailed means that an input is quarantined, or that Validated is False, because the output passed
+// `haproxy -c` but the proxy pods could not load it.
+const ReasonLoadFailed = "LoadFailed"
+
+// maxUnproven bounds the deployments that wait for a receipt. A receipt for a dropped one proves nothing.
+const maxUnproven = 16
+
+// intend makes the output of a job the intended one. next are its inputs.
+func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
+	m.stopUpkeep()
+	m.schedule.record = recordNow
+	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(built.started)})
+	before := m.intended
+	sameOutput := before.output != nil && before.id == built.output.ID
+	next.output = built.output
+	next.id = built.output.ID
+	next.sequence = before.sequence
+	if !sameOutput {
+		m.sequence++
+		next.sequence = m.sequence
+	}
+	next.firstSequence = next.sequence
+	m.intended = &next
+
+	switch last := len(m.unproven) - 1; {
+	case last < 0 && sameOutput:
+		m.proven = &next
+	case last >= 0 && (sameOutput || onlyEndpoints):
+		// A receipt for any output of these inputs proves them.
+		next.firstSequence = before.firstSequence
+		next.upkeepOnly = next.upkeepOnly && before.upkeepOnly
+		m.unproven[last] = &next
+	default:
+		m.unproven = append(m.unproven[max(0, len(m.unproven)-maxUnproven+1):], &next)
+	}
+}
+
+func (m *Machine) onPodsReported(pods []fleet.PodResult) {
+	// 1. Valid: a pod has returned a receipt.
+	var loaded uint64
+	for _, pod := range pods {
+		loaded = max(loaded, pod.Loaded)
+	}
+	for len(m.unproven) > 0 && m.unproven[0].firstSequence <= loaded {
+		m.proven = m.unproven[0]
+		m.unproven = slices.Delete(m.unproven, 0, 1)
+		m.recordSoon()
+	}
+	if len(m.unproven) == 0 {
+		if !m.podFailure.needsSearch() {
+			m.podFailure = nil
+		}
+		return
+	}
+
+	// 2. Undecided: a Ready pod has yet to answer, or the rejection may be due to another HAProxy version.
+	first := m.unproven[0].firstSequence
+	var failure *build.Failure
+	answered := true
+	for _, pod := range pods {
+		answered = answered && (!pod.Ready || pod.Answered >= first)
+		if pod.Rejected >= first && (failure == nil || failure.Undecided) {
+			failure = loadFailure(pod.Name+" (HAProxy "+pod.Version+")", pod.Message)
+			failure.Undecided = !sameHAProxy(pod.Version, m.intended.output)
+		}
+	}
+	if failure == nil {
+		return
+	}
+	if failure.Undecided || !answered {
+		failure.Undecided = true
+		if m.podFailure == nil {
+			m.podFailure = &setback{failure: failure, retry: retry{firstFailedAt: m.now}}
+		}
+		return
+	}
+
+	// 3. Invalid: no pod has loaded the output, and at least one has rejected its content.
+	m.returnToProven(failure)
+}
+
+// returnToProven makes the proven inputs the intended ones. They get a new intent, like any other output.
+func (m *Machine) returnToProven(failure *build.Failure) {
+	m.dropRound()
+	m.stopUpkeep()
+	m.podFailure = &setback{failure: failure}
+	m.blocked.retryNow()
+	// If only upkeep has changed, it must not simply be deployed again.
+	m.suspendUpkeep(!slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }))
+	if m.canary.isInProgress() {
+		m.canary.reset(m.canary.template)
+	}
+	if m.proven.template != m.intended.template {
+		m.schedule.inputsOutdated = true // they lack the proven template
+		m.emit(Observe{})
+	}
+	proven := *m.proven
+	m.sequence++
+	proven.sequence = m.sequence
+	m.proven = &proven
+	m.intended = &proven
+	m.unproven = nil
+	m.recordSoon() // after the endpoints have been brought up to date
+}
+
+// needsSearch reports whether the pods have found an output Invalid. s is Machine.podFailure, and may be nil.
+func (s *setback) needsSearch() bool { return s != nil && !s.failure.Undecided }
+
+// loadOnPod loads the candidate on one pod, if its round needs that.
+func (m *Machine) loadOnPod(r *round) {
+	c := &r.candidate
+	if !r.onPod || c.loaded {
+		c.step = stepCanary
+		return
+	}
+	if m.canary.phase == CanaryRunning {
+		m.canary.reset(m.canary.template) // only one trial can run at a time
+	}
+	m.startTrial(r, fencing.Canary{Search: true, Displaced: m.canary.record.OfTemplate()})
+}
+
+func (m *Machine) onLoadEnded(r *round, result fencing.CanaryResult) {
+	c := &r.candidate
+	c.waiting = false
+	switch {
+	case result.Outcome == fencing.CanaryPassed:
+		c.loaded = true
+		c.step = stepCanary
+	case result.Reason != fencing.CanaryLoadFailed || result.PodDeleted || !sameHAProxy(result.Version, c.job.output):
+		c.failure = noVerdictFromPod(result.Detail)
+	case r.phase == control:
+		c.failure = noVerdictFromPod("pod " + m.canary.record.PodName + " cannot load the last known good configuration either: " + result.Detail)
+	default:
+		c.failure = loadFailure(m.canary.record.PodName, result.Detail)
+		c.needsServed = true
+	}
+}
+
+func loadFailure(pod, detail string) *build.Failure {
+	return &build.Failure{Reason: ReasonLoadFailed, Message: "pod " + pod + " cannot load the configuration: " + detail}
+}
+
+func noVerdictFromPod(detail string) *build.Failure {
+	return &build.Failure{Undecided: true, Reason: build.ReasonCheckUnknown, Message: "cannot test the changes on a proxy pod: " + detail}
+}
+
+// branch matches the major and minor number of an HAProxy version.
+var branch = regexp.MustCompile(`^\d+\.\d+`)
+
+// sameHAProxy reports whether a pod's HAProxy is from the same branch as the one that checked an output. Only then
+// does the pod's rejection show that an input is at fault.
+func sameHAProxy(podVersion string, output *build.Output) bool {
+	return branch.FindString(podVersion) == branch.FindString(output.Check.Version)
+}

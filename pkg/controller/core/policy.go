@@ -1,0 +1,99 @@
+package core
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// maxOverrides bounds the refusals that one annotation names. One generation can meet three: two by the gate and
+// one by the canary.
+const maxOverrides = 3
+
+// Policy holds the operator's choices. They always come from the newest template. This file is the only place in
+// which strict mode and the override affect what is deployed.
+type Policy struct {
+	TemplateUID string
+	Generation  int64
+	// Strict is spec.recovery.strict, which follows ADR-0033 to the letter.
+	Strict bool
+	// Override is the value of the override annotation: refusal IDs, separated by commas.
+	Override string
+	// MaxRemovedPercent is spec.rollout.maxRemovedPercent, from 0 to 100.
+	MaxRemovedPercent int
+}
+
+// PolicyOf returns the policy of a template.
+func PolicyOf(template *v1alpha1.HAProxyTemplateConfig) Policy {
+	return Policy{
+		TemplateUID:       string(template.UID),
+		Generation:        template.Generation,
+		Strict:            template.Spec.Recovery.Strict,
+		Override:          template.Annotations[v1alpha1.AnnotationOverride],
+		MaxRemovedPercent: int(ptr.Deref(template.Spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent)),
+	}
+}
+
+// AllowsFallback reports whether an earlier template may be rendered while the newest one is not usable.
+func (p Policy) AllowsFallback() bool { return !p.Strict }
+
+// runsCanary reports whether a new template goes to one pod first.
+func (p Policy) runsCanary() bool { return !p.Strict }
+
+// allowsUpkeep reports whether endpoints and deletions may be deployed with the intended inputs. ADR-0033 deploys
+// only the newest template, and nothing while rendering fails.
+func (p Policy) allowsUpkeep(newestTemplate, blocked bool) bool {
+	return !p.Strict || newestTemplate && !blocked
+}
+
+// maxRemovedPercent returns the share of the routing table that a new template may remove, if it is limited.
+func (p Policy) maxRemovedPercent() (percent int, limited bool) {
+	return p.MaxRemovedPercent, !p.Strict
+}
+
+// UsesDeltas reports whether the intent may describe an output as a checkpoint plus a server delta.
+func (p Policy) UsesDeltas() bool { return !p.Strict }
+
+// PublishesWhileBlocked reports whether an acknowledged output gets its checkpoint while rendering fails. A
+// successor will need it, but ADR-0033 publishes nothing then.
+func (p Policy) PublishesWhileBlocked() bool { return !p.Strict }
+
+// refusalID returns the ID of a refusal, such as "7-1f2e3d4c5b6a". It depends on the last override that was used,
+// so an annotation that stays in place does not lift the same refusal a second time.
+func (p Policy) refusalID(lastOverride, subject string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", p.TemplateUID, p.Generation, lastOverride, subject))
+	return fmt.Sprintf("%d-%x", p.Generation, sum[:6])
+}
+
+// overrides reports whether the annotation names all refusals of a value from refusalID or overrideFor.
+func (p Policy) overrides(value string) bool {
+	named := strings.Split(p.Override, ",")
+	return value != "" && !slices.ContainsFunc(strings.Split(value, ","), func(id string) bool { return !slices.Contains(named, id) })
+}
+
+// namesRefusal reports whether the annotation names a refusal of the current generation.
+func (p Policy) namesRefusal() bool { return len(p.namedRefusals()) > 0 }
+
+// overrideFor returns the annotation that lifts a refusal, in addition to those that the operator has already lifted
+// for this generation.
+func (p Policy) overrideFor(id string) string {
+	earlier := slices.DeleteFunc(p.namedRefusals(), func(named string) bool { return named == id })
+	earlier = earlier[max(0, len(earlier)-maxOverrides+1):]
+	return strings.Join(append(earlier, id), ",")
+}
+
+// namedRefusals returns the well-formed IDs of the current generation. They are printed in a shell command.
+func (p Policy) namedRefusals() (ids []string) {
+	for id := range strings.SplitSeq(p.Override, ",") {
+		hash, current := strings.CutPrefix(id, fmt.Sprint(p.Generation, "-"))
+		if current && len(hash) == 12 && strings.Trim(hash, "0123456789abcdef") == "" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,70 @@
+package fleet
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// PodResult summarizes what one pod did with the outputs of the term. The numbers are sequences of
+// outputs, and 0 if there is none.
+type PodResult struct {
+	Name  string
+	Ready bool
+	// Loaded is the last output with a receipt. Answered is the last one that the pod loaded or rejected, or
+	// whose apply failed or timed out. Rejected is the last one whose content HAProxy could not load.
+	Loaded, Answered, Rejected uint64
+	// Version is the pod's HAProxy version, and Message the redacted error of the last rejection.
+	Version, Message string
+}
+
+// Results returns the results of all pods, sorted by name. ResultsChanged is raised when they change.
+func (f *Fleet) Results() []PodResult {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	results := make([]PodResult, 0, len(f.members)+1)
+	for _, m := range f.members {
+		result := m.result
+		result.Name = m.pod.Name
+		result.Ready = !m.pod.Status.NotReady && !m.pod.Terminating
+		results = append(results, result)
+	}
+	slices.SortFunc(results, func(a, b PodResult) int { return cmp.Compare(a.Name, b.Name) })
+	// A receipt stays valid after its pod is gone.
+	return append(results, PodResult{Loaded: f.lastLoaded})
+}
+
+// noteResult updates the pod's PodResult after it has loaded an output, or has failed to with err. The
+// caller must hold f.mu.
+func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
+	before := m.result
+	m.result.Answered = max(m.result.Answered, o.Sequence)
+	if err == nil {
+		m.result.Loaded = o.Sequence
+		f.lastLoaded = max(f.lastLoaded, o.Sequence)
+	} else if rejected, ok := errors.AsType[*rejectedError](err); ok && rejected.detail.Stage == api.StageReload {
+		m.result.Rejected = o.Sequence
+		m.result.Version = m.version
+		m.result.Message = Truncate(o.redact(rejected.detail.Message), maxErrorBytes)
+	}
+	if m.result != before {
+		f.ResultsChanged.Raise()
+	}
+}
+
+// noteScheduledRejection looks for a failure of the reload that the pod had scheduled for an earlier output.
+// Under steady changes, a newer output arrives before the pod is asked about that reload.
+func (f *Fleet) noteScheduledRejection(m *member, next *Prepared, state *api.State) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !m.scheduled || m.output == nil || m.output == next {
+		return
+	}
+	if err := m.output.rejectionFromState(state, nil); err != nil {
+		f.noteResult(m, m.output, err)
+	} else if state.RunningPlanID == m.output.Plan.ID && state.RunningPlanProof == m.output.planProof {
+		f.noteResult(m, m.output, nil)
+	}
+}
