@@ -47,7 +47,8 @@ func newAnnotationsCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if *o.exitCode = min(len(problems), 1); len(problems) == 0 {
+			*o.exitCode = min(len(problems), 1)
+			if len(problems) == 0 {
 				_, err := fmt.Fprintln(o.Out, "no annotation closes a route")
 				return err
 			}

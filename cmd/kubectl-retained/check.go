@@ -65,12 +65,15 @@ func (o *options) runChecks(ctx context.Context, check func(context.Context) ([]
 	defer cancel()
 	for printed := ""; ; {
 		problems, checkErr := check(ctx)
-		out, text := o.Out, "the aggregated API is installed, reachable, permitted and current"
-		switch *o.exitCode = min(len(problems), 1); {
+		out := o.Out
+		text := "the aggregated API is installed, reachable, permitted and current"
+		*o.exitCode = min(len(problems), 1)
+		switch {
 		case checkErr != nil && waitCtx.Err() != nil:
 			return checkErr
 		case checkErr != nil:
-			out, text = o.ErrOut, fmt.Sprintf("Warning: %v; retrying", checkErr)
+			out = o.ErrOut
+			text = fmt.Sprintf("Warning: %v; retrying", checkErr)
 		case len(problems) > 0:
 			text = strings.Join(problems, "\n")
 		}

@@ -28,8 +28,10 @@ func TestCheck_RetriesErrorsUntilTimeout(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o, calls := &options{exitCode: new(int)}, 0
-				o.Out, o.ErrOut = io.Discard, io.Discard
+				o := &options{exitCode: new(int)}
+				calls := 0
+				o.Out = io.Discard
+				o.ErrOut = io.Discard
 				err := o.runChecks(t.Context(), func(context.Context) ([]string, error) {
 					if calls++; calls <= 3 {
 						return nil, refused

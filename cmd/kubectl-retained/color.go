@@ -51,10 +51,12 @@ func colorizeLines(diff string, colors map[string]string) string {
 	var out strings.Builder
 	for line := range strings.Lines(diff) {
 		text := strings.Map(replaceControl, strings.TrimSuffix(line, "\n"))
-		start, end := "", ""
+		start := ""
+		end := ""
 		for prefix, color := range colors {
 			if strings.HasPrefix(line, prefix) {
-				start, end = color, "\x1b[0m"
+				start = color
+				end = "\x1b[0m"
 			}
 		}
 		out.WriteString(start + text + end + "\n")

@@ -41,7 +41,8 @@ func TestDocumentedCommands_Run(t *testing.T) {
 	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), &code).Commands() {
 		texts["help of "+cmd.Name()] = cmd.Example
 	}
-	healthy, names := read(t, testdataDir+"healthy.yaml"), checkpointNames(t)
+	healthy := read(t, testdataDir+"healthy.yaml")
+	names := checkpointNames(t)
 	// Drop --wait, because the fake cluster has no aggregated API to wait for.
 	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "")
 	run := map[string]bool{}

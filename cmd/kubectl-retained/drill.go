@@ -94,7 +94,8 @@ func newDrillCommand(o *options) *cobra.Command {
 				if standIns > 0 {
 					verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
 					if verdict.Outcome == haproxycheck.Valid {
-						verdict.Outcome, verdict.Message = haproxycheck.Unknown, "HAProxy accepts the configuration, but the real certificates were not validated."
+						verdict.Outcome = haproxycheck.Unknown
+						verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."
 					}
 				}
 				*o.exitCode = max(*o.exitCode, drillExitCodes[verdict.Outcome])

@@ -60,7 +60,8 @@ func newExportCommand(o *options) *cobra.Command {
 			// Handle signals so that an interrupted export is cleaned up.
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()
-			settings.Checkpoint, settings.Now = args[0], time.Now()
+			settings.Checkpoint = args[0]
+			settings.Now = time.Now()
 			export, err := cli.NewExport(report, settings)
 			if err != nil {
 				return err

@@ -63,9 +63,11 @@ func TestCommands_WarnWhenAggregatedAPIIsDown(t *testing.T) {
 }
 
 func TestExportCommand(t *testing.T) {
-	dir, healthy := t.TempDir(), testdataDir+"healthy.yaml"
+	dir := t.TempDir()
+	healthy := testdataDir + "healthy.yaml"
 	newest := checkpointNames(t)[1]
-	directory, archive := filepath.Join(dir, "checkpoint"), filepath.Join(dir, "checkpoint.tar")
+	directory := filepath.Join(dir, "checkpoint")
+	archive := filepath.Join(dir, "checkpoint.tar")
 	tests := []struct {
 		name     string
 		args     []string

@@ -48,7 +48,8 @@ func read(t *testing.T, path string) string {
 func TestExitCodes(t *testing.T) {
 	t.Setenv("KUBECONFIG", filepath.Join(t.TempDir(), "none"))
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
-	healthy, damaged := read(t, testdataDir+"healthy.yaml"), read(t, testdataDir+"damaged.yaml")
+	healthy := read(t, testdataDir+"healthy.yaml")
+	damaged := read(t, testdataDir+"damaged.yaml")
 	_, afterTemplate, found := strings.Cut(healthy, "  kind: HAProxyTemplateConfig\n")
 	if !found {
 		t.Fatal("the test data has no template")
@@ -113,7 +114,8 @@ func TestUsage_FollowsProgramName(t *testing.T) {
 }
 
 func TestCompletion(t *testing.T) {
-	sums, server := checkpointNames(t), startFakeCluster(t)
+	sums := checkpointNames(t)
+	server := startFakeCluster(t)
 	tests := []struct {
 		name string
 		args []string

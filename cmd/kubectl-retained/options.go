@@ -55,7 +55,8 @@ func (o *options) addFlags(cmd *cobra.Command, verb string, formats ...string) {
 	o.config.AddFlags(flags)
 	logflags.Add(flags, "v")
 	registerCompletion(cmd, "namespace", o.completeNamespaces)
-	if o.formats = formats; len(formats) > 0 {
+	o.formats = formats
+	if len(formats) > 0 {
 		flags.StringVarP(&o.output, "output", "o", "table", "Output format: "+strings.Join(formats, ", ")+".")
 		registerCompletion(cmd, "output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	}

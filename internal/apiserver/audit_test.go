@@ -80,7 +80,8 @@ func auditEntries(t *testing.T, file string) map[string]bool {
 // requests, but no health checks.
 func TestAuditLog_RecordsUserVerbAndResource(t *testing.T) {
 	policy, flags := auditComponent(t)
-	policyFile, log := filepath.Join(t.TempDir(), "policy.yaml"), captureStdout(t)
+	policyFile := filepath.Join(t.TempDir(), "policy.yaml")
+	log := captureStdout(t)
 	if err := os.WriteFile(policyFile, []byte(policy), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,9 @@ func forgedHeaders(more ...map[string][]string) map[string][]string {
 // PR #171 and agones-dev/agones PR #4557.
 func TestAuthentication_IgnoresForgedIdentityHeaders(t *testing.T) {
 	d := newAuthFixture(t)
-	frontProxyCAs, clients, unknownCA := certificates.NewAuthority(t, "fronts"), certificates.NewAuthority(t, "clients"), certificates.NewAuthority(t, "stranger")
+	frontProxyCAs := certificates.NewAuthority(t, "fronts")
+	clients := certificates.NewAuthority(t, "clients")
+	unknownCA := certificates.NewAuthority(t, "stranger")
 	d.setAuthConfig(authConfig(clients, frontProxyCAs))
 	d.serve(nil)
 	aggregator := frontProxyCAs.Pair(frontProxyName, nil)
@@ -86,10 +88,12 @@ func TestAuthentication_UsesConfiguredHeaderNames(t *testing.T) {
 	d.setAuthConfig(data)
 	d.serve(nil)
 	aggregator := ca.Pair(frontProxyName, nil)
-	plain, renamed := proxiedAs(aggregator, "ann"), testRequest{certificate: aggregator, headers: map[string][]string{"X-Acme-User": {"bob"}, "X-Acme-Group": {"dev"}}}
+	plain := proxiedAs(aggregator, "ann")
+	renamed := testRequest{certificate: aggregator, headers: map[string][]string{"X-Acme-User": {"bob"}, "X-Acme-Group": {"dev"}}}
 	d.waitForCode("the configured name", plain, 200)
 	d.waitForCode("another name", renamed, 401)
-	data["requestheader-username-headers"], data["requestheader-group-headers"] = `["X-Acme-User"]`, `["X-Acme-Group"]`
+	data["requestheader-username-headers"] = `["X-Acme-User"]`
+	data["requestheader-group-headers"] = `["X-Acme-Group"]`
 	d.setAuthConfig(data)
 	d.waitForCode("the new name", renamed, 200)
 	if want := "bob [dev system:authenticated] map[]"; d.lastReviewed() != want {

@@ -219,7 +219,8 @@ func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { ret
 // forbidden returns the response for a ConfigMap that RBAC does not allow to be read.
 func forbidden(req *http.Request) *http.Response {
 	status := apierrors.NewForbidden(corev1.Resource("configmaps"), authConfigName, errors.New("denied by RBAC")).Status()
-	status.Kind, status.APIVersion = "Status", "v1"
+	status.Kind = "Status"
+	status.APIVersion = "v1"
 	body, _ := json.Marshal(status)
 	return &http.Response{
 		StatusCode: http.StatusForbidden, Request: req, Body: io.NopCloser(bytes.NewReader(body)),

@@ -41,7 +41,10 @@ func TestServingCertificate_ReadinessDependsOnlyOnExpiry(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	ca := certificates.NewAuthority(t, "issuer")
 	lasting := func(from, to time.Duration) []byte {
-		certificate, _ := ca.Issue("server", func(c *x509.Certificate) { c.NotBefore, c.NotAfter = now.Add(from), now.Add(to) })
+		certificate, _ := ca.Issue("server", func(c *x509.Certificate) {
+			c.NotBefore = now.Add(from)
+			c.NotAfter = now.Add(to)
+		})
 		return certificate
 	}
 	tests := []struct {
@@ -77,7 +80,8 @@ func TestServingCertificate_ReadinessDependsOnlyOnExpiry(t *testing.T) {
 // When the certificate expires, the server stays live but becomes unready. It becomes ready again
 // once the files are renewed.
 func TestServingCertificate_ExpiresAndIsRenewedAtRuntime(t *testing.T) {
-	ca, dir := certificates.NewAuthority(t, "issuer"), t.TempDir()
+	ca := certificates.NewAuthority(t, "issuer")
+	dir := t.TempDir()
 	issue := func(life time.Duration) {
 		certificate, key := ca.Issue("server", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(life) })
 		for name, content := range map[string][]byte{"tls.key": key, "tls.crt": certificate} {
@@ -94,7 +98,8 @@ func TestServingCertificate_ExpiresAndIsRenewedAtRuntime(t *testing.T) {
 	d := newAuthFixture(t)
 	d.setAuthConfig(authConfig(nil, ca))
 	d.serve(func(o *Options) {
-		o.SecureServing.ServerCert.CertKey.CertFile, o.SecureServing.ServerCert.CertKey.KeyFile = filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
+		o.SecureServing.ServerCert.CertKey.CertFile = filepath.Join(dir, "tls.crt")
+		o.SecureServing.ServerCert.CertKey.KeyFile = filepath.Join(dir, "tls.key")
 	})
 	issue(2 * time.Second)
 	d.waitForCode("an expired certificate", testRequest{path: "/readyz"}, http.StatusInternalServerError)

@@ -91,9 +91,12 @@ func benchmarkList(count int) *views.RetainedCheckpointList {
 	for i := range count {
 		v := newCheckpoint("web-retained-"+hex("name", i), metav1.ConditionTrue)
 		v.UID = types.UID(hex("uid", i)[:36])
-		v.Status.Checksum, v.Status.PlanID, v.Status.Evidence = hex("checksum", i)[:16], hex("plan", i)[:16], digest("evidence", i)
+		v.Status.Checksum = hex("checksum", i)[:16]
+		v.Status.PlanID = hex("plan", i)[:16]
+		v.Status.Evidence = digest("evidence", i)
 		v.Status.Configuration.SHA256 = digest("configuration", i)
-		v.Status.StoredFiles, v.Status.Conditions = nil, nil
+		v.Status.StoredFiles = nil
+		v.Status.Conditions = nil
 		for file := range 5 {
 			path := fmt.Sprintf("maps/%d.map", file)
 			v.Status.StoredFiles = append(v.Status.StoredFiles, views.ArtifactStatus{

@@ -31,7 +31,8 @@ func TestConfigSubresource_LimitsMemoryOfSlowReaders(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0")
 	content := strings.Repeat("a b\n", largeFile/4)
 	view := newCheckpoint("x", metav1.ConditionTrue)
-	view.Status.StoredFiles[0].Size, view.Status.StoredFiles[0].Checksum = ptr.To[int64](largeFile), checkpoint.FileChecksum([]byte(content))
+	view.Status.StoredFiles[0].Size = ptr.To[int64](largeFile)
+	view.Status.StoredFiles[0].Checksum = checkpoint.FileChecksum([]byte(content))
 	s.views.Checkpoints.Set(view)
 	s.feed.texts = map[string]string{"HAProxyMapFile/hosts": content, "HAProxyCfg/x": "global\n"}
 
@@ -58,7 +59,8 @@ func TestConfigSubresource_LimitsMemoryOfSlowReaders(t *testing.T) {
 	}
 
 	// These requests have the server's default timeout, so they outlast the test.
-	held, first := 0, ask()
+	held := 0
+	first := ask()
 	response := first
 	for ; response.StatusCode == http.StatusOK && held <= maxBuffered; response = ask() {
 		held += largeFile

@@ -36,7 +36,8 @@ func TestAPI_WarnsAboutNamespacesThatAreNotServed(t *testing.T) {
 			t.Errorf("%s: Warning is %q, want %q", path, got, want)
 		}
 	}
-	some, all := startServer(t, "127.0.0.1:0", "shop", "edge"), startServer(t, "127.0.0.1:0")
+	some := startServer(t, "127.0.0.1:0", "shop", "edge")
+	all := startServer(t, "127.0.0.1:0")
 	for _, resource := range []string{"/retainedcheckpoints", "/deploymentintents"} {
 		for _, suffix := range []string{"", "/x", "?watch=true"} {
 			check(some, "/namespaces/other"+resource+suffix, notServed)

@@ -30,7 +30,8 @@ const (
 // A busy connection is kept, because requests that cross the GOAWAY frame are retried with a
 // backoff of seconds.
 func preventConnectionReuse(config *genericapiserver.Config) {
-	build, waiting := config.BuildHandlerChainFunc, &waitingRequests{byConnection: map[string]int{}}
+	build := config.BuildHandlerChainFunc
+	waiting := &waitingRequests{byConnection: map[string]int{}}
 	config.BuildHandlerChainFunc = func(api http.Handler, c *genericapiserver.Config) http.Handler {
 		handler := build(api, c)
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {

@@ -53,7 +53,8 @@ func TestPreventConnectionReuse_EachRequestConnectsAgain(t *testing.T) {
 func TestPreventConnectionReuse_KeepsBusyConnection(t *testing.T) {
 	config := &genericapiserver.Config{BuildHandlerChainFunc: func(api http.Handler, _ *genericapiserver.Config) http.Handler { return api }}
 	preventConnectionReuse(config)
-	first, second := httptest.NewRecorder(), httptest.NewRecorder()
+	first := httptest.NewRecorder()
+	second := httptest.NewRecorder()
 	var handler http.Handler
 	handler = config.BuildHandlerChainFunc(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.URL.Path == "/first" { // a second request is answered while this one waits
@@ -73,7 +74,8 @@ func TestPreventConnectionReuse_DelaysOnlyTheAvailabilityCheck(t *testing.T) {
 		preventConnectionReuse(config)
 		handler := config.BuildHandlerChainFunc(http.NotFoundHandler(), config)
 		for name, want := range map[string]time.Duration{aggregatorUser: checkDelay, "alice": 0} {
-			req, began := httptest.NewRequest(http.MethodGet, "/", nil), time.Now()
+			req := httptest.NewRequest(http.MethodGet, "/", nil)
+			began := time.Now()
 			req.Header.Set("X-Remote-User", name)
 			handler.ServeHTTP(httptest.NewRecorder(), req)
 			if got := time.Since(began); got != want {

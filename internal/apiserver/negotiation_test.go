@@ -25,7 +25,8 @@ func TestContentNegotiation(t *testing.T) {
 		one                  = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
 		many                 = ";as=PartialObjectMetadataList;v=v1;g=meta.k8s.io"
 	)
-	ok, no := func(contentType string) negotiated { return negotiated{200, contentType} }, negotiated{406, json}
+	ok := func(contentType string) negotiated { return negotiated{200, contentType} }
+	no := negotiated{406, json}
 	tests := []struct {
 		accept           string
 		list, get, watch negotiated

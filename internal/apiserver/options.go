@@ -152,7 +152,8 @@ func (o *Options) clientConfig() (*restclient.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("loading kubeconfig: %w", err)
 	}
-	config.QPS, config.Burst = clientQPS, clientBurst
+	config.QPS = clientQPS
+	config.Burst = clientBurst
 	config.UserAgent = "holdfast-apiserver"
 	return config, nil
 }

@@ -90,7 +90,8 @@ func startServer(t *testing.T, at string, namespaces ...string) *testServer {
 		t.Fatal(err)
 	}
 	serving := NewOptions().SecureServing
-	serving.Listener, serving.BindPort = listener, listener.Addr().(*net.TCPAddr).Port
+	serving.Listener = listener
+	serving.BindPort = listener.Addr().(*net.TCPAddr).Port
 	serving.ServerCert.CertKey = servingFiles(t)
 	// Skip the unused loopback certificate, which would generate two RSA keys.
 	if err := serving.SecureServingOptions.ApplyTo(&config.SecureServing); err != nil {

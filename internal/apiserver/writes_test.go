@@ -87,7 +87,9 @@ func (r *recordingCluster) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	outgoing := req.Clone(req.Context())
-	outgoing.URL.Scheme, outgoing.URL.Host, outgoing.RequestURI = "http", "cluster", ""
+	outgoing.URL.Scheme = "http"
+	outgoing.URL.Host = "cluster"
+	outgoing.RequestURI = ""
 	response, err := r.inner.RoundTrip(outgoing)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
@@ -125,7 +127,8 @@ func convertProtobufBody(req *http.Request) error {
 	if body, err = json.Marshal(sent); err != nil {
 		return err
 	}
-	req.Body, req.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	req.Body = io.NopCloser(bytes.NewReader(body))
+	req.ContentLength = int64(len(body))
 	req.Header.Set("Content-Type", runtime.ContentTypeJSON)
 	return nil
 }
@@ -174,9 +177,12 @@ func (r *recordingCluster) options(t *testing.T) (o *Options, at string) {
 		t.Fatal(err)
 	}
 	o = NewOptions()
-	o.Kubeconfig, o.Namespaces, o.ShutdownDelay = kubeconfig, []string{"edge"}, 0
+	o.Kubeconfig = kubeconfig
+	o.Namespaces = []string{"edge"}
+	o.ShutdownDelay = 0
 	o.SecureServing.ServerCert.CertKey = servingFiles(t)
-	o.SecureServing.Listener, o.SecureServing.BindPort = listener, listener.Addr().(*net.TCPAddr).Port
+	o.SecureServing.Listener = listener
+	o.SecureServing.BindPort = listener.Addr().(*net.TCPAddr).Port
 	return o, "https://" + listener.Addr().String()
 }
 
@@ -188,8 +194,12 @@ func (r *recordingCluster) serve(t *testing.T, address string) (at string, stop 
 	o.Authentication.SkipInClusterLookup = true
 	if address != "" {
 		o.ShutdownDelay = time.Second
-		o.Active.Lease, o.Active.Service, o.Active.Namespace, o.Active.Address = "active", "views", "system", address
-		if o.Active.HandOverLimit = time.Minute; address == "10.0.0.2" {
+		o.Active.Lease = "active"
+		o.Active.Service = "views"
+		o.Active.Namespace = "system"
+		o.Active.Address = address
+		o.Active.HandOverLimit = time.Minute
+		if address == "10.0.0.2" {
 			o.Active.HandOverLimit = time.Second // this replica stops last and has no successor to wait for
 		}
 	}

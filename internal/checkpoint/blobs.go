@@ -21,7 +21,8 @@ const (
 // findBlobs returns the distinct digests of the blobs that content refers to.
 func findBlobs(content []byte) (found []string) {
 	for i := skipToDigits(content, 0); i < len(content); i = skipToDigits(content, i) {
-		start, end := i, i+1
+		start := i
+		end := i + 1
 		for start > 0 && isHexDigit(content[start-1]) {
 			start--
 		}
@@ -48,7 +49,8 @@ func skipToDigits(content []byte, from int) int {
 	const words, stride, bits = 16, blobDigits - 16, 0x4040404040404040
 	rest := content[from:]
 	for ; len(rest) > stride; rest = rest[stride:] {
-		a, b := binary.LittleEndian.Uint64(rest), binary.LittleEndian.Uint64(rest[8:])
+		a := binary.LittleEndian.Uint64(rest)
+		b := binary.LittleEndian.Uint64(rest[8:])
 		if (a^a<<2)&(b^b<<2)&bits == bits && isHexDigit(byte(a)) {
 			break
 		}
@@ -70,7 +72,8 @@ func (v *verifier) checkBlobs() {
 		}
 	}
 	slices.Sort(v.Blobs)
-	if v.Blobs = slices.Compact(v.Blobs); len(v.Blobs) > 0 {
+	v.Blobs = slices.Compact(v.Blobs)
+	if len(v.Blobs) > 0 {
 		v.trailingFindings.note(ReasonBlobReferences, "the checkpoint refers to blobs that are not stored in Kubernetes: %s", quote(strings.Join(v.Blobs, " ")))
 	}
 }

@@ -82,8 +82,10 @@ func TestDecodeContent_AcceptsAnyZstdEncoder(t *testing.T) {
 			files[3].content = plain
 			f := newFixture(t, fixtureOptions{configuration: plain, files: files})
 			want, _ := f.verify()
-			f.checkpoint.Content, f.checkpoint.Compressed = text, true
-			f.child(t, certificateRow).Text, f.child(t, certificateRow).Compressed = text, true
+			f.checkpoint.Content = text
+			f.checkpoint.Compressed = true
+			f.child(t, certificateRow).Text = text
+			f.child(t, certificateRow).Compressed = true
 			v, _ := f.verify()
 			if v.State != Verified {
 				t.Errorf("verdict %s, %s: %s", v.State, v.Reason, v.Message)
@@ -161,8 +163,10 @@ func TestVerify_DecompressionBombIsTooLarge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, fixtureOptions{})
 			bomb := readTestdata(t, name)
-			f.checkpoint.Content, f.checkpoint.Compressed = bomb, true
-			f.child(t, certificateRow).Text, f.child(t, certificateRow).Compressed = bomb, true
+			f.checkpoint.Content = bomb
+			f.checkpoint.Compressed = true
+			f.child(t, certificateRow).Text = bomb
+			f.child(t, certificateRow).Compressed = true
 			f.checkpoint.RetainedPlan = bomb
 			f.rename()
 			var before, after runtime.MemStats

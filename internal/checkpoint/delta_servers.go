@@ -127,7 +127,8 @@ func diffServers(base, next *Output) (changes map[string][]serverEdit, changed i
 	for name, after := range next.Plan.Backends {
 		if before := base.Plan.Backends[name]; before.TextDigest != after.TextDigest {
 			edits, n := diffBackend(before.Servers, after.Servers)
-			changes[name], changed = edits, changed+n
+			changes[name] = edits
+			changed = changed + n
 		}
 	}
 	return changes, changed, true
@@ -150,9 +151,11 @@ func diffBackend(before, after []plan.Server) (edits []serverEdit, changed int32
 			edit := serverEdit{Name: s.Name, Address: s.Address, Port: s.Port, Weight: s.Weight, Disabled: s.Disabled}
 			if keywords := plan.FormatKeywords(s.Extra); keywords != "" {
 				// If no server has these keywords, the index is invalid and applyChanges fails.
-				edit.Keywords, edit.From = true, slices.IndexFunc(before, func(b plan.Server) bool { return plan.FormatKeywords(b.Extra) == keywords })
+				edit.Keywords = true
+				edit.From = slices.IndexFunc(before, func(b plan.Server) bool { return plan.FormatKeywords(b.Extra) == keywords })
 			}
-			edits, changed = append(edits, edit), changed+1
+			edits = append(edits, edit)
+			changed = changed + 1
 		case last >= 0 && edits[last].Count > 0 && edits[last].From+edits[last].Count == from:
 			edits[last].Count++
 		default:
@@ -167,8 +170,12 @@ var errUnknownBackend = errors.New("it changes a backend that the base does not 
 // applyChanges returns the base with new server lists. It does not modify the base.
 func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error) {
 	p := *base.Plan
-	p.Sections, p.Backends, p.Files = slices.Clone(p.Sections), maps.Clone(p.Backends), slices.Clone(p.Files)
-	configuration, rest, applied := make([]byte, 0, len(base.Configuration)*9/8), base.Configuration, map[string]bool{}
+	p.Sections = slices.Clone(p.Sections)
+	p.Backends = maps.Clone(p.Backends)
+	p.Files = slices.Clone(p.Files)
+	configuration := make([]byte, 0, len(base.Configuration)*9/8)
+	rest := base.Configuration
+	applied := map[string]bool{}
 	for i := range p.Sections {
 		section := &p.Sections[i]
 		if section.Length < 0 || section.Length > int64(len(rest)) {
@@ -185,8 +192,10 @@ func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error
 			if text, err = replaceServers(&backend, text, edits); err != nil {
 				return nil, fmt.Errorf("backend %q: %w", section.Name, err)
 			}
-			p.Backends[section.Name], applied[section.Name] = backend, true
-			section.Length, section.TextDigest = int64(len(text)), backend.TextDigest
+			p.Backends[section.Name] = backend
+			applied[section.Name] = true
+			section.Length = int64(len(text))
+			section.TextDigest = backend.TextDigest
 		}
 		configuration = append(configuration, text...)
 	}
@@ -195,7 +204,8 @@ func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error
 	}
 	for i := range p.Files {
 		if f := &p.Files[i]; f.Kind == plan.FileConfig {
-			f.Digest, f.Size = plan.Digest(configuration), int64(len(configuration))
+			f.Digest = plan.Digest(configuration)
+			f.Size = int64(len(configuration))
 		}
 	}
 	planJSON, err := p.AssignID()
@@ -203,7 +213,9 @@ func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error
 		return nil, fmt.Errorf("computing the plan ID: %w", err)
 	}
 	rebuilt := *base
-	rebuilt.Configuration, rebuilt.Plan, rebuilt.PlanJSON = configuration, &p, planJSON
+	rebuilt.Configuration = configuration
+	rebuilt.Plan = &p
+	rebuilt.PlanJSON = planJSON
 	return &rebuilt, nil
 }
 
@@ -219,7 +231,8 @@ func replaceServers(backend *plan.Backend, text []byte, edits []serverEdit) ([]b
 		return nil, err
 	}
 	text = appendServerLines(slices.Clip(head), servers)
-	backend.Servers, backend.TextDigest = servers, plan.Digest(text)
+	backend.Servers = servers
+	backend.TextDigest = plan.Digest(text)
 	backend.Shape, backend.ShapeReason = backend.ComputeShape()
 	backend.RecordDigest, err = backend.ComputeRecordDigest()
 	return text, err

@@ -200,7 +200,8 @@ func childNameFaults() []fault {
 		{
 			name: "two children swapped their content",
 			change: func(t *testing.T, f *fixture) {
-				a, b := f.child(t, mapRow), f.child(t, "maps/void.map")
+				a := f.child(t, mapRow)
+				b := f.child(t, "maps/void.map")
 				a.Text, b.Text = b.Text, a.Text
 				a.Checksum, b.Checksum = b.Checksum, a.Checksum
 				a.Compressed, b.Compressed = b.Compressed, a.Compressed
@@ -248,7 +249,8 @@ func childOwnerFaults() []fault {
 		{
 			name: "a shared child among owned children is valid",
 			change: onNamedChild(certificateRow, func(c *StoredChild) {
-				c.Name, c.RetainedFor = c.Name[:strings.LastIndex(c.Name, "-")], "template-uid"
+				c.Name = c.Name[:strings.LastIndex(c.Name, "-")]
+				c.RetainedFor = "template-uid"
 				c.Owners = []Owner{{APIVersion: "haproxy-haptic.org/v1alpha1", Kind: "HAProxyTemplateConfig", Name: "web", UID: "template-uid", Controller: true}}
 			}),
 			options: fixtureOptions{owned: true}, state: Verified,

@@ -165,7 +165,8 @@ func planFaults() []fault {
 		rebuilt("a section has a different digest", withPlan(replaceIn(`"textDigest":"`, `"textDigest":"0`)),
 			Damaged, ReasonSectionMismatch, ReasonReceiptMissing),
 		rebuilt("a section is missing", withPlan(func(text string) string {
-			from, to := strings.Index(text, `,{"kind":"backend"`), strings.Index(text, `],"backends"`)
+			from := strings.Index(text, `,{"kind":"backend"`)
+			to := strings.Index(text, `],"backends"`)
 			return text[:from] + text[to:]
 		}), Damaged, ReasonSectionMismatch, ReasonBackendsMismatch, ReasonReceiptMissing),
 		rebuilt("a backend has two sections", withPlan(replaceIn(`{"kind":"backend"`, `{"kind":"backend","name":"be","textDigest":"`+
@@ -201,7 +202,8 @@ func planFaults() []fault {
 		onRow(rebuilt("a map's entries differ from the plan", withPlan(replaceIn(`"value":"be one"`, `"value":"be two"`)),
 			Damaged, ReasonMapEntriesMismatch, ReasonReceiptMissing), mapRow),
 		rebuilt("the plan has no maps", withPlan(func(text string) string {
-			from, to := strings.Index(text, `"maps":{`), strings.Index(text, `,"files":[`)
+			from := strings.Index(text, `"maps":{`)
+			to := strings.Index(text, `,"files":[`)
 			return text[:from] + `"maps":null` + text[to:]
 		}), Damaged, ReasonMapsMismatch, ReasonMapsMismatch, ReasonReceiptMissing),
 	}

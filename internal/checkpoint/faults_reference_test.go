@@ -10,9 +10,12 @@ func referenceFaults() []fault {
 			state:  Damaged, row: "every", reasons: append([]Reason{ReasonReferencesMissing}, repeat(ReasonUncommitted, 7)...),
 		},
 		{
-			name:   "a checkpoint that is being published has no references yet",
-			change: func(_ *testing.T, f *fixture) { f.checkpoint.References, f.pointer = nil, nil },
-			state:  Unknown, row: "every", reasons: repeat(ReasonUncommitted, 8),
+			name: "a checkpoint that is being published has no references yet",
+			change: func(_ *testing.T, f *fixture) {
+				f.checkpoint.References = nil
+				f.pointer = nil
+			},
+			state: Unknown, row: "every", reasons: repeat(ReasonUncommitted, 8),
 		},
 		{
 			name:   "the set ID annotation changed",
@@ -22,7 +25,8 @@ func referenceFaults() []fault {
 		{
 			name: "the set ID annotation is ahead of an unpromoted checkpoint's references",
 			change: func(_ *testing.T, f *fixture) {
-				f.checkpoint.SetIDAnnotation, f.pointer = "content-sha256:"+refHex("x"), nil
+				f.checkpoint.SetIDAnnotation = "content-sha256:" + refHex("x")
+				f.pointer = nil
 			},
 			state: Unknown, reasons: []Reason{ReasonUncommitted},
 		},
@@ -128,7 +132,8 @@ func referenceFaults() []fault {
 
 func setID(id string) func(*testing.T, *fixture) {
 	return func(_ *testing.T, f *fixture) {
-		f.checkpoint.SetIDAnnotation, f.checkpoint.References.SetID = id, id
+		f.checkpoint.SetIDAnnotation = id
+		f.checkpoint.References.SetID = id
 	}
 }
 

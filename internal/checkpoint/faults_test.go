@@ -153,9 +153,12 @@ func checkpointFaults() []fault {
 			state:  Damaged, reasons: []Reason{ReasonPointerMismatch},
 		},
 		{
-			name:   "the pointer has no UID, and neither has the object",
-			change: func(_ *testing.T, f *fixture) { f.pointer.UID, f.checkpoint.UID = "", "" },
-			state:  Damaged, reasons: []Reason{ReasonPointerMismatch},
+			name: "the pointer has no UID, and neither has the object",
+			change: func(_ *testing.T, f *fixture) {
+				f.pointer.UID = ""
+				f.checkpoint.UID = ""
+			},
+			state: Damaged, reasons: []Reason{ReasonPointerMismatch},
 		},
 		{
 			name:   "the pointer has a different checksum",
@@ -190,7 +193,9 @@ func checkpointFaults() []fault {
 		{
 			name: "the template has no UID, and neither has the owner",
 			change: func(_ *testing.T, f *fixture) {
-				f.checkpoint.Owners[0].UID, f.checkpoint.RetainedFor, f.template.UID = "", "", ""
+				f.checkpoint.Owners[0].UID = ""
+				f.checkpoint.RetainedFor = ""
+				f.template.UID = ""
 			},
 			state: Damaged, row: "every",
 			reasons: append(repeat(ReasonOwnerMismatch, 7), ReasonOwnerMismatch),

@@ -49,7 +49,8 @@ func newFixture(t testing.TB, o fixtureOptions) *fixture {
 		}
 	}
 	override(&planJSON, o.planJSON)
-	backends, descriptors := refBackends, refDescriptors(o.files)
+	backends := refBackends
+	descriptors := refDescriptors(o.files)
 	override(&backends, o.backends)
 	override(&descriptors, o.descriptors)
 	evidence := ""
@@ -115,7 +116,8 @@ func (f *fixture) addChild(t testing.TB, file refFile) {
 	}, file.runtime)
 	child.Name = stem + "-0123456789ab" + file.contentSuffix() + "-retained"
 	if f.options.owned {
-		child.RetainedFor, child.RuntimeConfig = "", "haptic-"+refHex(f.checkpoint.Name)[:16]
+		child.RetainedFor = ""
+		child.RuntimeConfig = "haptic-" + refHex(f.checkpoint.Name)[:16]
 		child.Name = stem + file.contentSuffix() + strings.TrimPrefix(f.checkpoint.Name, "web-haproxycfg")
 		child.Owners = []Owner{
 			{APIVersion: "v1", Kind: "ConfigMap", Name: "bystander", UID: "x"},
@@ -129,7 +131,8 @@ func (f *fixture) addChild(t testing.TB, file refFile) {
 		child.Text = refPack(file.content)
 	}
 	if file.content == "" && child.Kind != "Secret" {
-		child.Empty, child.Compressed = true, false
+		child.Empty = true
+		child.Compressed = false
 	}
 	list := map[int]Family{6: General, 8: SecretFile}[file.family]
 	if list == 0 {

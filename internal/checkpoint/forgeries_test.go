@@ -73,7 +73,8 @@ func forgedPlan(t *testing.T, tree map[string]any) string {
 	if err := json.Unmarshal(raw, &forged); err != nil {
 		t.Fatal(err)
 	}
-	if forged.ID, err = forged.ComputeID(); err != nil {
+	forged.ID, err = forged.ComputeID()
+	if err != nil {
 		t.Fatal(err)
 	}
 	if raw, err = forged.Marshal(); err != nil {
@@ -155,11 +156,14 @@ func TestVerify_DetectsForgedPlanValues(t *testing.T) {
 		options := withSecrets(lists)
 		planJSON, _ := refPlanJSON(refConfiguration, options.files)
 		for n, last := 0, false; !last; n++ {
-			tree, i, changed := plainTree(t, planJSON), 0, ""
+			tree := plainTree(t, planJSON)
+			i := 0
+			changed := ""
 			last = true
 			visitLeaves("", tree, nil, func(path string, value any, set func(any)) {
 				if i == n {
-					changed, last = path, false
+					changed = path
+					last = false
 					set(differentValue(value))
 				}
 				i++

@@ -15,7 +15,8 @@ import (
 func TestSummarizeChild_MapWithShortLinesBoundsAllocation(t *testing.T) {
 	content := strings.Repeat("a\n", MaxValueBytes/2)
 	stored := StoredChild{Family: Map, Path: "maps/a.map", Text: pack([]byte(content)), Compressed: true}
-	stored.Name, stored.Kind = "a", KindMapFile
+	stored.Name = "a"
+	stored.Kind = KindMapFile
 	if len(stored.Text) > 64<<10 {
 		t.Fatalf("compressed map has %d bytes, want at most 64 KiB", len(stored.Text))
 	}

@@ -43,7 +43,8 @@ func EncodePayload(o *Output) (string, error) {
 		return "", fmt.Errorf("encoding the inner payload: %w", err)
 	}
 
-	outer, sums := outerPayload{Plan: pack(rawInner)}, artifactSums(o.Artifacts)
+	outer := outerPayload{Plan: pack(rawInner)}
+	sums := artifactSums(o.Artifacts)
 	for i := range sums {
 		outer.Artifacts = append(outer.Artifacts, sums[i].Descriptor)
 	}

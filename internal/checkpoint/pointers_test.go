@@ -131,7 +131,10 @@ func TestPodEntry_Confirms(t *testing.T) {
 		{name: "a runtime change", entry: with(func(e *PodEntry) { e.Mode = "runtime" }), want: true},
 		{name: "files only", entry: with(func(e *PodEntry) { e.Mode = "file_only" }), want: true},
 		{name: "no-op", entry: with(func(e *PodEntry) { e.Mode = "noop" }), want: true},
-		{name: "runtime operations on top of an older reload", entry: with(func(e *PodEntry) { e.RunningPlanID, e.WorkerOpsPlanID = "O", "P" }), want: true},
+		{name: "runtime operations on top of an older reload", entry: with(func(e *PodEntry) {
+			e.RunningPlanID = "O"
+			e.WorkerOpsPlanID = "P"
+		}), want: true},
 		{name: "a scheduled reload", entry: with(func(e *PodEntry) { e.Mode = "scheduled" })},
 		{name: "a rejection", entry: with(func(e *PodEntry) { e.Mode = "rejected" })},
 		{name: "no mode", entry: with(func(e *PodEntry) { e.Mode = "" })},
@@ -140,9 +143,15 @@ func TestPodEntry_Confirms(t *testing.T) {
 		{name: "no runtime ID", entry: with(func(e *PodEntry) { e.PodRuntimeID = "" })},
 		{name: "different checksum", entry: with(func(e *PodEntry) { e.Checksum = "x" })},
 		{name: "different applied plan", entry: with(func(e *PodEntry) { e.AppliedPlanID = "O" })},
-		{name: "no running plan", entry: with(func(e *PodEntry) { e.RunningPlanID, e.WorkerOpsPlanID = "", "P" })},
+		{name: "no running plan", entry: with(func(e *PodEntry) {
+			e.RunningPlanID = ""
+			e.WorkerOpsPlanID = "P"
+		})},
 		{name: "different running plan", entry: with(func(e *PodEntry) { e.RunningPlanID = "O" })},
-		{name: "runtime operations for a different plan", entry: with(func(e *PodEntry) { e.RunningPlanID, e.WorkerOpsPlanID = "O", "O" })},
+		{name: "runtime operations for a different plan", entry: with(func(e *PodEntry) {
+			e.RunningPlanID = "O"
+			e.WorkerOpsPlanID = "O"
+		})},
 		{name: "an error", entry: with(func(e *PodEntry) { e.LastError = "x" })},
 	}
 	for _, tc := range tests {

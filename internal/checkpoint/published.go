@@ -68,9 +68,13 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 	}
 	attrs := summary.attrs.Value() // its strings are shared between children
 	c := &PublishedChild{runtimeConfig: attrs.runtimeConfig, setID: truncate(s.SetIDAnnotation), terminating: s.Terminating}
-	family, checksum, source := s.LabeledFamily, s.ChecksumAnnotation, "the path and checksum annotations"
+	family := s.LabeledFamily
+	checksum := s.ChecksumAnnotation
+	source := "the path and checksum annotations"
 	if s.Kind != KindSecret {
-		family, checksum, source = s.Family, s.Checksum, "the path and content"
+		family = s.Family
+		checksum = s.Checksum
+		source = "the path and content"
 		for _, f := range slices.Backward(summary.findings) { // the first finding of each sort wins
 			if f.Reason == ReasonChecksumMismatch {
 				c.modified = f

@@ -163,14 +163,17 @@ func refContentChecksum(configuration string, files []refFile) string {
 
 // refSetID returns the set ID over 5, 6 or 7 lists. Families 2 and 6 share one list.
 func refSetID(files []refFile, lists int) string {
-	items, sums := map[int][]string{}, map[int]string{}
+	items := map[int][]string{}
+	sums := map[int]string{}
 	for _, f := range files {
-		list, item := f.family, fmt.Sprintf(`{"Path":%q}`, f.path)
+		list := f.family
+		item := fmt.Sprintf(`{"Path":%q}`, f.path)
 		switch {
 		case f.family == 2:
 			item = fmt.Sprintf(`{"Filename":%q,"Path":%q,"IsCaFile":false,"ReloadOnPush":%t}`, f.name, f.path, f.reload)
 		case f.family == 6:
-			list, item = 2, fmt.Sprintf(`{"Filename":%q,"Path":%q,"IsCaFile":true,"ReloadOnPush":null}`, f.name, f.path)
+			list = 2
+			item = fmt.Sprintf(`{"Filename":%q,"Path":%q,"IsCaFile":true,"ReloadOnPush":null}`, f.name, f.path)
 		case f.family == 7 && lists == 7:
 			item = fmt.Sprintf(`{"Path":%q,"Seal":%q,"HAProxyReads":%t}`, f.path, f.seal(), f.reload)
 		case f.family > 6:
@@ -182,7 +185,8 @@ func refSetID(files []refFile, lists int) string {
 	var fields []string
 	checksums := ""
 	for i, name := range []string{"MapFiles", "SSLCertificates", "SSLCaFiles", "GeneralFiles", "CRTListFiles", "SecretFiles", "SensitiveMapFiles"}[:lists] {
-		list, value := []int{1, 3, 4, 2, 5, 7, 8}[i], "null"
+		list := []int{1, 3, 4, 2, 5, 7, 8}[i]
+		value := "null"
 		if items[list] != nil {
 			value = "[" + strings.Join(items[list], ",") + "]"
 		}
@@ -197,7 +201,8 @@ func refPlanJSON(configuration string, files []refFile) (text, id string) {
 	cut1 := strings.Index(configuration, "defaults")
 	cut2 := strings.Index(configuration, "backend be")
 	if cut1 < 0 || cut2 < cut1 {
-		cut1, cut2 = 0, 0
+		cut1 = 0
+		cut2 = 0
 	}
 	section := func(kind, name, text string) string {
 		return fmt.Sprintf(`{"kind":%q,"name":%q,"textDigest":%q,"length":%d}`, kind, name, refPlanDigest(text), len(text))
@@ -209,9 +214,11 @@ func refPlanJSON(configuration string, files []refFile) (text, id string) {
 	}, ",")
 	rows := []string{fmt.Sprintf(`{"path":"haproxy.cfg","kind":"config","reloadOnChange":true,"digest":%q,"size":%d}`, refPlanDigest(configuration), len(configuration))}
 	for _, f := range files {
-		digest, seal := refPlanDigest(f.content), ""
+		digest := refPlanDigest(f.content)
+		seal := ""
 		if f.seal() != "" {
-			digest, seal = "", `,"seal":"`+f.seal()+`"`
+			digest = ""
+			seal = `,"seal":"` + f.seal() + `"`
 		}
 		rows = append(rows, fmt.Sprintf(`{"path":%q,"kind":%q,"reloadOnChange":%t,"digest":%q,"size":%d%s}`,
 			f.runtime, f.planKind(), f.reload, digest, len(f.content), seal))

@@ -143,8 +143,10 @@ func (m Meta) nonControllerOwners() (owners []Owner) {
 // owner.
 func (m Meta) clone() Meta {
 	kept := m
-	kept.Namespace, kept.Name = intern.String(m.Namespace), strings.Clone(m.Name)
-	kept.UID, kept.ResourceVersion = strings.Clone(m.UID), strings.Clone(m.ResourceVersion)
+	kept.Namespace = intern.String(m.Namespace)
+	kept.Name = strings.Clone(m.Name)
+	kept.UID = strings.Clone(m.UID)
+	kept.ResourceVersion = strings.Clone(m.ResourceVersion)
 	kept.Owners = nil
 	if o := m.controller(); o.Controller {
 		kept.Owners = []Owner{{
@@ -179,7 +181,9 @@ func (r *References) clone(namespace, setID string) *References {
 	lists := r.Lists[:min(len(r.Lists), MaxFiles+1)]
 	kept := &References{SetID: reuseOrClone(r.SetID, setID), Lists: make([]Reference, 0, len(lists))}
 	for _, ref := range lists {
-		ref.Kind, ref.Name, ref.Namespace = intern.String(ref.Kind), strings.Clone(ref.Name), reuseOrClone(ref.Namespace, namespace)
+		ref.Kind = intern.String(ref.Kind)
+		ref.Name = strings.Clone(ref.Name)
+		ref.Namespace = reuseOrClone(ref.Namespace, namespace)
 		kept.Lists = append(kept.Lists, ref)
 	}
 	for _, list := range r.Unsupported[:min(len(r.Unsupported), maxUnsupported)] {
@@ -202,10 +206,15 @@ func clonePodEntries(entries []PodEntry, checksum, planID string) []PodEntry {
 	}
 	kept := make([]PodEntry, 0, len(entries))
 	for _, e := range entries {
-		e.PodName, e.PodUID, e.PodRuntimeID = intern.String(e.PodName), intern.String(e.PodUID), intern.String(e.PodRuntimeID)
-		e.Checksum, e.AppliedPlanID = reuseOrClone(e.Checksum, checksum), reuseOrClone(e.AppliedPlanID, planID)
-		e.RunningPlanID, e.WorkerOpsPlanID = reuseOrClone(e.RunningPlanID, planID), reuseOrClone(e.WorkerOpsPlanID, planID)
-		e.Mode, e.LastError = intern.String(e.Mode), truncate(e.LastError)
+		e.PodName = intern.String(e.PodName)
+		e.PodUID = intern.String(e.PodUID)
+		e.PodRuntimeID = intern.String(e.PodRuntimeID)
+		e.Checksum = reuseOrClone(e.Checksum, checksum)
+		e.AppliedPlanID = reuseOrClone(e.AppliedPlanID, planID)
+		e.RunningPlanID = reuseOrClone(e.RunningPlanID, planID)
+		e.WorkerOpsPlanID = reuseOrClone(e.WorkerOpsPlanID, planID)
+		e.Mode = intern.String(e.Mode)
+		e.LastError = truncate(e.LastError)
 		kept = append(kept, e)
 	}
 	return kept

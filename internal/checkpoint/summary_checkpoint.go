@@ -35,7 +35,8 @@ func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *p
 	}
 	configuration, hasher := summary.readConfiguration(s, budget)
 	p := summary.readPayload(s)
-	p.configuration, p.hasher = configuration, hasher
+	p.configuration = configuration
+	p.hasher = hasher
 	summary.checkDescriptors(p)
 	if p.decoded != nil {
 		summary.checkPlan(p)
@@ -56,7 +57,8 @@ func (c *CheckpointSummary) readConfiguration(s *StoredCheckpoint, budget *Budge
 	}
 	hasher = newContentHasher(configuration)
 	c.Configuration = &Sum{Size: int64(len(configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(configuration)}
-	c.hashState, c.blobs = hasher.state(), findBlobs(configuration)
+	c.hashState = hasher.state()
+	c.blobs = findBlobs(configuration)
 	return configuration, hasher
 }
 
@@ -96,7 +98,8 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 	for _, d := range p.outer.Artifacts {
 		d.Path = intern.String(d.Path)
 		// The name and the runtime path are usually suffixes of the path and can share its memory.
-		d.Name, d.RuntimePath = suffixOrClone(d.Name, d.Path), suffixOrClone(d.RuntimePath, d.Path)
+		d.Name = suffixOrClone(d.Name, d.Path)
+		d.RuntimePath = suffixOrClone(d.RuntimePath, d.Path)
 		c.Descriptors = append(c.Descriptors, d)
 		if other, taken := runtimePaths[d.RuntimePath]; taken {
 			owner := "the configuration"
@@ -115,7 +118,8 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 		if d.Family.IsSealed() != (d.Seal != "") {
 			c.damaged(ReasonSealMismatch, "artifact %s of family %s: seal is present: %t, which is invalid for this family", quote(d.Path), d.Family, d.Seal != "")
 		}
-		key, name := artifactKey{d.Family, d.Path}, artifactKey{nameScope(d.Family), d.Name}
+		key := artifactKey{d.Family, d.Path}
+		name := artifactKey{nameScope(d.Family), d.Name}
 		other, taken := names[name]
 		switch {
 		case paths[key]:
@@ -124,7 +128,8 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 			c.damaged(ReasonDuplicateArtifact, "artifacts %s and %s are both stored as %s",
 				quote(other), quote(d.Path), quote(d.Name))
 		}
-		paths[key], names[name] = true, d.Path
+		paths[key] = true
+		names[name] = d.Path
 	}
 	slices.SortStableFunc(c.Descriptors, compareCanonical)
 }
@@ -141,7 +146,9 @@ func nameScope(f Family) Family {
 // checkPlan checks the plan against the rest of the checkpoint object. It also records the plan's
 // file entries, which are later compared with the children.
 func (c *CheckpointSummary) checkPlan(p *payload) {
-	c.planReadable, c.PlanID, c.StoredEvidence = true, p.decoded.Plan.ID, p.outer.Evidence
+	c.planReadable = true
+	c.PlanID = p.decoded.Plan.ID
+	c.StoredEvidence = p.outer.Evidence
 	c.planJSON = NewSum(p.inner.Plan)
 	if c.PlanID != p.decoded.ComputedID {
 		c.mismatch(ReasonPlanIDMismatch, "plan id", c.PlanID, p.decoded.ComputedID)

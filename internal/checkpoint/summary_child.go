@@ -32,20 +32,23 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	found := findings{object: objectName{s.Kind, s.Name}, list: slices.Clone(s.Problems)}
 	found.checkShape(s)
 	sealed := s.Family.IsSealed()
-	if summary.Checksum = s.Checksum; sealed {
+	summary.Checksum = s.Checksum
+	if sealed {
 		summary.Checksum = sealPrefix + s.Seal
 	}
 	content, err := decodeNoCopy(s.Text, s.Compressed, budget)
 	if err != nil {
 		found.unreadable(ReasonContentUnreadable, "content", err)
-		summary.Checksum, summary.findings = strings.Clone(summary.Checksum), found.list
+		summary.Checksum = strings.Clone(summary.Checksum)
+		summary.findings = found.list
 		return summary, nil
 	}
 	sum := NewSum(content)
 	summary.Sum = &sum
 	summary.blobs = findBlobs(content)
 	computed := sum.FileChecksum()
-	summary.Checksum, summary.checksumMatches = reuseOrClone(summary.Checksum, computed), summary.Checksum == computed
+	summary.checksumMatches = summary.Checksum == computed
+	summary.Checksum = reuseOrClone(summary.Checksum, computed)
 	switch {
 	case s.Checksum == computed:
 	case sealed:

@@ -160,7 +160,8 @@ func (f *findings) checkPlanFile(field string, file planFile, sum *Sum) bool {
 // range, because all later offsets would be wrong. It continues after a wrong digest.
 func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 	rest := configuration
-	backends, profiles := make(map[string]bool, len(p.Backends)), map[string]bool{}
+	backends := make(map[string]bool, len(p.Backends))
+	profiles := map[string]bool{}
 	for i, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(rest)) {
 			c.damaged(ReasonSectionMismatch, "section %d %s: length is %d, but %d bytes of the configuration remain",

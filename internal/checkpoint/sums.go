@@ -55,7 +55,8 @@ func Evidence(configuration Sum, planJSON Sum, artifacts []ArtifactSum) string {
 	f.content(planJSON)
 	f.number(uint64(len(artifacts)))
 	for i := range artifacts {
-		a, reload := &artifacts[i], byte(0)
+		a := &artifacts[i]
+		reload := byte(0)
 		if a.ReloadOnChange {
 			reload = 1
 		}

@@ -72,7 +72,8 @@ var rules = map[string]func(in *vectorInput) (any, error){
 		var descriptors []Descriptor
 		var checksums []string
 		for _, f := range in.Files {
-			descriptors, checksums = append(descriptors, f.artifact().Descriptor), append(checksums, FileChecksum([]byte(f.Content)))
+			descriptors = append(descriptors, f.artifact().Descriptor)
+			checksums = append(checksums, FileChecksum([]byte(f.Content)))
 		}
 		return newFileSet(descriptors, checksums).id(map[int]SetIDForm{5: FiveLists, 6: SixLists, 7: SevenLists}[in.Form]), nil
 	},

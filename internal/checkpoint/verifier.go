@@ -56,7 +56,8 @@ func (v *verifier) run() Verdict {
 	v.checkIdentity()
 	v.checkReceipt()
 
-	v.Findings, v.Artifacts = v.leadingFindings.list, slices.Grow(v.Artifacts, len(v.rows))
+	v.Artifacts = slices.Grow(v.Artifacts, len(v.rows))
+	v.Findings = v.leadingFindings.list
 	for i := range v.rows {
 		v.Findings = append(v.Findings, v.rows[i].list...)
 		v.Artifacts = append(v.Artifacts, v.rows[i].verdict())
@@ -130,14 +131,16 @@ func (v *verifier) detectSetIDForm() {
 		}
 	}
 	v.SetIDs = newFileSet(v.Checkpoint.Descriptors, checksums).ids()
-	if v.SetIDForm = v.SetIDs[refs.SetID]; v.SetIDForm == 0 && refs.SetID == v.Checkpoint.SetIDAnnotation {
+	v.SetIDForm = v.SetIDs[refs.SetID]
+	if v.SetIDForm == 0 && refs.SetID == v.Checkpoint.SetIDAnnotation {
 		v.trailingFindings.unknown(ReasonUnsupportedSetID,
 			"status.auxiliaryFiles.setID: %s does not match the files in any known form; it was modified or written by a newer release", quote(refs.SetID))
 	}
 }
 
 func (v *verifier) checkContentChecksum() {
-	checksum, known := "", false
+	checksum := ""
+	known := false
 	if v.ContentChecksum != nil {
 		checksum, known = v.ContentChecksum(v.Evidence)
 	}
@@ -151,7 +154,8 @@ func (v *verifier) checkContentChecksum() {
 
 // checkIdentity checks the name, pointer, owner, deletion state and labels of the checkpoint.
 func (v *verifier) checkIdentity() {
-	summary, t := v.Checkpoint, v.Template
+	summary := v.Checkpoint
+	t := v.Template
 	if summary.nameDigest != "" {
 		if name := checkpointNameFor(t.Name, summary.nameDigest); name != summary.Name {
 			v.trailingFindings.mismatch(ReasonNameMismatch, "metadata.name", name, summary.Name)
@@ -188,7 +192,8 @@ func (v *verifier) checkReceipt() {
 	entries := v.Checkpoint.Receipts
 	for i := range entries {
 		if entries[i].Confirms(v.Checksum, v.PlanID) {
-			v.Receipt, v.Acknowledged = &entries[i], true
+			v.Receipt = &entries[i]
+			v.Acknowledged = true
 			return
 		}
 	}

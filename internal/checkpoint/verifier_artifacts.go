@@ -28,7 +28,8 @@ func (v *verifier) checkArtifacts() {
 		if i >= 0 {
 			row = v.rows[i]
 		}
-		row.Descriptor, row.declared = summary.Descriptors[d], true
+		row.Descriptor = summary.Descriptors[d]
+		row.declared = true
 		v.checkArtifact(&row)
 		v.partDamaged = v.partDamaged || row.hasContentDamage()
 		rows = append(rows, row)
@@ -66,7 +67,8 @@ func (row *artifactRow) hasContentDamage() bool {
 // taken marks the rows that were matched.
 func (v *verifier) matchChildren() (matched []int, taken []bool) {
 	descriptors := v.Checkpoint.Descriptors
-	matched, taken = slices.Repeat([]int{-1}, len(descriptors)), make([]bool, len(v.rows))
+	matched = slices.Repeat([]int{-1}, len(descriptors))
+	taken = make([]bool, len(v.rows))
 	for _, group := range []func(Family) Family{func(summary Family) Family { return summary }, Family.ReferenceList} {
 		byPath := make(map[artifactKey]int, len(v.rows))
 		for i, row := range slices.Backward(v.rows) {
@@ -77,7 +79,8 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 		for d, descriptor := range descriptors {
 			key := artifactKey{group(descriptor.Family), descriptor.Path}
 			if i, ok := byPath[key]; ok && matched[d] < 0 {
-				matched[d], taken[i] = i, true
+				matched[d] = i
+				taken[i] = true
 				delete(byPath, key)
 			}
 		}
@@ -107,7 +110,8 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 		}
 		slices.SortStableFunc(artifacts, func(a, b int) int { return compareChecksumOrder(descriptors[a], descriptors[b]) })
 		for n, d := range artifacts {
-			matched[d], taken[objects[n]] = objects[n], true
+			matched[d] = objects[n]
+			taken[objects[n]] = true
 		}
 	}
 	return matched, taken
@@ -115,7 +119,8 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 
 // checkArtifact checks a declared artifact against its child and the plan.
 func (v *verifier) checkArtifact(row *artifactRow) {
-	d, child := row.Descriptor, row.child
+	d := row.Descriptor
+	child := row.child
 	if !d.Family.Valid() {
 		row.unknown(ReasonUnsupportedFamily, "artifact %s has an unknown family, probably from a newer release", quote(d.Path))
 		return

@@ -25,7 +25,8 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 	v := ArtifactVerdict{Descriptor: row.Descriptor, Shared: row.shared}
 	v.State, v.Reason, v.Message = primaryFinding(row.list)
 	if row.ref != nil {
-		v.Kind, v.Object = row.ref.Kind, row.ref.Name
+		v.Kind = row.ref.Kind
+		v.Object = row.ref.Name
 	}
 	if row.child != nil {
 		v.UID = row.child.UID
@@ -34,7 +35,8 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 		case row.child.family().IsSealed():
 			v.Checksum = row.child.Checksum
 		default:
-			v.Size, v.Checksum = new(row.child.Sum.Size), row.child.fileChecksum()
+			v.Size = new(row.child.Sum.Size)
+			v.Checksum = row.child.fileChecksum()
 		}
 	}
 	return v
@@ -141,13 +143,16 @@ func (v *verifier) checkChild(row *artifactRow) {
 //   - A child of a single checkpoint, as HAPTIC 0.5 wrote them, names the checkpoint in its
 //     runtime-config label and in any of its owner references.
 func (v *verifier) checkChildOwner(row *artifactRow) {
-	summary, attrs := v.Checkpoint, row.child.attrs.Value()
+	summary := v.Checkpoint
+	attrs := row.child.attrs.Value()
 	labelled := attrs.retainedFor == v.Template.UID
 	templateProblem := v.Template.OwnerProblem(attrs.owner, attrs.namespace)
-	if row.shared = labelled && templateProblem == ""; row.shared {
+	row.shared = labelled && templateProblem == ""
+	if row.shared {
 		return
 	}
-	checkpointLabel, want := LabelValue(summary.Name), expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
+	checkpointLabel := LabelValue(summary.Name)
+	want := expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
 	owned := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool { return ownerProblem(o, attrs.namespace, want) == "" })
 	if owned && attrs.runtimeConfig == checkpointLabel {
 		return

@@ -21,7 +21,8 @@ func TestViewName_IsShortValidAndCannotBeForged(t *testing.T) {
 		if first, taken := seen[got]; taken {
 			t.Errorf("%q and %q have the same view name %s", first, other, got)
 		}
-		if seen[got] = other; len(got) > 30 || !isDNS1123Subdomain(got) {
+		seen[got] = other
+		if len(got) > 30 || !isDNS1123Subdomain(got) {
 			t.Errorf("ViewName(%q) = %q, want a valid name of at most 30 characters", other, got)
 		}
 	}

@@ -89,7 +89,8 @@ func verifyDocumented(t *testing.T, o *Output, retainedPlan string) {
 		if a.Family.NamedByFile() {
 			child.FileName = a.Name
 		}
-		children, sums = append(children, child), append(sums, sum)
+		children = append(children, child)
+		sums = append(sums, sum)
 		refs.Lists = append(refs.Lists, Reference{List: a.Family, Kind: child.Kind, Name: child.Name, Namespace: child.Namespace})
 	}
 	refs.SetID = SetID([]Descriptor{o.Artifacts[0].Descriptor, o.Artifacts[1].Descriptor}, sums)
@@ -112,7 +113,9 @@ func verifyDocumented(t *testing.T, o *Output, retainedPlan string) {
 // documentedOutput builds the output from the inputs given in the document.
 func documentedOutput(t *testing.T, blocks map[string]string) *Output {
 	t.Helper()
-	configuration, entries, page := blocks["configuration"], blocks["hosts.map"], blocks["503.http"]
+	configuration := blocks["configuration"]
+	entries := blocks["hosts.map"]
+	page := blocks["503.http"]
 	core, backend, found := strings.Cut(configuration, "backend be\n")
 	if !found || entries == "" || page == "" {
 		t.Fatal("the document is missing an input block of its example")
@@ -128,7 +131,8 @@ func documentedOutput(t *testing.T, blocks map[string]string) *Output {
 	if err != nil {
 		t.Fatal(err)
 	}
-	record.RecordDigest, record.TextDigest = plan.Digest(raw), plan.DigestString(backend)
+	record.RecordDigest = plan.Digest(raw)
+	record.TextDigest = plan.DigestString(backend)
 	file := func(path, kind, content string, reload bool) plan.File {
 		return plan.File{Path: path, Kind: kind, ReloadOnChange: reload, Digest: plan.DigestString(content), Size: int64(len(content))}
 	}
@@ -147,7 +151,8 @@ func documentedOutput(t *testing.T, blocks map[string]string) *Output {
 			file("general/503.http", plan.FileGeneral, page, true),
 		},
 	}
-	if p.ID, err = p.ComputeID(); err != nil {
+	p.ID, err = p.ComputeID()
+	if err != nil {
 		t.Fatal(err)
 	}
 	return &Output{
@@ -174,7 +179,8 @@ func examplesOf(t *testing.T, o *Output, retainedPlan, innerText string) map[str
 	unnamed := *o.Plan
 	unnamed.ID = ""
 	rawPlan := marshal(o.Plan)
-	fields, setInput := documentedEvidence(o, rawPlan), documentedSet(o)
+	fields := documentedEvidence(o, rawPlan)
+	setInput := documentedSet(o)
 	evidence := "sha256:" + refHex(strings.Join(fields, ""))
 	examples := map[string]string{
 		"plan":         marshal(&unnamed),
@@ -202,7 +208,8 @@ func documentedValues(t *testing.T, o *Output, retainedPlan, rawPlan, evidence, 
 	descriptors := make([]Descriptor, len(o.Artifacts))
 	described := make([]ArtifactSum, len(o.Artifacts))
 	for i, a := range o.Artifacts {
-		sums[i], descriptors[i] = FileChecksum(a.Content), a.Descriptor
+		sums[i] = FileChecksum(a.Content)
+		descriptors[i] = a.Descriptor
 		described[i] = ArtifactSum{a.Descriptor, NewSum(a.Content)}
 	}
 	if got := Evidence(NewSum(o.Configuration), NewSum([]byte(rawPlan)), described); got != evidence {
@@ -212,7 +219,8 @@ func documentedValues(t *testing.T, o *Output, retainedPlan, rawPlan, evidence, 
 	if want := "content-sha256:" + refHex(setInput); setID != want {
 		t.Errorf("SetID() = %s, but the documented input hashes to %s", setID, want)
 	}
-	ordinary, checksum := OrdinaryName(exampleTemplate.Name), ContentChecksum(o.Configuration, o.Artifacts)
+	ordinary := OrdinaryName(exampleTemplate.Name)
+	checksum := ContentChecksum(o.Configuration, o.Artifacts)
 	const ordinaryUID = "0b7d3c52-3f0a-4a4e-8f60-9a8a5c2d7e01"
 	var values []string
 	value := func(format string, args ...any) { values = append(values, fmt.Sprintf(format, args...)) }
@@ -264,7 +272,8 @@ func documentedEvidence(o *Output, planJSON string) []string {
 
 // documentedSet returns the set ID input for one map and one general file.
 func documentedSet(o *Output) string {
-	m, g := o.Artifacts[0], o.Artifacts[1]
+	m := o.Artifacts[0]
+	g := o.Artifacts[1]
 	return fmt.Sprintf(`{"MapFiles":[{"Path":%q}],"SSLCertificates":null,"SSLCaFiles":null,`+
 		`"GeneralFiles":[{"Filename":%q,"Path":%q,"IsCaFile":false,"ReloadOnPush":true}],"CRTListFiles":null,"SecretFiles":null}`,
 		m.Path, g.Name, g.Path) + FileChecksum(m.Content) + FileChecksum(g.Content)

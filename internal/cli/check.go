@@ -50,9 +50,11 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 		return nil, err
 	}
 	if !permitted {
-		where, binding := "all namespaces", "clusterrolebinding retained-viewer"
+		where := "all namespaces"
+		binding := "clusterrolebinding retained-viewer"
 		if c.namespace != "" {
-			where, binding = "namespace "+c.namespace, "rolebinding retained-viewer -n "+c.namespace
+			where = "namespace " + c.namespace
+			binding = "rolebinding retained-viewer -n " + c.namespace
 		}
 		add("permitted", "you cannot list "+checkpointViews+" in "+where,
 			c.namespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))

@@ -34,12 +34,15 @@ func TestCheck_ReportsProblems(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			server := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				code, body := http.StatusForbidden, `{}`
+				code := http.StatusForbidden
+				body := `{}`
 				switch {
 				case strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews"):
-					code, body = http.StatusCreated, fmt.Sprintf(`{"kind":"SelfSubjectAccessReview","apiVersion":"authorization.k8s.io/v1","status":{"allowed":%t}}`, !tc.forbidden)
+					code = http.StatusCreated
+					body = fmt.Sprintf(`{"kind":"SelfSubjectAccessReview","apiVersion":"authorization.k8s.io/v1","status":{"allowed":%t}}`, !tc.forbidden)
 				case strings.Contains(r.URL.Path, "/apiservices/") && tc.readsAPIService:
-					code, body = http.StatusOK, condition
+					code = http.StatusOK
+					body = condition
 				case strings.HasSuffix(r.URL.Path, views.SchemeGroupVersion.String()):
 					code = tc.kinds
 				case strings.HasSuffix(r.URL.Path, checkpointViews):

@@ -89,7 +89,8 @@ func (c dateRecorder) RoundTrip(request *http.Request) (*http.Response, error) {
 func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	config = rest.CopyConfig(config)
 	config.NegotiatedSerializer = scheme.Codecs.WithoutConversion()
-	config.QPS, config.Burst = clientQPS, clientBurst
+	config.QPS = clientQPS
+	config.Burst = clientBurst
 	c := &Cluster{namespace: namespace}
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateRecorder{c, next} })
 	client, err := rest.UnversionedRESTClientFor(config)
@@ -193,7 +194,9 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 		raw, err := c.listPage(ctx, version, resource, &options)
 		if apierrors.IsResourceExpired(err) && options.Continue != "" {
 			// The continue token expired. Start over without pagination.
-			options.Continue, options.Limit, items = "", 0, nil
+			options.Continue = ""
+			options.Limit = 0
+			items = nil
 			continue
 		}
 		if err == nil {
@@ -210,7 +213,8 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 			return nil, fmt.Errorf("decoding the list of %s: %w", resource, decodeError(err))
 		}
 		items = append(items, page.Items...)
-		if options.Continue = page.Metadata.Continue; options.Continue == "" {
+		options.Continue = page.Metadata.Continue
+		if options.Continue == "" {
 			return items, nil
 		}
 	}

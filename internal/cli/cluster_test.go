@@ -42,9 +42,12 @@ func (s *fakeAPIServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.mu.Unlock()
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	i := slices.Index(parts, "namespaces")
-	inNamespace, resource, name := "", parts[len(parts)-1], ""
+	inNamespace := ""
+	resource := parts[len(parts)-1]
+	name := ""
 	if i >= 0 {
-		inNamespace, resource = parts[i+1], parts[i+2]
+		inNamespace = parts[i+1]
+		resource = parts[i+2]
 		if len(parts) > i+3 {
 			name = parts[i+3]
 		}
@@ -116,7 +119,8 @@ func (s *fakeAPIServer) serveObjects(w http.ResponseWriter, r *http.Request, inN
 		return
 	}
 	start, _ := strconv.Atoi(r.URL.Query().Get("continue"))
-	end, next := min(start+2, len(items)), ""
+	end := min(start+2, len(items))
+	next := ""
 	if end < len(items) {
 		next = fmt.Sprint(end)
 	}
@@ -173,7 +177,10 @@ func TestClusterVerify_Results(t *testing.T) {
 	}{
 		{name: "complete installation", want: ResultVerified},
 		{name: "one checkpoint is deleted", edit: func(e *fixture) { e.newest = nil }, want: ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
-		{name: "all checkpoints are deleted", edit: func(e *fixture) { e.newest, e.predecessor = nil, nil }, want: ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
+		{name: "all checkpoints are deleted", edit: func(e *fixture) {
+			e.newest = nil
+			e.predecessor = nil
+		}, want: ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
 		{name: "all secrets are deleted", edit: func(e *fixture) { e.secrets = nil }, want: ResultDamaged, findings: []string{"Damaged ChildMissing"}},
 		{name: "a secret is empty", edit: func(e *fixture) { e.secrets[0].Data = nil }, want: ResultDamaged, findings: []string{
 			"Damaged ChecksumMismatch", "Damaged PlanDigestMismatch", "Damaged SecretMalformed",
@@ -232,7 +239,8 @@ func TestClusterVerify_RetriesAfterDamage(t *testing.T) {
 	whole := e.stored()
 	e.crtLists = nil
 	e.ordinary.Status.RetainedConfigs = nil
-	e.newest, e.predecessor = nil, nil
+	e.newest = nil
+	e.predecessor = nil
 	server := &fakeAPIServer{objects: whole}
 	server.before = func(request string) {
 		if request == "list haproxymapfiles" {

@@ -145,7 +145,8 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 // decode decodes an object of a relevant kind and adds it to the input. Duplicate fields are
 // rejected, because parsers disagree about which value wins.
 func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where string) error {
-	kind, object := known.Kind, known.Example.DeepCopyObject().(metav1.Object)
+	kind := known.Kind
+	object := known.Example.DeepCopyObject().(metav1.Object)
 	var into any = object
 	if template, ok := object.(*unstructured.Unstructured); ok {
 		into = &template.Object

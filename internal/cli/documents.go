@@ -31,7 +31,8 @@ func eachDocument(r io.Reader, handle func(number int, document []byte) error) e
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxDocument)
 	var document []byte
-	number, item := 0, -1
+	number := 0
+	item := -1
 	endItem := func() {
 		if item >= 0 && isUnrelatedSecret(document[item:]) {
 			document = document[:item]
@@ -168,7 +169,8 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 	if depth > maxNesting {
 		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, maxNesting)
 	}
-	start, end := jsontext.BeginArray, jsontext.EndArray
+	start := jsontext.BeginArray
+	end := jsontext.EndArray
 	switch n.Kind {
 	case yaml.DocumentNode:
 		return writeNode(out, n.Content[0], depth)
@@ -177,7 +179,8 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 	case yaml.AliasNode:
 		return fmt.Errorf("line %d: anchors and aliases are not supported", n.Line)
 	case yaml.MappingNode:
-		start, end = jsontext.BeginObject, jsontext.EndObject
+		start = jsontext.BeginObject
+		end = jsontext.EndObject
 	}
 	if err := out.WriteToken(start); err != nil {
 		return err

@@ -96,7 +96,9 @@ func NewExport(report *Report, settings ExportSettings) (*Export, error) {
 	if err != nil {
 		return nil, err
 	}
-	verdict, name, namespace := &selected.Verdict, selected.View.Status.StoredName, selected.View.Namespace
+	verdict := &selected.Verdict
+	name := selected.View.Status.StoredName
+	namespace := selected.View.Namespace
 	x := &Export{
 		state: verdict.State, contents: map[string][]byte{}, report: report, checkpoint: selected, cfg: report.input.checkpointIn(namespace, name),
 		Manifest: ExportManifest{
@@ -171,7 +173,8 @@ type verifiedFile struct {
 // verifiedFiles returns the files that an export of the checkpoint contains, and those that it
 // omits. It is used both to write an export and to verify one.
 func (in *Input) verifiedFiles(c *Checkpoint, secrets bool) (files []verifiedFile, left []LeftOut) {
-	verdict, cfg := &c.Verdict, in.checkpointIn(c.View.Namespace, c.View.Status.StoredName)
+	verdict := &c.Verdict
+	cfg := in.checkpointIn(c.View.Namespace, c.View.Status.StoredName)
 	if verdict.State == checkpoint.Damaged {
 		left = append(left, LeftOut{"configuration", "the checkpoint failed verification; the stored content is in " + exportObjects})
 	} else if verdict.Configuration != nil {
@@ -293,7 +296,8 @@ func (x *Export) requiredObjects() []objectKey {
 // forbidden, it returns an error instead. Otherwise the user might not notice the missing keys
 // until they are needed.
 func (x *Export) handleMissing(id objectKey) error {
-	in, object := x.report.input, id.String()
+	in := x.report.input
+	object := id.String()
 	if in.isForbidden(id) && id.kind == v1alpha1.KindSecret && x.Manifest.Secrets {
 		return fmt.Errorf("%w: no permission to read %s in namespace %s", ErrSecretsUnavailable, object, id.namespace)
 	}
@@ -310,7 +314,8 @@ func (x *Export) redact(id objectKey, value map[string]any) error {
 	}
 	// Items of typed lists can omit these fields.
 	meta["namespace"] = id.namespace
-	value["apiVersion"], value["kind"] = resourceOf(id.kind).GroupVersion().String(), id.kind
+	value["apiVersion"] = resourceOf(id.kind).GroupVersion().String()
+	value["kind"] = id.kind
 	annotations, _ := meta["annotations"].(map[string]any)
 	delete(annotations, lastApplied)
 	spec, _ := value["spec"].(map[string]any)

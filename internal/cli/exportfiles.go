@@ -48,14 +48,16 @@ func (x *Export) Write(ctx context.Context, to string) error {
 
 func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 	name := filepath.Base(to)
-	directory, contents := filepath.Join(partial, name), x.contents
+	directory := filepath.Join(partial, name)
+	contents := x.contents
 	top, isArchive := strings.CutSuffix(name, archiveSuffix)
 	if isArchive = isArchive && top != ""; isArchive {
 		archive, err := x.archive(top)
 		if err != nil {
 			return fmt.Errorf("writing the export: %w", err)
 		}
-		directory, contents = partial, map[string][]byte{name: archive}
+		directory = partial
+		contents = map[string][]byte{name: archive}
 	}
 	if err := writeFiles(directory, contents); err != nil {
 		return fmt.Errorf("writing the export: %w", err)

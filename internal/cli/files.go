@@ -43,7 +43,8 @@ type Files struct {
 // size limit.
 func (f *Files) Read() (*Input, error) {
 	in := newInput(false)
-	in.namespace, in.includePods = f.Namespace, f.IncludePods
+	in.namespace = f.Namespace
+	in.includePods = f.IncludePods
 	for i, path := range f.Paths {
 		if path == standardInput && slices.Contains(f.Paths[:i], standardInput) {
 			return nil, errors.New("standard input can be read only once")
@@ -114,7 +115,8 @@ func (in *Input) readFrom(t *fileTree, file string) error {
 		if err != nil {
 			return err
 		}
-		if nested.depth = t.depth + 1; nested.depth > maxArchives {
+		nested.depth = t.depth + 1
+		if nested.depth > maxArchives {
 			return fmt.Errorf("%w: archives are nested more than %d deep: %s", errTooLarge, maxArchives, source)
 		}
 		return in.readTree(nested)

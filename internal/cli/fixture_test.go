@@ -51,7 +51,8 @@ func output(t testing.TB, hosts string) *checkpoint.Output {
 		"global\n    " + configBytes + "\n\n",
 		"backend app\n    balance roundrobin\n    # " + strings.TrimSpace(hosts) + "\n    server s1 192.0.2.10:8080\n",
 	}
-	body, comments := []string{"balance roundrobin"}, []string{"# " + strings.TrimSpace(hosts)}
+	body := []string{"balance roundrobin"}
+	comments := []string{"# " + strings.TrimSpace(hosts)}
 	p := &plan.Plan{
 		SchemaVersion: plan.SchemaVersion,
 		Backends: map[string]plan.Backend{"app": {
@@ -65,7 +66,8 @@ func output(t testing.TB, hosts string) *checkpoint.Output {
 	}
 	record := p.Backends["app"]
 	var err error
-	if record.RecordDigest, err = record.ComputeRecordDigest(); err != nil {
+	record.RecordDigest, err = record.ComputeRecordDigest()
+	if err != nil {
 		t.Fatal(err)
 	}
 	p.Backends["app"] = record
@@ -125,7 +127,8 @@ func newFixture(t testing.TB) *fixture {
 	e.template = &v1alpha1.HAProxyTemplateConfig{ObjectMeta: e.meta(templateName, templateUID)}
 	e.template.Spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 	e.template.Spec.HAProxyConfig.Template = "global\n"
-	older, newer := output(t, "old.example app\n"), output(t, "shop.example app\n")
+	older := output(t, "old.example app\n")
+	newer := output(t, "shop.example app\n")
 	e.predecessor = e.store(t, older, "10000000-0000-4000-8000-00000000000a")
 	e.newest = e.store(t, newer, "10000000-0000-4000-8000-00000000000b")
 
@@ -149,7 +152,8 @@ func newFixture(t testing.TB) *fixture {
 	e.retained = convert.NewRetainedLease(namespace, checkpoint.RetainedStateLeaseName(templateName), fencing.TemplateRef{Name: templateName, UID: templateUID}, intent)
 	e.retained.UID = "10000000-0000-4000-8000-00000000000d"
 	e.retained.CreationTimestamp = created
-	holder, transitions := "controller-1", int32(2)
+	holder := "controller-1"
+	transitions := int32(2)
 	e.leader = convert.WithEpoch(&coordinationv1.Lease{
 		ObjectMeta: e.meta(templateName+"-leader", "10000000-0000-4000-8000-00000000000e"),
 		Spec: coordinationv1.LeaseSpec{
@@ -170,7 +174,8 @@ func (e *fixture) meta(name, uid string) metav1.ObjectMeta {
 }
 
 func (e *fixture) owned(name, uid string) metav1.ObjectMeta {
-	m, controller := e.meta(name, uid), true
+	m := e.meta(name, uid)
+	controller := true
 	m.OwnerReferences = []metav1.OwnerReference{{
 		APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: v1alpha1.KindTemplateConfig,
 		Name: templateName, UID: templateUID, Controller: &controller, BlockOwnerDeletion: &controller,
@@ -223,7 +228,8 @@ func (e *fixture) storeChild(a *checkpoint.Artifact, refs *v1alpha1.AuxiliaryFil
 	text, compressed := checkpoint.EncodeContent(a.Content, 1024)
 	m := e.owned(name, fmt.Sprintf("20000000-0000-4000-8000-%012d", len(e.stored())))
 	m.Labels = map[string]string{v1alpha1.LabelRetainedFor: templateUID}
-	base, empty := a.Path[strings.LastIndex(a.Path, "/")+1:], len(a.Content) == 0
+	base := a.Path[strings.LastIndex(a.Path, "/")+1:]
+	empty := len(a.Content) == 0
 	switch a.Family {
 	case checkpoint.Map:
 		e.maps = append(e.maps, &v1alpha1.HAProxyMapFile{ObjectMeta: m, Spec: v1alpha1.HAProxyMapFileSpec{
@@ -243,9 +249,11 @@ func (e *fixture) storeChild(a *checkpoint.Artifact, refs *v1alpha1.AuxiliaryFil
 }
 
 func secretOf(m metav1.ObjectMeta, a *checkpoint.Artifact, text, sum string, compressed bool) *corev1.Secret {
-	role, key := v1alpha1.SecretTypeCertificate, v1alpha1.SecretKeyCertificate
+	role := v1alpha1.SecretTypeCertificate
+	key := v1alpha1.SecretKeyCertificate
 	if a.Family.IsCA() {
-		role, key = v1alpha1.SecretTypeCA, v1alpha1.SecretKeyCA
+		role = v1alpha1.SecretTypeCA
+		key = v1alpha1.SecretKeyCA
 	}
 	m.Labels = map[string]string{v1alpha1.LabelType: role, v1alpha1.LabelRetainedFor: templateUID}
 	m.Annotations = map[string]string{

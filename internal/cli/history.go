@@ -72,13 +72,15 @@ func (h *History) addChanges(ctx context.Context, report *Report) error {
 		// Damaged checkpoints get no diff. The verify command reports the damage.
 		if c >= 0 && isRestorable(report.Checkpoints[c].View) {
 			var err error
-			if restored[i], err = report.Restore(ctx, h.Namespace+"/"+report.Checkpoints[c].View.Name); err != nil {
+			restored[i], err = report.Restore(ctx, h.Namespace+"/"+report.Checkpoints[c].View.Name)
+			if err != nil {
 				return err
 			}
 		}
 	}
 	for i := range len(h.Entries) - 1 {
-		is, was := &h.Entries[i], &h.Entries[i+1]
+		is := &h.Entries[i]
+		was := &h.Entries[i+1]
 		if is.Outcome == views.OutcomeRecovery {
 			continue // a recovery does not change the output
 		}

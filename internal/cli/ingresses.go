@@ -18,14 +18,17 @@ import (
 // cluster. An empty class selects all Ingresses.
 func (c *Cluster) ClosedIngresses(ctx context.Context, class string) (_ []ingress.Problem, err error) {
 	var in ingress.Input
-	if in.Ingresses, err = listTyped[networkingv1.Ingress](ctx, c, networkingv1.SchemeGroupVersion, "ingresses"); err != nil {
+	in.Ingresses, err = listTyped[networkingv1.Ingress](ctx, c, networkingv1.SchemeGroupVersion, "ingresses")
+	if err != nil {
 		return nil, err
 	}
-	if in.Services, err = listTyped[corev1.Service](ctx, c, corev1.SchemeGroupVersion, "services"); err != nil {
+	in.Services, err = listTyped[corev1.Service](ctx, c, corev1.SchemeGroupVersion, "services")
+	if err != nil {
 		return nil, err
 	}
 	if class != "" {
-		if in.Classes, err = listTyped[networkingv1.IngressClass](ctx, &Cluster{client: c.client}, networkingv1.SchemeGroupVersion, "ingressclasses"); err != nil {
+		in.Classes, err = listTyped[networkingv1.IngressClass](ctx, &Cluster{client: c.client}, networkingv1.SchemeGroupVersion, "ingressclasses")
+		if err != nil {
 			return nil, err
 		}
 	}

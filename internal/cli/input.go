@@ -131,7 +131,8 @@ func mergeValues(a, b any) (all any, ok bool) {
 		return a, reflect.DeepEqual(a, b)
 	}
 	for name, value := range right {
-		if left[name], ok = mergeValues(left[name], value); !ok {
+		left[name], ok = mergeValues(left[name], value)
+		if !ok {
 			return nil, false
 		}
 	}

@@ -82,7 +82,8 @@ func typedLists(t *testing.T, objects []runtime.Object) []byte {
 }
 
 func TestFiles_ReadsDirectoriesRecursively(t *testing.T) {
-	e, dir := newFixture(t), t.TempDir()
+	e := newFixture(t)
+	dir := t.TempDir()
 	for i, o := range e.stored() {
 		name := filepath.Join(dir, o.GetObjectKind().GroupVersionKind().Kind, fmt.Sprint(i)+extensions[i%len(extensions)])
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
@@ -253,7 +254,8 @@ func TestFiles_ReadsCompressedAndVeleroBackups(t *testing.T) {
 	}
 	add("metadata/version", []byte("1.1.0"))
 	for _, o := range e.stored() {
-		kind, name := o.GetObjectKind().GroupVersionKind(), o.(metav1.Object).GetName()
+		kind := o.GetObjectKind().GroupVersionKind()
+		name := o.(metav1.Object).GetName()
 		resource := strings.ToLower(kind.Kind) + "s." + kind.Group
 		add("resources/"+resource+"/namespaces/edge/"+name+".json", marshalJSON(t, o))
 		add("resources/"+resource+"/"+kind.Version+"-preferredversion/namespaces/edge/"+name+".json", marshalJSON(t, o))
@@ -348,7 +350,8 @@ func TestVerify_InconsistentSnapshotIsUnknown(t *testing.T) {
 			e.ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{}
 			owned := file.DeepCopy()
 			controller := true
-			owned.Name, owned.UID = "of-the-output", "of-the-output"
+			owned.Name = "of-the-output"
+			owned.UID = "of-the-output"
 			owned.OwnerReferences = []metav1.OwnerReference{{APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: v1alpha1.KindCfg, Name: e.ordinary.Name, UID: e.ordinary.UID, Controller: &controller}}
 			e.maps = append(e.maps, owned)
 		}, ResultUnknown},
@@ -367,7 +370,8 @@ func TestVerify_InconsistentSnapshotIsUnknown(t *testing.T) {
 }
 
 func TestFiles_RejectsInvalidPaths(t *testing.T) {
-	empty, dangling := t.TempDir(), t.TempDir()
+	empty := t.TempDir()
+	dangling := t.TempDir()
 	if err := os.Symlink("gone", filepath.Join(dangling, "edge.yaml")); err != nil {
 		t.Fatal(err)
 	}

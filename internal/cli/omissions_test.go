@@ -36,7 +36,8 @@ func clusterAs(t *testing.T, s *viewServer, inNamespace string, denied []string,
 	t.Helper()
 	s.failures = map[string]int{}
 	for _, resource := range denied {
-		s.failures["list "+resource], s.failures["get "+resource] = http.StatusForbidden, http.StatusForbidden
+		s.failures["list "+resource] = http.StatusForbidden
+		s.failures["get "+resource] = http.StatusForbidden
 	}
 	return clusterOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -225,7 +226,8 @@ func TestRestore_WorksWithoutSecretsAndWithoutAPI(t *testing.T) {
 		if err := errors.Join(fromErr, err); err != nil {
 			t.Fatal(err)
 		}
-		diffs, newest = append(diffs, Diff(from, to)), to
+		diffs = append(diffs, Diff(from, to))
+		newest = to
 	}
 	if diff := cmp.Diff(diffs[0], diffs[1]); diff != "" || diffs[0] == "" {
 		t.Errorf("Diff() (-administrator +auditor):\n%s", diff)

@@ -63,10 +63,12 @@ type pageCheckpoint struct {
 // loads no external resources and contains no file content.
 func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.report.input.live || s.report.viewSource != nil, Elsewhere: s.report.otherTemplates, Notices: s.report.Notices}
-	p.NoTemplate, p.NoEvents = s.report.noTemplateText(), s.report.input.isUnreadable(KindEvent)
+	p.NoTemplate = s.report.noTemplateText()
+	p.NoEvents = s.report.input.isUnreadable(KindEvent)
 	var names []string
 	for i := range s.Templates {
-		t, intent := &s.Templates[i], s.report.Intents[i]
+		t := &s.Templates[i]
+		intent := s.report.Intents[i]
 		names = append(names, t.Namespace+"/"+t.Template)
 		checkpoints := s.report.checkpointsOf(intent)
 		shown := pageTemplate{
@@ -120,14 +122,16 @@ func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.Reta
 		return shown
 	}
 	shown.Before = older[0].Status.Checksum
-	was, is := in.checkpointIn(v.Namespace, older[0].Status.StoredName), in.checkpointIn(v.Namespace, v.Status.StoredName)
+	was := in.checkpointIn(v.Namespace, older[0].Status.StoredName)
+	is := in.checkpointIn(v.Namespace, v.Status.StoredName)
 	if was == nil || is == nil {
 		shown.Unknown = errOnlyViews
 		return shown
 	}
 	from, fromErr := checkpoint.DecodePlan(was.Spec.RetainedPlan)
 	to, err := checkpoint.DecodePlan(is.Spec.RetainedPlan)
-	if shown.Unknown = errors.Join(fromErr, err); shown.Unknown == nil {
+	shown.Unknown = errors.Join(fromErr, err)
+	if shown.Unknown == nil {
 		shown.Changes = changes(from, to)
 	}
 	return shown
@@ -184,7 +188,8 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 	add := func(at time.Time, bad bool, what, format string, args ...any) {
 		found = append(found, timelineEntry{at, what, fmt.Sprintf(format, args...), bad})
 	}
-	known, recoveries := map[string]bool{}, []time.Time{}
+	known := map[string]bool{}
+	recoveries := []time.Time{}
 	for _, e := range intent.Status.History {
 		if e.Outcome == views.OutcomeRecovery {
 			recoveries = append(recoveries, e.FirstTime.Time)

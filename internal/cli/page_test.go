@@ -94,7 +94,10 @@ func TestWriteHTML_Content(t *testing.T) {
 			"Replacement pods start: NO", "inputs NOT RENDERING since", "2026-03-01 13:00:00 UTC Rendering failed unexpected {{end}}",
 			"Newest: Damaged", "2 not verified", "hosts.map Map Damaged: checksum: expected …, found …",
 		}},
-		{"an export without Leases", func(e *fixture) { e.leader, e.retained = nil, nil }, []string{"Replacement pods start: UNKNOWN", "recovery NotGiven"}},
+		{"an export without Leases", func(e *fixture) {
+			e.leader = nil
+			e.retained = nil
+		}, []string{"Replacement pods start: UNKNOWN", "recovery NotGiven"}},
 		{"nothing was ever retained", func(e *fixture) {
 			*e = fixture{template: e.template, leader: e.leader}
 		}, []string{"No events are recorded.", "No checkpoints are stored."}},
@@ -173,7 +176,8 @@ func TestWriteHTML_HidesContentAndFileDigests(t *testing.T) {
 	}
 	inputs := map[string][]byte{"healthy": newFixture(t).yaml(t), "damaged Secrets": damaged.yaml(t)}
 	for _, file := range files {
-		if inputs[filepath.Base(file)], err = os.ReadFile(file); err != nil {
+		inputs[filepath.Base(file)], err = os.ReadFile(file)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

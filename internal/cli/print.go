@@ -164,8 +164,10 @@ func printVerdicts(out io.Writer, report *Report) error {
 	}
 	for i := range report.Checkpoints {
 		c := &report.Checkpoints[i]
-		v, acknowledged := c.View, "acknowledged"
-		position, promoted := string(c.View.Status.Position), conditionOf(c.View, views.ConditionPromoted)
+		v := c.View
+		acknowledged := "acknowledged"
+		position := string(c.View.Status.Position)
+		promoted := conditionOf(c.View, views.ConditionPromoted)
 		if promoted.Status == metav1.ConditionUnknown {
 			position = "position unknown"
 		}

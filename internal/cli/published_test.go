@@ -22,14 +22,16 @@ func (e *fixture) publish(hosts string) {
 		ref := []v1alpha1.FileReference{{Kind: a.Family.Kind(), Name: m.Name, Namespace: namespace}}
 		if a.Family == checkpoint.Map {
 			m.Labels = map[string]string{v1alpha1.LabelRuntimeConfig: e.ordinary.Name}
-			refs.MapFiles, e.maps = ref, append(e.maps, &v1alpha1.HAProxyMapFile{
+			refs.MapFiles = ref
+			e.maps = append(e.maps, &v1alpha1.HAProxyMapFile{
 				ObjectMeta: m, Spec: v1alpha1.HAProxyMapFileSpec{Path: a.Path, Entries: hosts, Checksum: sum},
 			})
 			continue
 		}
 		secret := secretOf(m, &a, keyBytes, sum, false)
 		secret.Labels = map[string]string{v1alpha1.LabelRuntimeConfig: e.ordinary.Name, v1alpha1.LabelType: v1alpha1.SecretTypeCertificate}
-		refs.SSLCertificates, e.secrets = ref, append(e.secrets, secret)
+		refs.SSLCertificates = ref
+		e.secrets = append(e.secrets, secret)
 	}
 	e.ordinary.Status.AuxiliaryFiles = refs
 }
@@ -55,7 +57,8 @@ func TestClusterVerify_ChecksPublishedSet(t *testing.T) {
 		{name: "replaced between two lists", edit: func(e *fixture, s *fakeAPIServer) {
 			s.before = func(request string) {
 				if request == "list haproxymapfiles" {
-					e.maps, e.secrets = e.maps[:len(e.maps)-1], e.secrets[:len(e.secrets)-1]
+					e.maps = e.maps[:len(e.maps)-1]
+					e.secrets = e.secrets[:len(e.secrets)-1]
 					e.publish("b app\n")
 					s.objects = e.stored()
 				}
@@ -64,7 +67,8 @@ func TestClusterVerify_ChecksPublishedSet(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			e, server := newFixture(t), &fakeAPIServer{}
+			e := newFixture(t)
+			server := &fakeAPIServer{}
 			e.publish("a app\n")
 			tc.edit(e, server)
 			server.objects = e.stored()

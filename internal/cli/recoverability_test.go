@@ -25,9 +25,11 @@ func TestStatus_IgnoresLeaderClockSkew(t *testing.T) {
 		"leader is alive and its clock is a minute behind": {-time.Minute, time.Second, RecoverabilityYes},
 		"leader is dead and its clock is an hour ahead":    {time.Hour, 10 * time.Minute, RecoverabilityNo},
 	} {
-		e, seconds := newFixture(t), int32(15)
+		e := newFixture(t)
+		seconds := int32(15)
 		wrote := metav1.NewTime(now.Add(-tc.silent))
-		e.leader.Spec.RenewTime, e.leader.Spec.LeaseDurationSeconds = &metav1.MicroTime{Time: wrote.Add(tc.clock)}, &seconds
+		e.leader.Spec.RenewTime = &metav1.MicroTime{Time: wrote.Add(tc.clock)}
+		e.leader.Spec.LeaseDurationSeconds = &seconds
 		e.leader.ManagedFields = []metav1.ManagedFieldsEntry{{
 			Manager: "holdfast-controller", Operation: metav1.ManagedFieldsOperationUpdate, Time: &wrote, FieldsType: "FieldsV1",
 			FieldsV1: metav1.NewFieldsV1(`{"f:spec":{"f:renewTime":{}}}`),

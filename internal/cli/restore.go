@@ -52,7 +52,8 @@ func (r *Report) find(ref string) (*Checkpoint, error) {
 	} {
 		for i := range r.Checkpoints {
 			if v := r.Checkpoints[i].View; matches(v) {
-				found, names = &r.Checkpoints[i], append(names, v.Namespace+"/"+v.Name)
+				found = &r.Checkpoints[i]
+				names = append(names, v.Namespace+"/"+v.Name)
 			}
 		}
 		if found != nil {
@@ -125,12 +126,15 @@ func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
 // outputWithoutSecrets assembles the content of a checkpoint for which lacksOnlySecrets is true.
 // It also returns the paths of the files that got a placeholder.
 func (in *Input) outputWithoutSecrets(c *Checkpoint) (output *checkpoint.Output, unread []string, err error) {
-	cfg, budget := in.checkpointIn(c.View.Namespace, c.View.Status.StoredName), checkpoint.NewBudget()
+	cfg := in.checkpointIn(c.View.Namespace, c.View.Status.StoredName)
+	budget := checkpoint.NewBudget()
 	output = &checkpoint.Output{ConfigurationPath: c.Verdict.ConfigurationPath}
-	if output.Configuration, err = checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, budget); err != nil {
+	output.Configuration, err = checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, budget)
+	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the configuration of checkpoint %s: %w", displayName(c.View), err)
 	}
-	if output.Plan, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan); err != nil {
+	output.Plan, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", displayName(c.View), err)
 	}
 	for _, a := range c.Verdict.Artifacts {
@@ -210,7 +214,8 @@ func Diff(from, to *Restored) string {
 		out.WriteString(udiff.Unified(from.checksum+":"+path, to.checksum+":"+path, string(was), string(is)))
 	}
 	text(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
-	before, after := artifactsOf(from), artifactsOf(to)
+	before := artifactsOf(from)
+	after := artifactsOf(to)
 	for _, path := range keysOf(before, after) {
 		was, existed := before[path]
 		is, exists := after[path]
@@ -249,7 +254,8 @@ type change struct{ Part, How string }
 // changes lists the backends, profiles and files that differ between two plans. It only compares
 // digests, so it needs no permission to read the files.
 func changes(from, to *plan.Plan) []change {
-	was, is := partsOf(from), partsOf(to)
+	was := partsOf(from)
+	is := partsOf(to)
 	var found []change
 	for _, part := range keysOf(was, is) {
 		before, existed := was[part]
@@ -298,9 +304,11 @@ func rowChanges(from, to plan.Map) string {
 	for _, row := range from.Entries {
 		count[row]--
 	}
-	added, removed := 0, 0
+	added := 0
+	removed := 0
 	for _, n := range count {
-		added, removed = added+max(n, 0), removed+max(-n, 0)
+		added = added + max(n, 0)
+		removed = removed + max(-n, 0)
 	}
 	return fmt.Sprintf(", rows added: %d, removed: %d", added, removed)
 }

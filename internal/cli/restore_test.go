@@ -18,7 +18,8 @@ func restored(t *testing.T, report *Report, ref string) *Restored {
 func TestDiff_ShowsTextAndHidesCertificates(t *testing.T) {
 	e := newFixture(t)
 	report := mustVerify(t, e.yaml(t))
-	older, newer := restored(t, report, e.predecessor.Spec.Checksum[:12]), restored(t, report, e.newest.Name)
+	older := restored(t, report, e.predecessor.Spec.Checksum[:12])
+	newer := restored(t, report, e.newest.Name)
 	diff := Diff(older, newer)
 	for _, want := range []string{"-old.example app", "+shop.example app", e.newest.Spec.Checksum[:8] + ":/etc/haproxy/maps/hosts.map"} {
 		if !strings.Contains(diff, want) {

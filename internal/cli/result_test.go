@@ -43,12 +43,17 @@ var fileResultTests = []struct {
 	findings []string
 }{
 	{name: "healthy installation", edit: func(*fixture) {}, want: ResultVerified},
-	{name: "no leases", edit: func(e *fixture) { e.leader, e.retained = nil, nil }, want: ResultVerified},
+	{name: "no leases", edit: func(e *fixture) {
+		e.leader = nil
+		e.retained = nil
+	}, want: ResultVerified},
 	{name: "the intent has no checkpoint yet", edit: func(e *fixture) {
 		e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = `{"uid":"` + templateUID + `","epoch":3,"claim":"c","planID":"p","checksum":"s"}`
 	}, want: ResultVerified},
 	{name: "nothing was ever promoted", edit: func(e *fixture) {
-		e.newest, e.predecessor, e.ordinary.Status.RetainedConfigs = nil, nil, nil
+		e.newest = nil
+		e.predecessor = nil
+		e.ordinary.Status.RetainedConfigs = nil
 	}, want: ResultVerified},
 	{name: "a publication in progress", edit: func(e *fixture) {
 		e.ordinary.Status.RetainedConfigs = e.ordinary.Status.RetainedConfigs[1:]
@@ -66,14 +71,17 @@ var fileResultTests = []struct {
 		e.predecessor.Spec.RetainedPlan = ""
 	}, want: ResultDamaged, findings: []string{"Damaged PayloadMissing"}},
 	{name: "a checkpoint is recognized without labels and payload", edit: func(e *fixture) {
-		e.predecessor.Labels, e.predecessor.Spec.RetainedPlan = nil, ""
+		e.predecessor.Labels = nil
+		e.predecessor.Spec.RetainedPlan = ""
 	}, want: ResultDamaged, findings: []string{"Damaged PayloadMissing"}},
 	{name: "a content checksum is consistently wrong", edit: func(e *fixture) {
 		const wrong = "0123456789abcdef"
 		cfg := e.predecessor
 		cfg.Name = checkpoint.CheckpointName(templateName, wrong, cfg.Spec.RetainedPlan)
-		cfg.Spec.Checksum, cfg.Status.DeployedToPods[0].Checksum = wrong, wrong
-		e.ordinary.Status.RetainedConfigs[1].Name, e.ordinary.Status.RetainedConfigs[1].Checksum = cfg.Name, wrong
+		cfg.Spec.Checksum = wrong
+		cfg.Status.DeployedToPods[0].Checksum = wrong
+		e.ordinary.Status.RetainedConfigs[1].Name = cfg.Name
+		e.ordinary.Status.RetainedConfigs[1].Checksum = wrong
 	}, want: ResultDamaged, findings: []string{"Damaged ContentChecksumMismatch"}},
 	{name: "a promoted checkpoint without receipt", edit: func(e *fixture) {
 		e.newest.Status.DeployedToPods[0].Mode = v1alpha1.ModeScheduled
@@ -86,15 +94,24 @@ var fileResultTests = []struct {
 			s.Data = nil
 		}
 	}, want: ResultUnknown, findings: []string{notGiven}},
-	{name: "files are left out", edit: func(e *fixture) { e.maps, e.general, e.crtLists = nil, nil, nil }, want: ResultUnknown, findings: []string{notGiven}},
+	{name: "files are left out", edit: func(e *fixture) {
+		e.maps = nil
+		e.general = nil
+		e.crtLists = nil
+	}, want: ResultUnknown, findings: []string{notGiven}},
 	{name: "files are left out and a secret is damaged", edit: func(e *fixture) {
-		e.maps, e.general, e.crtLists = nil, nil, nil
+		e.maps = nil
+		e.general = nil
+		e.crtLists = nil
 		e.secrets[0].Data["certificate"] = []byte("other")
 	}, want: ResultDamaged, findings: []string{"Damaged ChecksumMismatch", "Damaged PlanDigestMismatch", notGiven}},
 	{name: "the template is missing", edit: func(e *fixture) { e.template = nil }, want: ResultUnknown, findings: []string{notGiven}},
 	{name: "the ordinary output is missing", edit: func(e *fixture) { e.ordinary = nil }, want: ResultUnknown},
 	{name: "one promoted checkpoint is missing", edit: func(e *fixture) { e.predecessor = nil }, want: ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
-	{name: "all checkpoints are missing", edit: func(e *fixture) { e.newest, e.predecessor = nil, nil }, want: ResultUnknown, findings: []string{notGiven}},
+	{name: "all checkpoints are missing", edit: func(e *fixture) {
+		e.newest = nil
+		e.predecessor = nil
+	}, want: ResultUnknown, findings: []string{notGiven}},
 	{name: "only the template is present", edit: func(e *fixture) {
 		*e = fixture{template: e.template}
 	}, want: ResultUnknown, findings: []string{"Unknown NothingFound"}},

@@ -24,7 +24,8 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 	standIns := map[checkpoint.Family][]byte{checkpoint.Certificate: slices.Concat(chain, key), checkpoint.CA: chain}
 	for i := range r.Output.Artifacts {
 		if a := &r.Output.Artifacts[i]; slices.Contains(r.unread, a.Path) {
-			if a.Content = standIns[a.Family]; a.Content == nil {
+			a.Content = standIns[a.Family]
+			if a.Content == nil {
 				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, printable(a.Path))
 			}
 		}

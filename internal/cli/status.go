@@ -157,7 +157,8 @@ func NewStatus(report *Report) *Status {
 
 // statusOf computes the status of one template.
 func (r *Report) statusOf(intent *views.DeploymentIntent) TemplateStatus {
-	in, template := r.input, r.input.templateIn(intent.Namespace, intent.Name)
+	in := r.input
+	template := r.input.templateIn(intent.Namespace, intent.Name)
 	t := TemplateStatus{
 		Namespace: intent.Namespace, Template: intent.Name, HAPTIC: isManagedByHAPTIC(intent, template),
 		Active: meta.IsStatusConditionTrue(intent.Status.Conditions, views.ConditionActive),
@@ -171,7 +172,9 @@ func (r *Report) statusOf(intent *views.DeploymentIntent) TemplateStatus {
 	}
 	t.IgnoredPods = intent.Status.IgnoredPods
 	if template != nil {
-		t.Blocked, t.Leader, t.Proxies = failedConditions(template), in.leaderOf(template), in.proxiesOf(template, t.Active)
+		t.Blocked = failedConditions(template)
+		t.Leader = in.leaderOf(template)
+		t.Proxies = in.proxiesOf(template, t.Active)
 	} else if intent.Status.Intent != nil && meta.IsStatusConditionTrue(intent.Status.Conditions, views.ConditionFenced) {
 		t.Leader = &Leader{Holder: intent.Status.Intent.Holder}
 	}
@@ -191,7 +194,8 @@ func (r *Report) statusOf(intent *views.DeploymentIntent) TemplateStatus {
 	// 3. Answer the two questions.
 	t.setServing(template)
 	if !t.leaderless && t.isCheckpointPending(intent, checkpoints, pendingWindow(template), in.timeOf(template)) {
-		t.Starts, t.Message = RecoverabilityPending, "the checkpoint of the newest output is being written. Until it is stored, a new leader that cannot render could not start pods"
+		t.Starts = RecoverabilityPending
+		t.Message = "the checkpoint of the newest output is being written. Until it is stored, a new leader that cannot render could not start pods"
 	}
 	t.checkProxies()
 	if t.leaderless || slices.ContainsFunc(t.causes(), Cause.preventsEveryStart) || t.Source == SourceCheckpoint && t.Starts != RecoverabilityYes {
@@ -215,27 +219,38 @@ func (t *TemplateStatus) setServing(template *unstructured.Unstructured) {
 	})
 	switch {
 	case t.Proxies.noneReady():
-		t.Serving, t.ServingMessage = ServingNo, "no proxy is Ready"
+		t.Serving = ServingNo
+		t.ServingMessage = "no proxy is Ready"
 	case t.Frozen:
-		t.Serving, t.ServingMessage = ServingNo, "routes and endpoints are frozen"
+		t.Serving = ServingNo
+		t.ServingMessage = "routes and endpoints are frozen"
 	case t.leaderless:
-		t.Serving, t.ServingMessage = ServingNo, "no controller leads"
+		t.Serving = ServingNo
+		t.ServingMessage = "no controller leads"
 	case t.isCanaryInProgress():
-		t.Serving, t.ServingMessage = ServingPending, "the canary has not finished"
+		t.Serving = ServingPending
+		t.ServingMessage = "the canary has not finished"
 	case t.Canary != nil:
-		t.Serving, t.ServingMessage = ServingPartly, "the newest template failed its canary"
+		t.Serving = ServingPartly
+		t.ServingMessage = "the newest template failed its canary"
 	case inputsBehind:
-		t.Serving, t.ServingMessage = ServingPartly, "some inputs are not current"
+		t.Serving = ServingPartly
+		t.ServingMessage = "some inputs are not current"
 	case t.Capacity != nil && t.Capacity.Reason == reasonEndpointsLimited:
-		t.Serving, t.ServingMessage = ServingPartly, "some endpoints do not fit"
+		t.Serving = ServingPartly
+		t.ServingMessage = "some endpoints do not fit"
 	case len(t.Proxies.Failing) > 0:
-		t.Serving, t.ServingMessage = ServingPartly, "some proxies are not updated"
+		t.Serving = ServingPartly
+		t.ServingMessage = "some proxies are not updated"
 	case template == nil:
-		t.Serving, t.ServingMessage = ServingUnknown, "the template was not read"
+		t.Serving = ServingUnknown
+		t.ServingMessage = "the template was not read"
 	case validated.Status != metav1.ConditionTrue, validated.ObservedGeneration != 0 && validated.ObservedGeneration < template.GetGeneration():
-		t.Serving, t.ServingMessage = ServingUnknown, "the template is not validated yet"
+		t.Serving = ServingUnknown
+		t.ServingMessage = "the template is not validated yet"
 	case !t.Proxies.Read:
-		t.Serving, t.ServingMessage = ServingUnknown, "the proxy pods were not read"
+		t.Serving = ServingUnknown
+		t.ServingMessage = "the proxy pods were not read"
 	default:
 		t.Serving = ServingYes
 	}
@@ -264,18 +279,22 @@ func (t *TemplateStatus) readHoldfast(intent *views.DeploymentIntent, template *
 	if template == nil && !t.Active {
 		conditions = intent.Status.Conditions // the DeploymentIntent also has the UsingLastKnownGood condition
 	}
-	validated, fallback := inventory.FindCondition(conditions, v1alpha1.ConditionValidated), inventory.FindCondition(conditions, v1alpha1.ConditionUsingLastKnownGood)
+	validated := inventory.FindCondition(conditions, v1alpha1.ConditionValidated)
+	fallback := inventory.FindCondition(conditions, v1alpha1.ConditionUsingLastKnownGood)
 	t.Override = overrideCommand(template)
 	t.Capacity = meta.FindStatusCondition(conditions, v1alpha1.ConditionCapacityAvailable)
 	switch {
 	case fallback.Reason == string(checkpoint.ReasonUsingLastKnownGood):
-		t.Source, t.LastKnownGood = SourceLastKnownGood, fallback.Message
+		t.Source = SourceLastKnownGood
+		t.LastKnownGood = fallback.Message
 	case validated.Status == metav1.ConditionTrue:
 		t.Source = SourceFreshRender
 	case validated.Status == metav1.ConditionFalse && fallback.Status != "": // only a leader that has deployed sets UsingLastKnownGood
-		t.Source, t.Frozen = SourceLastOutput, true
+		t.Source = SourceLastOutput
+		t.Frozen = true
 	case validated.Status == metav1.ConditionFalse, t.Active:
-		t.Source, t.Frozen = SourceCheckpoint, true
+		t.Source = SourceCheckpoint
+		t.Frozen = true
 	}
 }
 
@@ -294,7 +313,8 @@ func (in *Input) frozenEndpointsOf(t *TemplateStatus, intent *views.DeploymentIn
 
 // failedConditions returns the template's False conditions, most severe first.
 func failedConditions(template *unstructured.Unstructured) []metav1.Condition {
-	conditions, found := inventory.StoredConditions(template), []metav1.Condition{}
+	conditions := inventory.StoredConditions(template)
+	found := []metav1.Condition{}
 	for _, kind := range []string{
 		v1alpha1.ConditionLeaderElected, v1alpha1.ConditionConflictFree, v1alpha1.ConditionLastKnownGoodStored, v1alpha1.ConditionValidated, v1alpha1.ConditionRetained,
 		v1alpha1.ConditionInputsAccepted, v1alpha1.ConditionWatchesCurrent, v1alpha1.ConditionHTTPResources,
@@ -322,7 +342,8 @@ func (in *Input) leaderOf(template *unstructured.Unstructured) *Leader {
 			continue
 		}
 		lease := g.object.(*coordinationv1.Lease)
-		spec, renewed := lease.Spec, convert.RenewedAt(lease)
+		spec := lease.Spec
+		renewed := convert.RenewedAt(lease)
 		l := &Leader{Lease: name, Holder: ptr.Deref(spec.HolderIdentity, "")}
 		if spec.RenewTime != nil && spec.LeaseDurationSeconds != nil && !in.now.IsZero() {
 			l.Renewed = &renewed

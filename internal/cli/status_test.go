@@ -68,10 +68,14 @@ func TestStatus_Print(t *testing.T) {
 				Checksum: e.newest.Spec.Checksum, Epoch: 3,
 			}).Encode()
 		}, RecoverabilityYes, []string{"  haproxy    proxy-1 runs 3.0.11\n"}},
-		{"the input has no Leases", func(e *fixture) { e.leader, e.retained = nil, nil }, RecoverabilityUnknown, []string{"UNKNOWN\n  recovery   NotGiven"}},
+		{"the input has no Leases", func(e *fixture) {
+			e.leader = nil
+			e.retained = nil
+		}, RecoverabilityUnknown, []string{"UNKNOWN\n  recovery   NotGiven"}},
 		{"the leader is dead", func(e *fixture) {
 			seconds := int32(15)
-			e.leader.Spec.RenewTime, e.leader.Spec.LeaseDurationSeconds = &metav1.MicroTime{Time: now.Add(-time.Minute)}, &seconds
+			e.leader.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(-time.Minute)}
+			e.leader.Spec.LeaseDurationSeconds = &seconds
 		}, RecoverabilityNo, []string{"recovery   NoLeader", "is GONE, last renewed 60 s ago"}},
 	}
 	for _, tc := range tests {
@@ -109,8 +113,10 @@ func TestStatus_Print(t *testing.T) {
 func TestStatus_UsesAPIServerClock(t *testing.T) {
 	now := created.Add(time.Hour)
 	for age, answer := range map[time.Duration]Recoverability{time.Second: RecoverabilityYes, time.Minute: RecoverabilityNo} {
-		e, seconds := newFixture(t), int32(15)
-		e.leader.Spec.RenewTime, e.leader.Spec.LeaseDurationSeconds = &metav1.MicroTime{Time: now.Add(-age)}, &seconds
+		e := newFixture(t)
+		seconds := int32(15)
+		e.leader.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(-age)}
+		e.leader.Spec.LeaseDurationSeconds = &seconds
 		if got := e.statusAt(t, now).Overall(); got != answer {
 			t.Errorf("Lease renewed %s ago: got %s, want %s", age, got, answer)
 		}
@@ -171,13 +177,15 @@ func TestStatus_ViewerMatchesAdministrator(t *testing.T) {
 			full := read()
 			s.failures = map[string]int{}
 			for _, r := range resources {
-				s.failures["list "+r.Resource], s.failures["get "+r.Resource] = http.StatusForbidden, http.StatusForbidden
+				s.failures["list "+r.Resource] = http.StatusForbidden
+				s.failures["get "+r.Resource] = http.StatusForbidden
 			}
 			viewer := read()
 			if diff := cmp.Diff(pageHeadings(t, full), pageHeadings(t, viewer)); diff != "" {
 				t.Errorf("the page (-administrator +viewer):\n%s", diff)
 			}
-			want, got := full.Templates[0], viewer.Templates[0]
+			want := full.Templates[0]
+			got := viewer.Templates[0]
 			if got.Starts != want.Starts || got.Reason != want.Reason || got.Message != want.Message {
 				t.Errorf("viewer got %s %s: %s\nadministrator got %s %s: %s", got.Starts, got.Reason, got.Message, want.Starts, want.Reason, want.Message)
 			}

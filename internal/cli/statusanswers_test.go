@@ -103,7 +103,8 @@ func TestStatus_AnswersBothQuestions(t *testing.T) {
 		{"healthy", func(e *fixture) { e.setRehearsal(counted) }, RecoverabilityYes,
 			[]string{"configuration: YES\n", "start: YES, from a fresh render\n", "!FROZEN", "!not asked"}},
 		{"the template is newer than its status", func(e *fixture) {
-			e.template.Generation, e.template.Status.Conditions[0].ObservedGeneration = 2, 1
+			e.template.Generation = 2
+			e.template.Status.Conditions[0].ObservedGeneration = 1
 		}, RecoverabilityYes, []string{"configuration: UNKNOWN"}},
 		{"the previous template is used", func(e *fixture) {
 			blocked(e)

@@ -29,8 +29,10 @@ func (t *TemplateStatus) readCanary(intent *views.DeploymentIntent, template *un
 	if template == nil {
 		return
 	}
-	conditions, generation := inventory.StoredConditions(template), template.GetGeneration()
-	passed, validated := inventory.FindCondition(conditions, v1alpha1.ConditionCanaryPassed), inventory.FindCondition(conditions, v1alpha1.ConditionValidated)
+	conditions := inventory.StoredConditions(template)
+	generation := template.GetGeneration()
+	passed := inventory.FindCondition(conditions, v1alpha1.ConditionCanaryPassed)
+	validated := inventory.FindCondition(conditions, v1alpha1.ConditionValidated)
 	switch {
 	case passed.Reason == string(canaryWaiting):
 		t.Canary = &views.Canary{State: canaryWaiting, Generation: generation, Since: passed.LastTransitionTime, Message: passed.Message}

@@ -86,14 +86,17 @@ func (t *TemplateStatus) readHAPTIC(template *unstructured.Unstructured, event *
 		t.Source = SourceLastKnownGood
 		t.addCause(RecoverabilityNo, Cause{hapticLoadGateFailed, "no new controller can start, so pods start only while a running controller leads"})
 	case validated.Reason == hapticValidationFailed:
-		t.Source, t.Frozen = SourceLastOutput, true
+		t.Source = SourceLastOutput
+		t.Frozen = true
 	}
 	if event == nil {
 		return
 	}
 
 	// HAPTIC emits both events only while rendering fails.
-	t.Source, t.Frozen, t.Active = SourceCheckpoint, true, event.Reason == selection.EventActive
+	t.Source = SourceCheckpoint
+	t.Frozen = true
+	t.Active = event.Reason == selection.EventActive
 	t.RecoveryEvent = fmt.Sprintf("at %s, and no checkpoint was stored since: %s", lastSeen(event).UTC().Format(screenTime), event.Message)
 	if t.Active {
 		return

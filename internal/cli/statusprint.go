@@ -270,8 +270,10 @@ func (t *TemplateStatus) rows(now time.Time) []row {
 func (t *TemplateStatus) addConditions(s *screen) {
 	abbreviated := false
 	for _, c := range t.Blocked {
-		label, message := "inputs", c.Message
-		summary, remedy := cmp.Or(conditionTexts[c.Reason].summary, conditionTexts[c.Type].summary), cmp.Or(conditionTexts[c.Reason].remedy, conditionTexts[c.Type].remedy)
+		label := "inputs"
+		message := c.Message
+		summary := cmp.Or(conditionTexts[c.Reason].summary, conditionTexts[c.Type].summary)
+		remedy := cmp.Or(conditionTexts[c.Reason].remedy, conditionTexts[c.Type].remedy)
 		switch {
 		case c.Type == v1alpha1.ConditionRetained:
 			label = "retained"
@@ -281,9 +283,11 @@ func (t *TemplateStatus) addConditions(s *screen) {
 		case c.Reason == reasonCanaryFailed && t.Canary != nil:
 			continue // addCanary has reported it
 		case t.LastKnownGood != "":
-			summary, remedy = "the newest template is NOT IN USE", "Fix the template. Until then, routes and endpoints are updated with the previous one."
+			summary = "the newest template is NOT IN USE"
+			remedy = "Fix the template. Until then, routes and endpoints are updated with the previous one."
 		case t.HAPTIC && conditionTexts[c.Reason].summary == "":
-			summary, remedy = "HAPTIC rejects the template", "Fix the template."
+			summary = "HAPTIC rejects the template"
+			remedy = "Fix the template."
 		}
 		if t.Override != "" {
 			message = strings.TrimSuffix(message, ": "+t.Override) // the command gets its own row

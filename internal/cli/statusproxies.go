@@ -79,7 +79,8 @@ func (p *Proxies) addNotReady(pod *corev1.Pod) {
 	}
 	i := slices.IndexFunc(p.Stuck, func(s StuckPods) bool { return s.Problem == problem })
 	if i < 0 {
-		i, p.Stuck = len(p.Stuck), append(p.Stuck, StuckPods{Problem: problem})
+		i = len(p.Stuck)
+		p.Stuck = append(p.Stuck, StuckPods{Problem: problem})
 	}
 	p.Stuck[i].Pods = append(p.Stuck[i].Pods, pod.Name)
 }
@@ -102,7 +103,8 @@ func startProblem(pod *corev1.Pod) string {
 // checkProxies downgrades the recoverability if proxy pods exist and none of them is Ready. A
 // replacement pod would probably have the same problem, even with a valid checkpoint.
 func (t *TemplateStatus) checkProxies() {
-	p, stuck := &t.Proxies, 0
+	p := &t.Proxies
+	stuck := 0
 	for _, group := range p.Stuck {
 		stuck += len(group.Pods)
 	}

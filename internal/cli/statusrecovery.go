@@ -18,7 +18,8 @@ import (
 
 // setRecoverability fills in the result from the conditions of the DeploymentIntent view.
 func (t *TemplateStatus) setRecoverability(intent *views.DeploymentIntent) {
-	recoverable, rehearsed := inventory.FindCondition(intent.Status.Conditions, views.ConditionRecoverable), inventory.FindCondition(intent.Status.Conditions, views.ConditionRehearsed)
+	recoverable := inventory.FindCondition(intent.Status.Conditions, views.ConditionRecoverable)
+	rehearsed := inventory.FindCondition(intent.Status.Conditions, views.ConditionRehearsed)
 	if rehearsed.Reason != "" && rehearsed.Reason != string(checkpoint.ReasonNotRehearsed) && rehearsed.Reason != string(checkpoint.ReasonNoLeader) {
 		t.Rehearsed = &rehearsed.LastTransitionTime
 	}
@@ -37,10 +38,12 @@ func (t *TemplateStatus) setRecoverability(intent *views.DeploymentIntent) {
 			}
 		}
 	case metav1.ConditionFalse:
-		t.Starts, t.Cause = RecoverabilityNo, Cause{recoverable.Reason, recoverable.Message}
+		t.Starts = RecoverabilityNo
+		t.Cause = Cause{recoverable.Reason, recoverable.Message}
 		t.addOtherCauses(intent)
 	default:
-		t.Starts, t.Cause = RecoverabilityUnknown, Cause{recoverable.Reason, recoverable.Message}
+		t.Starts = RecoverabilityUnknown
+		t.Cause = Cause{recoverable.Reason, recoverable.Message}
 	}
 }
 
@@ -96,9 +99,12 @@ func (t *TemplateStatus) causes() []Cause {
 func (t *TemplateStatus) addCause(result Recoverability, c Cause) {
 	switch {
 	case t.Starts == RecoverabilityYes, t.Starts == RecoverabilityPending:
-		t.Starts, t.Cause = result, c
+		t.Starts = result
+		t.Cause = c
 	case t.Starts == RecoverabilityUnknown && result == RecoverabilityNo:
-		t.Starts, t.Cause, t.OtherCauses = result, c, t.causes()
+		t.OtherCauses = t.causes()
+		t.Starts = result
+		t.Cause = c
 	default:
 		t.OtherCauses = append(t.OtherCauses, c)
 	}

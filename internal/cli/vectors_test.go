@@ -25,10 +25,12 @@ func TestVerify_InstallationsOfEveryRelease(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 		t.Run(name, func(t *testing.T) {
 			report := verifyDirectory(t, file)
-			reason, outcome := "Recoverable", ResultVerified
+			reason := "Recoverable"
+			outcome := ResultVerified
 			switch name[0] {
 			case 'd', 'f':
-				reason, outcome = "NotVerified", ResultDamaged
+				reason = "NotVerified"
+				outcome = ResultDamaged
 			}
 			if special := want[name]; special != "" {
 				reason = special

@@ -170,7 +170,8 @@ func (r *Report) verifyNamespace(namespace string) error {
 			inv.Put(object)
 		}
 	}
-	checkpoints, intents := map[string]*inventory.Evaluation{}, map[string]*views.DeploymentIntent{}
+	checkpoints := map[string]*inventory.Evaluation{}
+	intents := map[string]*views.DeploymentIntent{}
 	setCheckpoint := func(j *inventory.Evaluation) *views.RetainedCheckpoint {
 		checkpoints[j.Name] = j
 		return j.View
@@ -207,7 +208,8 @@ func (r *Report) verifyNamespace(namespace string) error {
 // namespace.
 func (r *Report) checkMissingObjects(namespace string) {
 	absence := r.input.absence(namespace)
-	templates, outputs := map[string]bool{}, objectsOf[*v1alpha1.HAProxyCfg](r.input, namespace)
+	templates := map[string]bool{}
+	outputs := objectsOf[*v1alpha1.HAProxyCfg](r.input, namespace)
 	if !r.input.live && len(outputs) == 0 && slices.ContainsFunc(r.input.keysIn(namespace), func(id objectKey) bool { return resourceOf(id.kind).StoresFiles() }) {
 		r.addNotice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "the input contains stored files but no HAProxyCfg that references them")
 	}

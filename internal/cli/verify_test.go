@@ -30,7 +30,8 @@ func golden(t *testing.T, name string, got []byte) {
 }
 
 func TestPrint_Golden(t *testing.T) {
-	healthy, damaged := newFixture(t), newFixture(t)
+	healthy := newFixture(t)
+	damaged := newFixture(t)
 	damaged.maps[0].Spec.Entries = "moved.example app\n"
 	damaged.newest.Status.DeployedToPods = nil
 	// The tests of cmd/kubectl-retained use these two files as input.

@@ -137,7 +137,8 @@ func (c *Cluster) statusFromViews(ctx context.Context, storedErr error) (*Report
 			"%s. Proxies also need permission to list pods", auditorGrantsIt)
 	report.input.includePods = true
 	err = c.readAll(ctx, report.input, resourceOf(KindEvent))
-	if report.input.forbiddenKinds[KindEvent] = apierrors.IsForbidden(err); err != nil && !apierrors.IsForbidden(err) {
+	report.input.forbiddenKinds[KindEvent] = apierrors.IsForbidden(err)
+	if err != nil && !apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("listing events: %w", err)
 	}
 	return report, nil

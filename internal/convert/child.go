@@ -26,8 +26,11 @@ func storedChild(m *metav1.ObjectMeta, family checkpoint.Family) *checkpoint.Sto
 // MapFile converts an HAProxyMapFile.
 func MapFile(o *v1alpha1.HAProxyMapFile) *checkpoint.StoredChild {
 	c := storedChild(&o.ObjectMeta, checkpoint.Map)
-	c.Path, c.Text, c.Checksum = o.Spec.Path, o.Spec.Entries, o.Spec.Checksum
-	c.Empty, c.Compressed = o.Spec.Empty, o.Spec.Compressed
+	c.Path = o.Spec.Path
+	c.Text = o.Spec.Entries
+	c.Checksum = o.Spec.Checksum
+	c.Empty = o.Spec.Empty
+	c.Compressed = o.Spec.Compressed
 	return c
 }
 
@@ -38,16 +41,23 @@ func GeneralFile(o *v1alpha1.HAProxyGeneralFile) *checkpoint.StoredChild {
 		family = checkpoint.GeneralCA
 	}
 	c := storedChild(&o.ObjectMeta, family)
-	c.FileName, c.Path, c.Text, c.Checksum = o.Spec.FileName, o.Spec.Path, o.Spec.Content, o.Spec.Checksum
-	c.Empty, c.Compressed = o.Spec.Empty, o.Spec.Compressed
+	c.FileName = o.Spec.FileName
+	c.Path = o.Spec.Path
+	c.Text = o.Spec.Content
+	c.Checksum = o.Spec.Checksum
+	c.Empty = o.Spec.Empty
+	c.Compressed = o.Spec.Compressed
 	return c
 }
 
 // CRTListFile converts an HAProxyCRTListFile.
 func CRTListFile(o *v1alpha1.HAProxyCRTListFile) *checkpoint.StoredChild {
 	c := storedChild(&o.ObjectMeta, checkpoint.CRTList)
-	c.Path, c.Text, c.Checksum = o.Spec.Path, o.Spec.Entries, o.Spec.Checksum
-	c.Empty, c.Compressed = o.Spec.Empty, o.Spec.Compressed
+	c.Path = o.Spec.Path
+	c.Text = o.Spec.Entries
+	c.Checksum = o.Spec.Checksum
+	c.Empty = o.Spec.Empty
+	c.Compressed = o.Spec.Compressed
 	return c
 }
 
@@ -81,8 +91,11 @@ const (
 func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	role := roleOf(o)
 	c := storedChild(&o.ObjectMeta, role.family)
-	c.Path, c.Text, c.Checksum = o.Annotations[v1alpha1.AnnotationAuxiliaryPath], string(o.Data[role.key]), o.Annotations[v1alpha1.AnnotationChecksum]
-	c.Compressed, c.HAProxyReads = o.Annotations[v1alpha1.AnnotationCompressed] == "true", role.label == v1alpha1.SecretTypeSensitiveFile
+	c.Path = o.Annotations[v1alpha1.AnnotationAuxiliaryPath]
+	c.Text = string(o.Data[role.key])
+	c.Checksum = o.Annotations[v1alpha1.AnnotationChecksum]
+	c.Compressed = o.Annotations[v1alpha1.AnnotationCompressed] == "true"
+	c.HAProxyReads = role.label == v1alpha1.SecretTypeSensitiveFile
 	c.ChecksumAnnotation = c.Checksum
 	if i := slices.IndexFunc(secretRoles, func(r secretRole) bool { return r.label == o.Labels[v1alpha1.LabelType] }); i >= 0 {
 		c.LabeledFamily = secretRoles[i].family
@@ -104,7 +117,8 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	if role.family.IsSealed() {
 		keys = append(keys, v1alpha1.SecretKeyChecksum)
 		seal, found := strings.CutPrefix(c.Checksum, sealPrefix)
-		if c.Checksum = string(o.Data[v1alpha1.SecretKeyChecksum]); found && !strings.HasPrefix(seal, unkeyedSeal) {
+		c.Checksum = string(o.Data[v1alpha1.SecretKeyChecksum])
+		if found && !strings.HasPrefix(seal, unkeyedSeal) {
 			c.Seal = seal
 		}
 		if c.Seal == "" {

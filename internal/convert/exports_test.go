@@ -209,7 +209,8 @@ func TestExports_ModifiedContentNeverVerifies(t *testing.T) {
 			objects := objectsOf(t, "testdata/exports/"+name)
 			valid := map[string]string{}
 			parseInstallation(objects).verifyAll(func(v checkpoint.Verdict, o *checkpoint.Output) { valid[v.Checksum] = contentOf(o) })
-			random, verified := rand.New(rand.NewPCG(uint64(shard), uint64(*changes))), 0
+			random := rand.New(rand.NewPCG(uint64(shard), uint64(*changes)))
+			verified := 0
 			for range *changes / 4 {
 				n := random.IntN(len(objects))
 				before := objects[n]

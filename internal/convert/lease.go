@@ -46,8 +46,10 @@ func ElectionLease(lease *coordinationv1.Lease) fencing.ElectionLease {
 	if text, ok := lease.Annotations[v1alpha1.AnnotationLeaderEpoch]; ok {
 		l.EpochPresent = true
 		var err error
-		if l.Epoch, err = strconv.ParseUint(text, 10, 64); err != nil {
-			l.Epoch, l.EpochErr = 0, fmt.Errorf("%w: annotation %s is not an unsigned decimal number", fencing.ErrUnreadable, v1alpha1.AnnotationLeaderEpoch)
+		l.Epoch, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			l.Epoch = 0
+			l.EpochErr = fmt.Errorf("%w: annotation %s is not an unsigned decimal number", fencing.ErrUnreadable, v1alpha1.AnnotationLeaderEpoch)
 		}
 	}
 	return l
@@ -124,7 +126,8 @@ func WithRehearsal(lease *coordinationv1.Lease, rehearsal *fencing.Rehearsal) *c
 // update changes nothing. Forcing a change ensures that an earlier, delayed write for that
 // resourceVersion fails with a conflict.
 func WithForcedChange(lease *coordinationv1.Lease) *coordinationv1.Lease {
-	changed, next := lease.DeepCopy(), int32(1)
+	changed := lease.DeepCopy()
+	next := int32(1)
 	if n := changed.Spec.LeaseTransitions; n != nil && *n < math.MaxInt32 {
 		next = *n + 1
 	}
@@ -153,7 +156,8 @@ func WithEpoch(lease *coordinationv1.Lease, epoch uint64, template fencing.Templ
 // increasing.
 func WithoutHolder(lease *coordinationv1.Lease) *coordinationv1.Lease {
 	changed := lease.DeepCopy()
-	changed.Spec.HolderIdentity, changed.Spec.LeaseDurationSeconds = ptr.To(""), ptr.To[int32](1)
+	changed.Spec.HolderIdentity = ptr.To("")
+	changed.Spec.LeaseDurationSeconds = ptr.To[int32](1)
 	return changed
 }
 

@@ -164,18 +164,24 @@ func TestSecret(t *testing.T) {
 				delete(s.Data, "certificate")
 				s.Annotations["haproxy-haptic.org/compressed"] = "true"
 			},
-			want: func(c *checkpoint.StoredChild) { c.Family, c.Compressed = checkpoint.CA, true },
+			want: func(c *checkpoint.StoredChild) {
+				c.Family = checkpoint.CA
+				c.Compressed = true
+			},
 		},
 		{
 			name: "a secret file", change: func(s *corev1.Secret) { makeSecretFile(s, "sensitive-file", "hmac-sha256:ab") },
 			want: func(c *checkpoint.StoredChild) {
-				c.Family, c.Seal, c.HAProxyReads = checkpoint.SecretFile, "ab", true
+				c.Family = checkpoint.SecretFile
+				c.Seal = "ab"
+				c.HAProxyReads = true
 			},
 		},
 		{
 			name: "a sensitive map with an unkeyed seal", change: func(s *corev1.Secret) { makeSecretFile(s, "sensitive-map", "hmac-sha256:unkeyed-sha256:ab") },
 			want: func(c *checkpoint.StoredChild) {
-				c.Family, c.Problems = checkpoint.SensitiveMap, malformed(`annotation haproxy-haptic.org/checksum does not contain a valid seal`)
+				c.Family = checkpoint.SensitiveMap
+				c.Problems = malformed(`annotation haproxy-haptic.org/checksum does not contain a valid seal`)
 			},
 		},
 		{
@@ -203,7 +209,8 @@ func TestSecret(t *testing.T) {
 			name:   "no content",
 			change: func(s *corev1.Secret) { s.Data["x"] = s.Data["certificate"]; delete(s.Data, "certificate") },
 			want: func(c *checkpoint.StoredChild) {
-				c.Text, c.Problems = "", malformed(`data has no key "certificate"`)
+				c.Text = ""
+				c.Problems = malformed(`data has no key "certificate"`)
 			},
 		},
 		{
@@ -227,7 +234,8 @@ func TestSecret(t *testing.T) {
 				delete(s.Annotations, "haproxy-haptic.org/auxiliary-path")
 			},
 			want: func(c *checkpoint.StoredChild) {
-				c.Path, c.Problems = "", malformed(`data.path differs from annotation haproxy-haptic.org/auxiliary-path, which is ""`)
+				c.Path = ""
+				c.Problems = malformed(`data.path differs from annotation haproxy-haptic.org/auxiliary-path, which is ""`)
 			},
 		},
 		{
@@ -240,7 +248,8 @@ func TestSecret(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			s, want := certificate(), valid
+			s := certificate()
+			want := valid
 			if tc.change != nil {
 				tc.change(s)
 			}
@@ -263,7 +272,8 @@ func TestSecret(t *testing.T) {
 // annotation then holds seal, an HMAC of the content, instead of a plain hash.
 func makeSecretFile(s *corev1.Secret, role, seal string) {
 	s.Labels["haproxy-haptic.org/type"] = role
-	s.Data["file"], s.Data["checksum"] = s.Data["certificate"], []byte(s.Annotations["haproxy-haptic.org/checksum"])
+	s.Data["file"] = s.Data["certificate"]
+	s.Data["checksum"] = []byte(s.Annotations["haproxy-haptic.org/checksum"])
 	delete(s.Data, "certificate")
 	s.Annotations["haproxy-haptic.org/checksum"] = seal
 }

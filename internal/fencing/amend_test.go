@@ -18,23 +18,42 @@ func TestRecord(t *testing.T) {
 	}{
 		{
 			name: "a new output replaces the recorded one", retained: retainedLease(currentIntent()), write: true,
-			want: currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "p2", "s2" }),
+			want: currentIntent(func(i *Intent) {
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+			}),
 		},
 		{
-			name:     "an unchanged intent is not written",
-			retained: retainedLease(currentIntent(func(i *Intent) { i.PlanID, i.Checksum, i.History = "p2", "s2", History{{PlanID: "p2", Checksum: "s2"}} })),
-			want:     currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "p2", "s2" }),
+			name: "an unchanged intent is not written",
+			retained: retainedLease(currentIntent(func(i *Intent) {
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+				i.History = History{{PlanID: "p2", Checksum: "s2"}}
+			})),
+			want: currentIntent(func(i *Intent) {
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+			}),
 		},
 		{
 			name: "an intent from before a reclaim gets the current epoch", write: true,
-			retained: retainedLease(currentIntent(func(i *Intent) { i.Epoch, i.PlanID, i.Checksum = 5, "p2", "s2" })),
-			want:     currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "p2", "s2" }),
+			retained: retainedLease(currentIntent(func(i *Intent) {
+				i.Epoch = 5
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+			})),
+			want: currentIntent(func(i *Intent) {
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+			}),
 		},
 		{
 			name: "recording an output does not end an active recovery", write: true,
 			retained: retainedLease(currentIntent(func(i *Intent) { i.Active = &ActiveRecovery{Checksum: "s1", Since: since} })),
 			want: currentIntent(func(i *Intent) {
-				i.PlanID, i.Checksum, i.Active = "p2", "s2", &ActiveRecovery{Checksum: "s1", Since: since}
+				i.PlanID = "p2"
+				i.Checksum = "s2"
+				i.Active = &ActiveRecovery{Checksum: "s1", Since: since}
 			}),
 		},
 	}
@@ -61,7 +80,10 @@ func TestSetActiveRecovery_StartsAndEndsRecovery(t *testing.T) {
 	recovery := HistoryEntry{Checksum: "s1", First: noon, Last: noon, Epoch: 7, Outcome: OutcomeRecovery, Cause: "no template"}
 	marked, write, err := activate(currentIntent(), active, noon)
 	wantError(t, "SetActiveRecovery()", err, nil)
-	if diff := cmp.Diff(currentIntent(func(i *Intent) { i.Active, i.History = active, History{recovery} }), marked); diff != "" || !write {
+	if diff := cmp.Diff(currentIntent(func(i *Intent) {
+		i.Active = active
+		i.History = History{recovery}
+	}), marked); diff != "" || !write {
 		t.Errorf("SetActiveRecovery() write = %v (-want +got):\n%s", write, diff)
 	}
 	if _, write, err := activate(marked, active, noon.Add(time.Minute)); write || err != nil {
@@ -122,7 +144,10 @@ func TestIntent_MatchesOnlyRecordedOutput(t *testing.T) {
 	}{
 		{name: "different plan", intent: currentIntent(func(i *Intent) { i.PlanID = "p2" })},
 		{name: "different checksum", intent: currentIntent(func(i *Intent) { i.Checksum = "s2" })},
-		{name: "no recorded output", intent: currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "", "" })},
+		{name: "no recorded output", intent: currentIntent(func(i *Intent) {
+			i.PlanID = ""
+			i.Checksum = ""
+		})},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

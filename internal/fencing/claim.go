@@ -93,12 +93,14 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	// Active is not carried over, because the new term has not started a recovery yet.
 	intent := Intent{UID: t.TemplateUID, Epoch: epoch, Claim: t.Claim, Holder: t.Holder}
 	last, _ := inheritedIntent(stored, election.LegacyIntent, t.TemplateUID)
-	intent.PlanID, intent.Checksum = last.PlanID, last.Checksum
+	intent.PlanID = last.PlanID
+	intent.Checksum = last.Checksum
 	intent.Inputs = last.Inputs
 	intent.Delta = last.Delta
 	intent.Recorded = last.Recorded
 	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid
-	intent.Canary, intent.RejectedCanaries = last.Canary, last.RejectedCanaries
+	intent.Canary = last.Canary
+	intent.RejectedCanaries = last.RejectedCanaries
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
 	}

@@ -26,15 +26,24 @@ func withInputs(i *Intent) {
 
 func withPosition(i *Intent) { i.Recorded = Position{Epoch: 5, Sequence: 12} }
 
-func orphaned(r *RetainedLease) { r.Owner, r.Orphaned = TemplateRef{}, true }
+func orphaned(r *RetainedLease) {
+	r.Owner = TemplateRef{}
+	r.Orphaned = true
+}
 
 func TestClaimRetained(t *testing.T) {
 	const (
 		legacyWithPlan  = `{"uid":"t-uid","epoch":6,"claim":"old","planID":"p0","checksum":"s0"}`
 		legacyClaimOnly = `{"uid":"t-uid","epoch":6,"claim":"old"}`
 	)
-	adopted := currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "p0", "s0" })
-	claimOnly := currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "", "" })
+	adopted := currentIntent(func(i *Intent) {
+		i.PlanID = "p0"
+		i.Checksum = "s0"
+	})
+	claimOnly := currentIntent(func(i *Intent) {
+		i.PlanID = ""
+		i.Checksum = ""
+	})
 	tests := []struct {
 		name     string
 		retained RetainedLease
@@ -117,7 +126,10 @@ func TestClaimRetained(t *testing.T) {
 		{
 			name:     "an unreadable legacy intent clears the recorded output",
 			retained: retainedLease(previousIntent()), election: electionLease(withLegacyIntent("broken")),
-			want: ClaimStep{Step: StepWrite, Intent: currentIntent(func(i *Intent) { i.PlanID, i.Checksum = "", "" }), Adopted: "broken"},
+			want: ClaimStep{Step: StepWrite, Intent: currentIntent(func(i *Intent) {
+				i.PlanID = ""
+				i.Checksum = ""
+			}), Adopted: "broken"},
 		},
 		{
 			name:     "the legacy intent of a deleted template is ignored",
@@ -147,7 +159,8 @@ func TestClaimRetained(t *testing.T) {
 		{
 			name: "the lease of an earlier template is replaced even if its intent is unreadable", election: electionLease(),
 			retained: retainedLease(previousIntent(), func(r *RetainedLease) {
-				r.Owner.UID, r.Intent = "earlier", ReadIntent("broken")
+				r.Owner.UID = "earlier"
+				r.Intent = ReadIntent("broken")
 			}),
 			want: ClaimStep{Step: StepReplace},
 		},
@@ -231,7 +244,9 @@ func TestClaimRetained_Errors(t *testing.T) {
 
 func TestClaimRetained_Standalone(t *testing.T) {
 	standalone := term()
-	standalone.Standalone, standalone.LeaseUID, standalone.Epoch = true, "", 0
+	standalone.Standalone = true
+	standalone.LeaseUID = ""
+	standalone.Epoch = 0
 	tests := []struct {
 		name     string
 		retained RetainedLease

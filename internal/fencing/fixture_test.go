@@ -54,7 +54,10 @@ func withLegacyIntent(text string) func(*ElectionLease) {
 	return func(l *ElectionLease) { l.LegacyIntent = ReadIntent(text) }
 }
 
-func noEpoch(l *ElectionLease) { l.Epoch, l.EpochPresent = 0, false }
+func noEpoch(l *ElectionLease) {
+	l.Epoch = 0
+	l.EpochPresent = false
+}
 
 func wantError(t *testing.T, call string, got, want error) {
 	t.Helper()

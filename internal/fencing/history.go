@@ -119,7 +119,8 @@ func (h History) withOutput(o Output, epoch uint64) History {
 	// Merge outputs that differ only in endpoints. Adding or removing a route or backend can skip
 	// the HAProxy check too, but it gets its own entry because operators look for such changes.
 	if len(earlier) > 0 && earlier[0].Outcome != OutcomeRecovery && o.Inherits && o.Routes == earlier[0].Routes && o.Backends == earlier[0].Backends {
-		next.First, next.Outcome = earlier[0].First, earlier[0].Outcome
+		next.First = earlier[0].First
+		next.Outcome = earlier[0].Outcome
 		earlier = earlier[1:]
 	}
 	return append(History{next}, earlier...).truncate()
@@ -142,7 +143,9 @@ func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, n
 	}
 	next := HistoryEntry{Checksum: current.Checksum, First: current.Since, Last: current.Since, Epoch: epoch, Outcome: OutcomeRecovery, Cause: current.Cause}
 	if i := slices.IndexFunc(h, func(e HistoryEntry) bool { return e.Checksum == current.Checksum }); i >= 0 {
-		next.PlanID, next.Routes, next.Backends = h[i].PlanID, h[i].Routes, h[i].Backends
+		next.PlanID = h[i].PlanID
+		next.Routes = h[i].Routes
+		next.Backends = h[i].Backends
 		h[i].Outcome = max(h[i].Outcome, OutcomeRetained) // recovery only uses retained outputs
 	}
 	return append(History{next}, h...).truncate()

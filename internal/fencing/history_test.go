@@ -59,7 +59,10 @@ func TestHistory_WithOutput(t *testing.T) {
 		{
 			"an endpoint change is merged and keeps the highest outcome", History{entry(2), entry(1)},
 			output(3, inherits, outcomes(map[string]DeploymentOutcome{"s2": OutcomeRetained})),
-			History{entry(3, func(e *HistoryEntry) { e.First, e.Outcome = entry(2).First, OutcomeRetained }), entry(1)},
+			History{entry(3, func(e *HistoryEntry) {
+				e.First = entry(2).First
+				e.Outcome = OutcomeRetained
+			}), entry(1)},
 		},
 		{
 			"a route change adds an entry even without a check", History{entry(1, func(e *HistoryEntry) { e.Routes = 2 })}, output(2, inherits),
@@ -88,7 +91,11 @@ func TestHistory_WithOutput(t *testing.T) {
 // A recovery stays in the history after it has ended and another output was recorded.
 func TestHistory_KeepsEndedRecovery(t *testing.T) {
 	second := &ActiveRecovery{Checksum: "s1", Since: noon.Add(3 * time.Minute), Cause: "no list"}
-	recovery := entry(3, withOutcome(OutcomeRecovery), func(e *HistoryEntry) { e.PlanID, e.Checksum, e.Cause = "p1", "s1", "no list" })
+	recovery := entry(3, withOutcome(OutcomeRecovery), func(e *HistoryEntry) {
+		e.PlanID = "p1"
+		e.Checksum = "s1"
+		e.Cause = "no list"
+	})
 	began := History{entry(1)}.withRecovery(nil, second, 7, second.Since)
 	if diff := cmp.Diff(History{recovery, entry(1, withOutcome(OutcomeRetained))}, began); diff != "" {
 		t.Errorf("history after the recovery started (-want +got):\n%s", diff)
@@ -138,12 +145,18 @@ func TestHistory_SurvivesClaimsAndEpochChanges(t *testing.T) {
 	standalone.Standalone = true
 	tests := map[string]func() (Intent, error){
 		"a new term": func() (Intent, error) {
-			before := retainedLease(currentIntent(kept, func(i *Intent) { i.Epoch, i.Claim = 6, "claim-b" }))
+			before := retainedLease(currentIntent(kept, func(i *Intent) {
+				i.Epoch = 6
+				i.Claim = "claim-b"
+			}))
 			step, err := ClaimRetained(before, electionLease(), term(), nil)
 			return step.Intent, err
 		},
 		"a new term with a legacy intent": func() (Intent, error) {
-			before := retainedLease(currentIntent(kept, func(i *Intent) { i.Epoch, i.Claim = 5, "claim-b" }))
+			before := retainedLease(currentIntent(kept, func(i *Intent) {
+				i.Epoch = 5
+				i.Claim = "claim-b"
+			}))
 			copied := withLegacyIntent(`{"uid":"t-uid","epoch":6,"claim":"old","planID":"p0","checksum":"s0"}`)
 			step, err := ClaimRetained(before, electionLease(copied), term(), nil)
 			return step.Intent, err

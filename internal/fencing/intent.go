@@ -184,7 +184,8 @@ func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*
 		return Intent{}, false, err
 	}
 	intent = retained.Intent.Intent
-	intent.Epoch, intent.Holder = t.Epoch, t.Holder
+	intent.Epoch = t.Epoch
+	intent.Holder = t.Holder
 	change(&intent)
 	return intent, intent.Encode() != retained.Intent.Intent.Encode(), nil
 }
@@ -192,7 +193,9 @@ func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*
 // Record sets the output that the fleet should run. The intent must be stored before the output is
 // first applied.
 func (i *Intent) Record(o Output) {
-	i.PlanID, i.Checksum, i.History = o.PlanID, o.Checksum, i.History.withOutput(o, i.Epoch)
+	i.History = i.History.withOutput(o, i.Epoch)
+	i.PlanID = o.PlanID
+	i.Checksum = o.Checksum
 	i.Inputs = o.Inputs
 	i.Delta = o.Delta
 	i.Recorded = o.Position
@@ -202,7 +205,8 @@ func (i *Intent) Record(o Output) {
 // SetActiveRecovery marks a recovery as active, or as ended if active is nil. It does not change
 // the recorded output.
 func (i *Intent) SetActiveRecovery(active *ActiveRecovery, now time.Time) {
-	i.Active, i.History = active, i.History.withRecovery(i.Active, active, i.Epoch, now)
+	i.History = i.History.withRecovery(i.Active, active, i.Epoch, now)
+	i.Active = active
 }
 
 // Check returns ErrFenced unless the term holds both Leases.

@@ -25,7 +25,8 @@ func TestCheck_NamesRejectedCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	strong, weak := rsaKey(t, 2048), rsaKey(t, 1024)
+	strong := rsaKey(t, 2048)
+	weak := rsaKey(t, 1024)
 	good := certificate(t, curve) + privateKey(t, curve)
 	second := certificate(t, strong)
 

@@ -114,7 +114,8 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 // returns the paths of the crt-lists of bind lines, and the base name of every other word that may
 // be a path. ok is false if the configuration does not allow leaving out any certificate.
 func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, named map[string]bool, ok bool) {
-	listPaths, named = map[string]bool{}, map[string]bool{}
+	listPaths = map[string]bool{}
+	named = map[string]bool{}
 	inBackend := false
 	for line := range strings.Lines(string(configuration)) {
 		words, ok := splitWords(line)
@@ -162,7 +163,8 @@ func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
 // lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
 // is the default certificate. Line numbers do not change.
 func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Output, skipped int) {
-	contents, needed := map[string][]byte{}, map[string]bool{}
+	contents := map[string][]byte{}
+	needed := map[string]bool{}
 	for list, entries := range l.entries {
 		first := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
 		for i, e := range entries {

@@ -166,9 +166,14 @@ func curveKey(t *testing.T, curve elliptic.Curve) *ecdsa.PrivateKey {
 func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 	t.Setenv("GODEBUG", "rsa1024min=0")
 	pair := func(key crypto.Signer) string { return certificate(t, key) + privateKey(t, key) }
-	p256, rsa2048, rsa1024 := curveKey(t, elliptic.P256()), rsaKey(t, 2048), rsaKey(t, 1024)
-	leaf, key, issuer := certificate(t, p256), privateKey(t, p256), certificate(t, rsa2048)
-	good, weak := leaf+key, pair(rsa1024)
+	p256 := curveKey(t, elliptic.P256())
+	rsa2048 := rsaKey(t, 2048)
+	rsa1024 := rsaKey(t, 1024)
+	leaf := certificate(t, p256)
+	key := privateKey(t, p256)
+	issuer := certificate(t, rsa2048)
+	good := leaf + key
+	weak := pair(rsa1024)
 	base := newSite(good, pair(rsa2048), pair(p256))
 	level3 := newSite(good, good, good).global("ssl-security-level 3")
 	renewed := func(pair string) site { return base.with("ssl/c.pem", pair) }
@@ -264,7 +269,8 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 func TestCheck_SkipsCertificatesOnlyForRenderedOutputs(t *testing.T) {
 	key := curveKey(t, elliptic.P256())
 	good := certificate(t, key) + privateKey(t, key)
-	valid, checker := newSite(good, good, good), New(requires.HAProxy(t), "")
+	valid := newSite(good, good, good)
+	checker := New(requires.HAProxy(t), "")
 	invalid := valid.with("ssl/c.pem", "x")
 	steps := []struct {
 		site     site

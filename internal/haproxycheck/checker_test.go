@@ -114,7 +114,8 @@ func TestCheck(t *testing.T) {
 				t.Skipf("this case does not apply to HAProxy %s", got.Version)
 			}
 			want := Verdict{Outcome: tc.want, Message: tc.message, File: tc.file, Line: tc.line}
-			got.Version, got.Warnings = "", nil
+			got.Version = ""
+			got.Warnings = nil
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("Check() (-want +got):\n%s", diff)
 			}

@@ -68,7 +68,8 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output) (verdict V
 	err = c.exec(ctx, parser, workDir, "-c", "-dr", "-f", filepath.Join(dir.Name(), plan.ConfigPath))
 	verdict = Verdict{Outcome: Valid, Warnings: parser.warnings.all()}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
-		verdict.Outcome, verdict.Message = Refused, cmp.Or(parser.errorMessage(), "haproxy failed with "+exit.String())
+		verdict.Outcome = Refused
+		verdict.Message = cmp.Or(parser.errorMessage(), "haproxy failed with "+exit.String())
 		verdict.File, verdict.Line = parser.errorLocation(func(path string) bool {
 			return slices.ContainsFunc(output.Artifacts, func(a checkpoint.Artifact) bool { return a.RuntimePath == path })
 		})
@@ -110,7 +111,8 @@ func (c *Checker) exec(ctx context.Context, parser *logParser, workDir string, a
 	cmd := exec.CommandContext(ctx, c.binary, args...)
 	cmd.Dir = workDir
 	cmd.Env = Environment
-	cmd.Stdout, cmd.Stderr = parser, parser
+	cmd.Stdout = parser
+	cmd.Stderr = parser
 	killGroupOnCancel(cmd)
 	cmd.WaitDelay = killDelay
 	err := cmd.Run()

@@ -87,7 +87,8 @@ func (p *logParser) endLine() {
 	}
 	p.flushMessage()
 	if found := messagePrefix.FindStringSubmatch(text); found != nil {
-		p.severity, p.message = found[1], strings.TrimSpace(text[len(found[0]):])
+		p.severity = found[1]
+		p.message = strings.TrimSpace(text[len(found[0]):])
 	} else if text != "" {
 		p.other.add(text, maxAlerts)
 	}
@@ -102,7 +103,8 @@ func (p *logParser) flushMessage() {
 	case p.severity == "WARNING":
 		p.warnings.add(truncate(p.message, maxWarningBytes), maxWarnings)
 	}
-	p.severity, p.message = "", ""
+	p.severity = ""
+	p.message = ""
 }
 
 // finish processes any unterminated line and the last message.

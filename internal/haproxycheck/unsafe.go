@@ -148,7 +148,8 @@ func splitWords(line string) (words []string, ok bool) {
 	var quote byte
 	endWord := func() {
 		if len(word) > 0 {
-			words, word = append(words, string(word)), word[:0]
+			words = append(words, string(word))
+			word = word[:0]
 		}
 	}
 	for i := 0; i < len(line); i++ {
@@ -159,13 +160,15 @@ func splitWords(line string) (words []string, ok bool) {
 			word = append(word, c)
 		case c == '\\':
 			value, length := unescape(line[i:], quote == '"')
-			word, i = append(word, value), i+length-1
+			word = append(word, value)
+			i = i + length - 1
 		case quote == '"' && c == '$':
 			value, length := expand(line[i:])
 			if length == 0 {
 				return nil, false
 			}
-			word, i = append(word, value...), i+length-1
+			word = append(word, value...)
+			i = i + length - 1
 		case quote != 0:
 			word = append(word, c)
 		case c == '"' || c == '\'':

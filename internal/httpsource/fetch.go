@@ -65,7 +65,8 @@ func newTransport(control func(network, address string, c syscall.RawConn) error
 // contain a token.
 func checkRedirect(next *http.Request, via []*http.Request, allowedHosts []string) error {
 	next.Header.Del("Referer")
-	from, to := via[0].URL.Hostname(), next.URL.Hostname()
+	from := via[0].URL.Hostname()
+	to := next.URL.Hostname()
 	if next.URL.User == nil && via[0].URL.Host == next.URL.Host {
 		next.URL.User = via[0].URL.User // keep the credentials, as a relative redirect does
 	}

@@ -183,7 +183,8 @@ func TestFetch_RejectsRedirectFromHTTPSToHTTP(t *testing.T) {
 func TestFetch_RedirectLeaksNoCredentials(t *testing.T) {
 	var referer, authorization string
 	next := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		referer, authorization = r.Header.Get("Referer"), r.Header.Get("Authorization")
+		referer = r.Header.Get("Referer")
+		authorization = r.Header.Get("Authorization")
 		fmt.Fprint(w, "x")
 	})
 	// Use a different host name, so that the client treats it as a different server.

@@ -54,7 +54,8 @@ func TestSources_RejectsEmptyOrSmallResponse(t *testing.T) {
 }
 
 func TestSources_AcceptsShrunkDocumentOnceStable(t *testing.T) {
-	list, page := strings.Repeat("192.0.2.1\n", 10), "<p>Sorry"
+	list := strings.Repeat("192.0.2.1\n", 10)
+	page := "<p>Sorry"
 	resource := v1alpha1.HTTPResource{Critical: true, MaxLossPercent: ptr.To(int32(50)), AcceptAfter: &metav1.Duration{Duration: 30 * time.Minute}}
 	withFixture(t, &fakeServer{text: list}, resource, func(t *testing.T, f *fixture) {
 		f.accept(list)

@@ -76,7 +76,8 @@ func TestSources_StandbyKeepsLossBaseline(t *testing.T) {
 
 func TestUpdate_PollsSeveralRevisions(t *testing.T) {
 	withFixture(t, &fakeServer{text: "old"}, v1alpha1.HTTPResource{URL: listURL}, func(t *testing.T, f *fixture) {
-		old, newest := f.resources, map[string]v1alpha1.HTTPResource{"d": {URL: "http://host/new"}}
+		old := f.resources
+		newest := map[string]v1alpha1.HTTPResource{"d": {URL: "http://host/new"}}
 		f.server.set("new", nil)
 		if err := f.Update(map[string]v1alpha1.HTTPResource{"d": {URL: "gopher://host/"}}, newest, old, old); err == nil {
 			t.Error("Update() did not report the invalid revision")

@@ -112,13 +112,15 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 		err = s.checkLoss(s.spec, content, time.Now())
 	}
 	changed = !s.attempted || (s.lastErr == nil) != (err == nil) || err != nil && s.lastErr.Error() != err.Error()
-	s.attempted, s.lastErr = true, err
+	s.attempted = true
+	s.lastErr = err
 	if err != nil {
 		return outcomeFailed, changed, err
 	}
 	s.validators = newValidators
 	s.fetched = true
-	changed, s.restored = changed || s.restored, false
+	changed = changed || s.restored
+	s.restored = false
 	if content != nil && !s.hasAccepted {
 		s.acceptedSize = int64(len(content.Text))
 	}
@@ -133,7 +135,8 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 func (s *source) restore(stored *Content) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.acceptedSize, s.hasAccepted = int64(len(stored.Text)), true
+	s.acceptedSize = int64(len(stored.Text))
+	s.hasAccepted = true
 	// Keep already fetched content only if the last fetch succeeded. While fetches fail, that content may be older
 	// than the stored content.
 	if s.fetched && s.lastErr == nil {
@@ -142,7 +145,9 @@ func (s *source) restore(stored *Content) {
 			return
 		}
 	}
-	s.latest, s.restored, s.validators = stored, true, validators{}
+	s.latest = stored
+	s.restored = true
+	s.validators = validators{}
 }
 
 // restoreFromOtherURL supplies the content that was accepted for the resource's previous URL. As in
@@ -201,7 +206,8 @@ func (m *fetchState) checkLoss(spec v1alpha1.HTTPResource, content *Content, now
 	until := m.shrunk.since.Add(spec.AcceptAfter.Duration)
 	if !now.Before(until) {
 		// This content becomes the new baseline.
-		m.acceptedSize, m.shrunk = size, shrunkDocument{}
+		m.acceptedSize = size
+		m.shrunk = shrunkDocument{}
 		return nil
 	}
 	return fmt.Errorf("the document has %d bytes, down from %d, which exceeds maxLossPercent (%d%%); if it stays unchanged it will be accepted at %s",

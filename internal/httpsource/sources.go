@@ -121,7 +121,8 @@ func (s *Sources) start(name string, want v1alpha1.HTTPResource, old *source) *s
 		// Keep the old URL's content until the new URL responds, because usually only a token has
 		// changed. Do not use it as the baseline for maxLossPercent.
 		state := old.state()
-		src.latest, src.restored = state.latest, state.restored
+		src.latest = state.latest
+		src.restored = state.restored
 	}
 	s.wg.Go(func() { src.run(ctx) })
 	return src
@@ -231,7 +232,8 @@ func (s *Sources) Accept(texts map[string]string) {
 	for _, src := range s.sorted() {
 		if text, ok := texts[src.name]; ok {
 			src.mu.Lock()
-			src.acceptedSize, src.hasAccepted = int64(len(text)), true
+			src.acceptedSize = int64(len(text))
+			src.hasAccepted = true
 			src.mu.Unlock()
 		}
 	}

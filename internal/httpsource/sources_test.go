@@ -49,7 +49,8 @@ func (w *fakeServer) RoundTrip(*http.Request) (*http.Response, error) {
 func (w *fakeServer) set(text string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.text, w.err = text, err
+	w.text = text
+	w.err = err
 }
 
 func (w *fakeServer) times() []time.Duration {

@@ -53,7 +53,8 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	r.Retain = nil // Retain does not affect fetching
 	r.Interval = cmp.Or(r.Interval, &metav1.Duration{Duration: DefaultInterval})
 	r.Timeout = cmp.Or(r.Timeout, &metav1.Duration{Duration: DefaultTimeout})
-	r.MinBytes, r.MaxBytes = cmp.Or(r.MinBytes, new(int64)), cmp.Or(r.MaxBytes, ptr.To[int64](DefaultMaxBytes))
+	r.MinBytes = cmp.Or(r.MinBytes, new(int64))
+	r.MaxBytes = cmp.Or(r.MaxBytes, ptr.To[int64](DefaultMaxBytes))
 	r.MaxLossPercent = cmp.Or(r.MaxLossPercent, new(int32)) // 0 means no limit
 	r.AcceptAfter = cmp.Or(r.AcceptAfter, &metav1.Duration{Duration: DefaultAcceptAfter})
 	switch {

@@ -31,7 +31,8 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 	}
 	waived := sets.New(splitList(all[AnnotationWaiver])...)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
-		group, value := annotationsByKey[key], strings.TrimSpace(all[key])
+		group := annotationsByKey[key]
+		value := strings.TrimSpace(all[key])
 		switch {
 		case key == AnnotationWaiver, group == nil && !hasVendorPrefix(key):
 		case waived.Has(key):

@@ -75,7 +75,8 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(fmt.Sprintf("%.80s", tc.ingress+tc.service), func(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/")
-			in.Ingresses[0].Annotations, in.Services[0].Annotations = annotationsOf(tc.ingress), annotationsOf(tc.service)
+			in.Ingresses[0].Annotations = annotationsOf(tc.ingress)
+			in.Services[0].Annotations = annotationsOf(tc.service)
 			if diff := cmp.Diff(tc.want, summary(decide(t, in, Options{}))); diff != "" {
 				t.Errorf("result (-want +got):\n%s", diff)
 			}
@@ -151,7 +152,8 @@ func TestLiteralPrefix(t *testing.T) {
 
 func TestDecide_RejectedRevisionClosesOnlyChangedAccess(t *testing.T) {
 	const allow = "allowlist-source-range=10.0.0.0/8"
-	both, added := []string{"x.example/", "x.example/new/"}, []string{"x.example/new/"}
+	both := []string{"x.example/", "x.example/new/"}
+	added := []string{"x.example/new/"}
 	tests := []struct {
 		name, accepted, rejected string
 		want                     []string
@@ -169,7 +171,8 @@ func TestDecide_RejectedRevisionClosesOnlyChangedAccess(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/")
 			in.RejectedIngresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a x.example/ x.example/new")}
-			in.Ingresses[0].Annotations, in.RejectedIngresses[0].Annotations = annotationsOf(tc.accepted), annotationsOf(tc.rejected)
+			in.Ingresses[0].Annotations = annotationsOf(tc.accepted)
+			in.RejectedIngresses[0].Annotations = annotationsOf(tc.rejected)
 			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, Options{}))); diff != "" {
 				t.Errorf("closed routes (-want +got):\n%s", diff)
 			}
@@ -187,7 +190,8 @@ func TestDecide_RejectedServiceRevisionClosesRoutes(t *testing.T) {
 }
 
 func TestDecide_InvalidTrustedProxiesCloseOnlySourceLists(t *testing.T) {
-	in, options := inputOf(t, "1 a/a x.example/; 2 a/b x.example/admin"), Options{}
+	in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/admin")
+	options := Options{}
 	in.Ingresses[1].Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
 	options.SetTrustedProxies([]string{"localhost"})
 	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, options))); diff != "" {

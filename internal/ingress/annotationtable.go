@@ -323,7 +323,8 @@ func hasTLSForAllHosts(i *networkingv1.Ingress) bool {
 
 // tlsMatcher returns a function that reports whether spec.tls covers the host of a rule.
 func tlsMatcher(i *networkingv1.Ingress) func(host string) bool {
-	all, named := false, map[string]bool{}
+	all := false
+	named := map[string]bool{}
 	for _, entry := range i.Spec.TLS {
 		all = all || len(entry.Hosts) == 0
 		for _, host := range entry.Hosts {

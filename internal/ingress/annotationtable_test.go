@@ -56,7 +56,8 @@ func formatByPrefix(keys []string) string {
 	last := ""
 	for _, key := range keys {
 		if prefix, name, _ := strings.Cut(key, "/"); prefix != last {
-			lines, last = append(lines, fmt.Sprintf("**%s/** `%s`", prefix, name)), prefix
+			lines = append(lines, fmt.Sprintf("**%s/** `%s`", prefix, name))
+			last = prefix
 		} else {
 			lines[len(lines)-1] += ", `" + name + "`"
 		}

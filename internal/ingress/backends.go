@@ -35,18 +35,21 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 	if d.serviceCloses(subject, backend.Service) {
 		return Backend{Name: Forbidden}
 	}
-	service, uid := d.services[backend.Service], ""
+	service := d.services[backend.Service]
+	uid := ""
 	switch {
 	case service == nil:
 		d.report(subject, ReasonServiceNotFound, "%s does not exist", backend.Service)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
 		d.report(subject, ReasonBackendUnsupported, "%s is of type ExternalName, which is not supported; use a Service with endpoints", backend.Service)
 	default:
-		if backend.port = findPort(service, b.Service.Port); backend.port == nil {
+		backend.port = findPort(service, b.Service.Port)
+		if backend.port == nil {
 			d.report(subject, ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", backend.Service, portName(b), formatTCPPorts(service))
 			break
 		}
-		backend.undeclared, uid = len(service.Spec.Ports) == 0, string(service.UID)
+		backend.undeclared = len(service.Spec.Ports) == 0
+		uid = string(service.UID)
 		backend.ServerOptions = protocolOptions[cmp.Or(s.protocol, protocolOf(backend.port))]
 	}
 	name := subject.Namespace + "_" + b.Service.Name + "_" + portName(b)
@@ -57,7 +60,8 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 		// Routes share a backend only if their settings are equal.
 		name += "_" + digest(append([]string{s.protocol}, backend.Options...)...)
 	}
-	if backend.Name = shorten(name); s.allowHTTP {
+	backend.Name = shorten(name)
+	if s.allowHTTP {
 		backend.Name += plainSuffix
 	}
 	return backend
@@ -95,7 +99,8 @@ func (d *decision) updateServers() {
 		b := &d.result.Backends[i]
 		list := b.serverList()
 		if endpoints := byService[b.Service]; b.port != nil && (*list == nil || !slices.Equal(b.endpoints, endpoints)) {
-			b.endpoints, *list = endpoints, servers(endpoints, b.port, b.undeclared)
+			*list = servers(endpoints, b.port, b.undeclared)
+			b.endpoints = endpoints
 		}
 	}
 }

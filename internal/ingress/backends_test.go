@@ -57,7 +57,8 @@ func TestDecide_BackendServers(t *testing.T) {
 				if err := yaml.UnmarshalStrict([]byte(text), slice); err != nil {
 					t.Fatal(err)
 				}
-				slice.Namespace, slice.Labels = "a", map[string]string{discoveryv1.LabelServiceName: "web"}
+				slice.Namespace = "a"
+				slice.Labels = map[string]string{discoveryv1.LabelServiceName: "web"}
 				in.EndpointSlices = append(in.EndpointSlices, slice)
 			}
 			backend := decide(t, in, Options{}).Backends[0]

@@ -159,9 +159,11 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	// Earlier results share the previous maps.
 	d.result.KeptCertificates = map[Object]string{}
 	d.result.RenderAgainAt = time.Time{}
-	secrets, chosen := d.secretsByName(), map[string]candidate{}
+	secrets := d.secretsByName()
+	chosen := map[string]candidate{}
 	// unusable has the hosts for which an existing Secret provides no certificate.
-	secure, unusable := sets.New[string](), sets.New[string]()
+	secure := sets.New[string]()
+	unusable := sets.New[string]()
 	var defaultSecret *Secret
 	if name := d.options.DefaultCertificate; name.Name != "" {
 		defaultSecret = d.checkSecret(name, name, "defaultCertificate: ", secrets)
@@ -339,7 +341,8 @@ func (d *decision) groupByCertificate(chosen map[string]candidate, fallback cand
 		add(fallback, "", defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {
-		secret, filter := chosen[host].secret, d.sniFilter(host)
+		secret := chosen[host].secret
+		filter := d.sniFilter(host)
 		if len(filter) > maxFilterBytes {
 			subject := secret.Object
 			if c := d.owners.oldest[host]; c != nil && c.Namespace == secret.Namespace {
@@ -355,7 +358,9 @@ func (d *decision) groupByCertificate(chosen map[string]candidate, fallback cand
 	served := &servedCertificates{byHost: make(map[string]*certificateFile, len(chosen))}
 	d.result.Certificates = make([]Certificate, 0, len(order))
 	for _, c := range order {
-		certificate, hasSuffix, pair := groups[c], suffixed[c], c.pair
+		certificate := groups[c]
+		hasSuffix := suffixed[c]
+		pair := c.pair
 		certificate.File = c.fileStem() + ".pem"
 		if hasSuffix {
 			certificate.File = c.fileStem() + fileSuffix(pair.PEM)
@@ -390,7 +395,8 @@ func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
 		secret    *Secret
 		isDefault bool
 	}
-	suffixed, taken := map[candidate]bool{}, map[stem]bool{{fallback.secret, true}: true}
+	suffixed := map[candidate]bool{}
+	taken := map[stem]bool{{fallback.secret, true}: true}
 	for _, c := range all {
 		if key := (stem{c.secret, c.isDefault}); c.kept != nil && c != fallback {
 			suffixed[c] = taken[key] || c.kept.suffixed()

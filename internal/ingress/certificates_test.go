@@ -20,7 +20,9 @@ import (
 func keyPair(t *testing.T, year int, name string, hosts ...string) (certificate, key []byte) {
 	t.Helper()
 	return certificates.NewAuthority(t, "authority").Issue(name, func(c *x509.Certificate) {
-		c.DNSNames, c.NotBefore, c.NotAfter = hosts, time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		c.DNSNames = hosts
+		c.NotBefore = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		c.NotAfter = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	})
 }
 
@@ -231,7 +233,8 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 			var rows []string
 			served := 0
 			for _, c := range out.Certificates {
-				rows, served = append(rows, c.Filters...), served+len(c.Hosts)
+				rows = append(rows, c.Filters...)
+				served = served + len(c.Hosts)
 			}
 			if len(rows) != tc.rows || served != tc.served || (served == 0) != (len(out.Problems) > 0) {
 				t.Errorf("got %d lines for %d hosts, want %d for %d; problems: %v", len(rows), served, tc.rows, tc.served, out.Problems)

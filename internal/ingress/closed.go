@@ -52,7 +52,8 @@ func (d *decision) applyAnnotations(c *ingressInfo) {
 		}
 	}
 	d.reportAll(c.parsed.problems(c.object(), c.object()))
-	c.closed, c.hasTLS = c.parsed.closes(), tlsMatcher(c.Ingress)
+	c.closed = c.parsed.closes()
+	c.hasTLS = tlsMatcher(c.Ingress)
 	if rejected := d.rejectedIngresses[c.object()]; rejected != nil {
 		if newest := parseAnnotations(rejected.Annotations, rejected); newest.changesAccess(&c.parsed) {
 			c.closed = true
@@ -103,7 +104,8 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 	}
 	closePath := func(host, path string, exact bool) {
 		if rejected {
-			if d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden); d.rejectedBytes[i.Namespace] > maxRejectedBytes {
+			d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden)
+			if d.rejectedBytes[i.Namespace] > maxRejectedBytes {
 				d.report(subject, ReasonAccessRuleRejected, "the quarantined Ingresses of this namespace have too many paths to close them all")
 				return
 			}
@@ -178,7 +180,8 @@ var reservedCharacter = regexp.MustCompile(`[!$&'()*+,:=@\[\]^|]|%(2[146789ABC]|
 // in a canonical path, such as /%40 for /@me.
 func respelledPrefixes(path string) (out []string) {
 	for _, at := range reservedCharacter.FindAllStringIndex(path, maxRespellings) {
-		before, spelling := path[:at[0]], path[at[0]:at[1]]
+		before := path[:at[0]]
+		spelling := path[at[0]:at[1]]
 		other, _ := url.PathUnescape(spelling) // the pattern matches only valid escapes
 		switch {
 		case len(out) == maxRespellings-1:
@@ -213,7 +216,8 @@ func (d *decision) addShadow(host string, s shadow) {
 	case count == maxShadows:
 		return
 	case count == maxShadows-1:
-		s.prefix, s.length = "/", math.MaxInt
+		s.prefix = "/"
+		s.length = math.MaxInt
 	}
 	d.shadows[key] = append(d.shadows[key], s)
 }
@@ -227,7 +231,8 @@ func (d *decision) closeShadowed(routes []Route) []Route {
 	routes = slices.Clone(routes)
 	for i, route := range routes {
 		slash := strings.Index(route.Match, "/")
-		host, path := route.Match[:slash], route.Match[slash:]
+		host := route.Match[:slash]
+		path := route.Match[slash:]
 		if route.Backend == Forbidden || strings.HasPrefix(path, acmePath+"/") {
 			continue
 		}
@@ -350,7 +355,8 @@ func literalPrefix(expression string) string {
 	if end < 0 {
 		end = len(expression)
 	}
-	literal, rest := expression[:end], expression[end:]
+	literal := expression[:end]
+	rest := expression[end:]
 	switch {
 	case strings.HasPrefix(rest, "(/|$)"), strings.HasPrefix(rest, "($|/)"), rest == "$":
 		literal += "/"

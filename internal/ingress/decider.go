@@ -59,7 +59,8 @@ func (dec *Decider) Decide(in *Input) *Result {
 				d.closeBypasses(c)
 			}
 		}
-		d.result.Exact, d.result.Prefixes = d.closeShadowed(d.result.Exact), d.closeShadowed(d.result.Prefixes)
+		d.result.Exact = d.closeShadowed(d.result.Exact)
+		d.result.Prefixes = d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
 	}
 	if !incremental || len(created) > 0 || secretsChanged {
@@ -72,7 +73,8 @@ func (dec *Decider) Decide(in *Input) *Result {
 	}
 	// 5. Update the servers. No other step depends on them.
 	d.updateServers()
-	d.result.Served, d.result.Unserved = nil, nil
+	d.result.Served = nil
+	d.result.Unserved = nil
 	for _, c := range d.ingresses {
 		if c.isServed() {
 			d.result.Served = append(d.result.Served, c.Ingress)
@@ -106,8 +108,10 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	var removed sets.Set[*networkingv1.Ingress]
 	var added []*networkingv1.Ingress
 	if !slices.Equal(d.in.Ingresses, in.Ingresses) {
-		was, is := sets.New(d.in.Ingresses...), sets.New(in.Ingresses...)
-		removed, added = was.Difference(is), is.Difference(was).UnsortedList()
+		was := sets.New(d.in.Ingresses...)
+		is := sets.New(in.Ingresses...)
+		removed = was.Difference(is)
+		added = is.Difference(was).UnsortedList()
 	}
 	if len(added) > maxChanged {
 		return nil, false
@@ -124,7 +128,8 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	}
 	next := *d.result
 	next.Backends = slices.Clone(next.Backends)
-	d.in, d.result = in, &next
+	d.in = in
+	d.result = &next
 	created = d.selectIngresses(added, nil)
 	return created, len(created) == 0 || len(d.ingresses) == 0 || byAge(d.ingresses[len(d.ingresses)-1], created[0]) < 0
 }

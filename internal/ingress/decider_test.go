@@ -21,14 +21,17 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 		}
 		return string(raw)
 	}
-	base, continued := inputOf(t, "1 a/first; 1 b/first"), 0
+	base := inputOf(t, "1 a/first; 1 b/first")
+	continued := 0
 	base.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example", "*.x.example"), secretOf(t, "b/s", 2027, "*.x.example")}
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		x := Decider{Options: Options{
 			Class: "holdfast", SharedHosts: []string{"b.x.example"}, HostOwners: map[string]string{"c.x.example": "b"}, HostlessNamespaces: []string{"a"},
 		}}
-		in, earlier, earlierText := base, &Result{}, text(&Result{})
+		in := base
+		earlier := &Result{}
+		earlierText := text(&Result{})
 		for step := range 20 {
 			in = randomChange(t, *in, base.Secrets, random, step)
 			before := x.last
@@ -42,7 +45,8 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 			if text(earlier) != earlierText {
 				t.Fatalf("seed %d, step %d modified the previous result", seed, step)
 			}
-			earlier, earlierText = got, text(got)
+			earlier = got
+			earlierText = text(got)
 		}
 	}
 	if continued < 500 {
@@ -70,7 +74,8 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 	in.Ingresses = slices.Clone(in.Ingresses)
 	at := random.IntN(len(in.Ingresses))
 	one := in.Ingresses[at].DeepCopy()
-	one.ResourceVersion, in.Ingresses[at] = fmt.Sprint(step), one
+	in.Ingresses[at] = one
+	one.ResourceVersion = fmt.Sprint(step)
 	switch random.IntN(9) {
 	case 0:
 		one.Spec = created.Spec
@@ -95,10 +100,12 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 }
 
 func TestDecide_RenewalIsIncremental(t *testing.T) {
-	in, x := inputOf(t, "1 a/first x.example/ tls:s"), Decider{Options: Options{Class: "holdfast"}}
+	in := inputOf(t, "1 a/first x.example/ tls:s")
+	x := Decider{Options: Options{Class: "holdfast"}}
 	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}
 	x.Decide(in)
-	renewed, before := *in, x.last
+	renewed := *in
+	before := x.last
 	renewed.Secrets = []*Secret{secretOf(t, "a/s", 2028, "x.example")}
 	if got := x.Decide(&renewed).Certificates; len(got) != 1 || got[0].KeyPair != renewed.Secrets[0].pair {
 		t.Errorf("certificates = %v, want the renewed one", got)

@@ -49,7 +49,8 @@ func (o *hostOwners) ownerOf(host string) string {
 			return namespace
 		}
 	}
-	own, above := o.oldest[host], o.oldest[wildcard]
+	own := o.oldest[host]
+	above := o.oldest[wildcard]
 	if own == nil || above != nil && above.rank < own.rank {
 		own = above
 	}
@@ -75,7 +76,8 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 			if err != nil && !c.heldBack {
 				d.report(c.object(), ReasonHostInvalid, "spec.rules[%d].host: %v", i, err)
 			}
-			if c.hosts = append(c.hosts, host); host == "" {
+			c.hosts = append(c.hosts, host)
+			if host == "" {
 				continue
 			}
 			if d.owners.oldest[host] == nil {

@@ -289,7 +289,8 @@ func (d *decision) setDefaultBackend(c *ingressInfo, host string) {
 	if c.Spec.DefaultBackend == nil {
 		return
 	}
-	at, isOwn := d.hosts[host], host == AnyHost || d.owners.ownerOf(host) == c.Namespace
+	at := d.hosts[host]
+	isOwn := host == AnyHost || d.owners.ownerOf(host) == c.Namespace
 	backend := d.routeBackend(c, host, "/", c.Spec.DefaultBackend)
 	if isOwn && at.Backend == "" {
 		at.Backend = d.addBackend(backend)

@@ -55,9 +55,11 @@ func parseIngress(t *testing.T, line string) *networkingv1.Ingress {
 		kind := networkingv1.PathTypePrefix
 		switch word[0] {
 		case '=':
-			kind, word = networkingv1.PathTypeExact, word[1:]
+			kind = networkingv1.PathTypeExact
+			word = word[1:]
 		case '~':
-			kind, word = networkingv1.PathTypeImplementationSpecific, word[1:]
+			kind = networkingv1.PathTypeImplementationSpecific
+			word = word[1:]
 		}
 		host, path, hasPath := strings.Cut(word, "/")
 		// A host without a path is a rule without paths, which the certificate tests use.
@@ -232,7 +234,8 @@ func TestDecide_IngressClass(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/one x.example/")
-			in.Classes, in.Ingresses[0].Spec.IngressClassName = tc.classes, tc.class
+			in.Classes = tc.classes
+			in.Ingresses[0].Spec.IngressClassName = tc.class
 			if tc.annotation != "" {
 				in.Ingresses[0].Annotations = map[string]string{"kubernetes.io/ingress.class": tc.annotation}
 			}

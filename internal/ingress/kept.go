@@ -87,7 +87,8 @@ func fileSuffix(content []byte) string { return "_" + digest(string(content)) + 
 
 // Equal reports whether both values have the same certificates for the same names.
 func (s ServedCertificates) Equal(other ServedCertificates) bool {
-	a, b := s.orEmpty(), other.orEmpty()
+	a := s.orEmpty()
+	b := other.orEmpty()
 	return a.fallback.equal(b.fallback) && maps.EqualFunc(a.byHost, b.byHost, (*certificateFile).equal)
 }
 
@@ -143,7 +144,8 @@ func (d *decision) candidateFor(secret *Secret, host string, isDefault bool) can
 
 // reportKept records that host keeps an earlier certificate. Only the first host of a Secret is named.
 func (d *decision) reportKept(c candidate, host string) {
-	r, current := d.result, c.secret.pair
+	r := d.result
+	current := c.secret.pair
 	var cause string
 	switch {
 	case current == nil:

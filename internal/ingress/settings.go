@@ -142,7 +142,8 @@ func parseForceRedirect(s *settings, value string) (err error) {
 func parseTimeout(value string) (time.Duration, error) {
 	timeout, err := time.ParseDuration(value)
 	if seconds, numberErr := strconv.ParseUint(value, 10, 64); numberErr == nil {
-		timeout, err = time.Duration(min(seconds, uint64(maxTimeout.Seconds())))*time.Second, nil
+		timeout = time.Duration(min(seconds, uint64(maxTimeout.Seconds()))) * time.Second
+		err = nil
 	}
 	if err != nil || timeout < time.Second {
 		return 0, errors.New("expected a positive number of seconds")
@@ -190,7 +191,8 @@ func parseCookiePath(s *settings, value string) error {
 // parseCookieMaxAge parses session-cookie-expires and session-cookie-max-age. If both are set, session-cookie-max-age
 // wins, because annotations are parsed in sorted order.
 func parseCookieMaxAge(s *settings, value string) (err error) {
-	if s.cookie.maxAgeSeconds, err = strconv.ParseUint(value, 10, 32); err != nil {
+	s.cookie.maxAgeSeconds, err = strconv.ParseUint(value, 10, 32)
+	if err != nil {
 		return errors.New("expected a number of seconds")
 	}
 	return nil

@@ -183,15 +183,18 @@ func (d *decision) withinLimits(maxServers int) *Result {
 func (u *Usage) addServers(namespace string, count int) int {
 	n := u.Namespaces[namespace]
 	n.Servers += count
-	u.Servers, u.Namespaces[namespace] = u.Servers+count, n
+	u.Servers = u.Servers + count
+	u.Namespaces[namespace] = n
 	return n.Servers
 }
 
 // omitServers removes servers from the namespaces that have the most, and within a namespace from the backends that
 // have the most. Every backend keeps its first server, so the limits are divided among the remaining servers only.
 func (d *decision) omitServers(r *Result, maxServers int) {
-	r.Backends, r.Problems = slices.Clone(r.Backends), slices.Clone(r.Problems)
-	byNamespace, backends := map[string][]*Backend{}, 0
+	r.Backends = slices.Clone(r.Backends)
+	r.Problems = slices.Clone(r.Problems)
+	byNamespace := map[string][]*Backend{}
+	backends := 0
 	for i := range r.Backends {
 		if b := &r.Backends[i]; len(*b.serverList()) > 0 {
 			byNamespace[b.Service.Namespace] = append(byNamespace[b.Service.Namespace], b)
@@ -218,7 +221,8 @@ func (d *decision) omitServers(r *Result, maxServers int) {
 	for i, namespace := range namespaces {
 		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise namespaceLimits", namespace, d.options.limitsOf(namespace).Endpoints)
 		if granted[i] < allowed[i] {
-			cause, r.Usage.AtMaxServers = "the fleet is full, and this namespace is among those with the most endpoints", true
+			cause = "the fleet is full, and this namespace is among those with the most endpoints"
+			r.Usage.AtMaxServers = true
 		}
 		wanted := make([]int, len(byNamespace[namespace]))
 		for at, b := range byNamespace[namespace] {
@@ -249,9 +253,11 @@ func fairShares(demands []int, total int) []int {
 	}
 	total = max(total, 0)
 	level := sort.Search(total, func(level int) bool { return sumUpTo(level+1) > total })
-	shares, spare := make([]int, len(demands)), total-sumUpTo(level)
+	shares := make([]int, len(demands))
+	spare := total - sumUpTo(level)
 	for i, demand := range demands {
-		if shares[i] = min(demand, level); demand > level && spare > 0 {
+		shares[i] = min(demand, level)
+		if demand > level && spare > 0 {
 			shares[i]++
 			spare--
 		}

@@ -34,7 +34,8 @@ func TestDecide_LimitsServers(t *testing.T) {
 	in := inputOf(t, "1 a/a a.example/ default; 1 b/b b.example/")
 	for service, count := range map[Object]int{{"", "a", "web"}: 20, {"", "a", "fallback"}: 3, {"", "b", "web"}: 6} {
 		slice := &discoveryv1.EndpointSlice{AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: new(int32(80))}}}
-		slice.Namespace, slice.Labels = service.Namespace, map[string]string{discoveryv1.LabelServiceName: service.Name}
+		slice.Namespace = service.Namespace
+		slice.Labels = map[string]string{discoveryv1.LabelServiceName: service.Name}
 		for i := range count {
 			slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{Addresses: []string{fmt.Sprint("10.0.0.", i+1)}})
 		}
@@ -63,11 +64,13 @@ func TestDecide_LimitsServers(t *testing.T) {
 
 // Ingresses that were refused because the fleet is full must not fill it with their hosts.
 func TestDecide_BoundsHostsOfHeldBackIngresses(t *testing.T) {
-	lines, label := []string{"2 b/b b.example/"}, strings.Repeat("a", 60)
+	lines := []string{"2 b/b b.example/"}
+	label := strings.Repeat("a", 60)
 	for i := range 500 {
 		lines = append(lines, fmt.Sprintf("held 1 n%d/i%d %s.h%d.example/", i/100, i, label, i))
 	}
-	result, bytes := decide(t, inputOf(t, strings.Join(lines, ";")), Options{}), 0
+	result := decide(t, inputOf(t, strings.Join(lines, ";")), Options{})
+	bytes := 0
 	for _, host := range result.Hosts {
 		if strings.HasPrefix(host.Name, label) {
 			bytes += len(host.Name)

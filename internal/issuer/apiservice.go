@@ -110,7 +110,8 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 	case available && (!r.wasAvailable || retryDue):
 		err = r.apply(ctx, "", bundle, true)
 	default:
-		r.unconfirmedUID, err = "", nil
+		r.unconfirmedUID = ""
+		err = nil
 		if r.retryAt.IsZero() { // another client deleted it
 			r.withdrawn = nil
 		}
@@ -130,9 +131,11 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	r.retryAt = time.Time{}
 	switch {
 	case !unconfirmed:
-		r.withdrawn, r.withdrawals = nil, 0
+		r.withdrawn = nil
+		r.withdrawals = 0
 	case existing.GetUID() != r.unconfirmedUID:
-		r.unconfirmedUID, r.unconfirmedSince = existing.GetUID(), time.Now()
+		r.unconfirmedUID = existing.GetUID()
+		r.unconfirmedSince = time.Now()
 	case time.Since(r.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, existing, cause)
 	}
@@ -239,7 +242,8 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 	if !unconfirmed {
 		r.unconfirmedUID = ""
 	} else if uid == "" {
-		r.unconfirmedUID, r.unconfirmedSince = stored.GetUID(), time.Now()
+		r.unconfirmedUID = stored.GetUID()
+		r.unconfirmedSince = time.Now()
 	}
 	klog.FromContext(ctx).Info("Applied APIService", "apiService", klog.KRef("", apiServiceName), "created", uid == "", "confirmed", !unconfirmed)
 	return nil
@@ -252,7 +256,8 @@ func (r *registrar) readOwner(ctx context.Context) error {
 		return fmt.Errorf("reading the ClusterRoleBinding that owns the APIService: %w", err)
 	}
 	if owner.UID != r.ownerUID { // the garbage collector deletes the APIService with its old owner, so allow recreating it
-		r.ownerUID, r.wasAvailable = owner.UID, false
+		r.ownerUID = owner.UID
+		r.wasAvailable = false
 	}
 	return nil
 }

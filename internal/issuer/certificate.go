@@ -49,7 +49,8 @@ type keyPair struct {
 // parseKeyPair parses the certificate and key in a Secret's data. It returns nil if both are
 // empty. Errors never include key material.
 func parseKeyPair(data map[string][]byte) (*keyPair, error) {
-	certificatePEM, keyPEM := data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey]
+	certificatePEM := data[corev1.TLSCertKey]
+	keyPEM := data[corev1.TLSPrivateKeyKey]
 	if len(certificatePEM) == 0 && len(keyPEM) == 0 {
 		return nil, nil
 	}
@@ -84,7 +85,8 @@ func (p *keyPair) renewalReason(data map[string][]byte, spec certificateSpec, no
 	if current == nil {
 		return "no certificate"
 	}
-	leaf, roots := current.certificate, x509.NewCertPool()
+	leaf := current.certificate
+	roots := x509.NewCertPool()
 	roots.AddCert(p.certificate)
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{spec.usage}}); err != nil {
 		return err.Error()
@@ -130,9 +132,11 @@ func sign(template *x509.Certificate, ca *keyPair, now time.Time) (*keyPair, err
 		return nil, fmt.Errorf("generating a private key: %w", err)
 	}
 	template.NotBefore = now.Add(-backdate)
-	parent, signingKey := template, crypto.Signer(key)
+	parent := template
+	signingKey := crypto.Signer(key)
 	if ca != nil {
-		parent, signingKey = ca.certificate, ca.key
+		parent = ca.certificate
+		signingKey = ca.key
 	}
 	raw, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signingKey)
 	if err != nil {

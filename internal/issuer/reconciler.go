@@ -95,7 +95,8 @@ func (r *reconciler) syncCertificate(ctx context.Context, signer *keyPair, spec 
 	if err != nil {
 		return fmt.Errorf("reading%s: %w", missingSecretHint, err)
 	}
-	now, data := r.clock.Now(), maps.Clone(secret.Data)
+	now := r.clock.Now()
+	data := maps.Clone(secret.Data)
 	if data == nil {
 		data = map[string][]byte{}
 	}
@@ -105,7 +106,8 @@ func (r *reconciler) syncCertificate(ctx context.Context, signer *keyPair, spec 
 		if err != nil {
 			return err
 		}
-		data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey] = issued.certificatePEM, issued.keyPEM
+		data[corev1.TLSCertKey] = issued.certificatePEM
+		data[corev1.TLSPrivateKeyKey] = issued.keyPEM
 	}
 	// Write the certificate and its CA together, so that readers never see them mismatched.
 	data[bundleKey] = signer.certificatePEM

@@ -181,10 +181,13 @@ func TestReconcile_ReplacesEmptiedCA(t *testing.T) {
 }
 
 func TestRenewalReason(t *testing.T) {
-	h, other := newHarness(t), newHarness(t)
+	h := newHarness(t)
+	other := newHarness(t)
 	h.reconcile(0, "")
 	other.reconcile(0, "")
-	good, foreign, spec := h.data("a"), other.data("a"), h.reconciler.certificates[0]
+	good := h.data("a")
+	foreign := other.data("a")
+	spec := h.reconciler.certificates[0]
 	tests := []struct {
 		name  string
 		data  map[string][]byte

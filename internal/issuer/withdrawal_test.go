@@ -66,7 +66,8 @@ func (a *fakeAggregator) Apply(_ context.Context, _ string, given *unstructured.
 func (a *fakeAggregator) Delete(context.Context, string, metav1.DeleteOptions, ...string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.stored, a.history = nil, append(a.history, fmt.Sprint("deleted at ", time.Since(a.start)))
+	a.history = append(a.history, fmt.Sprint("deleted at ", time.Since(a.start)))
+	a.stored = nil
 	return a.deleteErr
 }
 

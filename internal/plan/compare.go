@@ -66,6 +66,9 @@ func fixedSettings(s Server) Server {
 	if len(s.Extra) == 0 {
 		s.Extra = nil
 	}
-	s.Name, s.Port, s.Weight, s.Disabled = "", 0, nil, false
+	s.Name = ""
+	s.Port = 0
+	s.Weight = nil
+	s.Disabled = false
 	return s
 }

@@ -19,17 +19,32 @@ func TestDifferOnlyInServers(t *testing.T) {
 		want   bool
 	}{
 		{"nothing", func(*planSpec) {}, true},
-		{"address and port", server("b", func(s *Server) { s.Address, s.Port = "fd00::1", 81 }), true},
-		{"weight and state", server("named", func(s *Server) { s.Weight, s.Disabled = new(int64(3)), true }), true},
+		{"address and port", server("b", func(s *Server) {
+			s.Address = "fd00::1"
+			s.Port = 81
+		}), true},
+		{"weight and state", server("named", func(s *Server) {
+			s.Weight = new(int64(3))
+			s.Disabled = true
+		}), true},
 		{"name", server("checked", func(s *Server) { s.Name = "other" }), true},
 		{"order", backend("hash", func(b *Backend) { b.Servers[0], b.Servers[1] = b.Servers[1], b.Servers[0] }), true},
 		{"all servers removed", backend("b", func(b *Backend) { b.Servers = nil }), true},
 		{"host name", server("named", func(s *Server) { s.Address = "other.example" }), false},
 		{"host name instead of an address", server("b", func(s *Server) { s.Address = "other.example" }), false},
 		{"keyword", server("b", func(s *Server) { s.Extra = []Keyword{{Name: "ssl"}} }), false},
-		{"name and keyword", server("checked", func(s *Server) { s.Name, s.Extra = "other", nil }), false},
-		{"balance and address", backend("b", func(b *Backend) { b.Balance, b.Servers[0].Port = "leastconn", 81 }), false},
-		{"options and address", backend("b", func(b *Backend) { b.BodyDigest, b.Servers[0].Port = "y", 81 }), false},
+		{"name and keyword", server("checked", func(s *Server) {
+			s.Name = "other"
+			s.Extra = nil
+		}), false},
+		{"balance and address", backend("b", func(b *Backend) {
+			b.Balance = "leastconn"
+			b.Servers[0].Port = 81
+		}), false},
+		{"options and address", backend("b", func(b *Backend) {
+			b.BodyDigest = "y"
+			b.Servers[0].Port = 81
+		}), false},
 		{"comments", backend("b", func(b *Backend) { b.CommentsDigest = "y" }), false},
 		{"backend", func(s *planSpec) { delete(s.backends, "app") }, false},
 		{"core section", func(s *planSpec) { s.core += "  daemon\n" }, false},
@@ -40,7 +55,8 @@ func TestDifferOnlyInServers(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			changed := baseSpec()
 			tc.change(&changed)
-			a, b := baseSpec().plan(t), changed.plan(t)
+			a := baseSpec().plan(t)
+			b := changed.plan(t)
 			if forward, backward := DifferOnlyInServers(a, b), DifferOnlyInServers(b, a); forward != tc.want || backward != tc.want {
 				t.Errorf("DifferOnlyInServers() = %t, and %t in reverse, want %t", forward, backward, tc.want)
 			}
@@ -49,7 +65,8 @@ func TestDifferOnlyInServers(t *testing.T) {
 }
 
 func TestDifferOnlyInServers_RejectsTextThatNoRecordDescribes(t *testing.T) {
-	a, b := baseSpec().plan(t), baseSpec().plan(t)
+	a := baseSpec().plan(t)
+	b := baseSpec().plan(t)
 	for i := range b.Sections {
 		if b.Sections[i].Kind == SectionBackend {
 			b.Sections[i].TextDigest = "other"

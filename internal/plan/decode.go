@@ -58,10 +58,12 @@ func preferSchemaError(text []byte, err error) error {
 // without whitespace. The writer may have included those fields in the ID.
 func (d *Decoded) computeID() (err error) {
 	stored := d.Plan.ID
-	if d.ComputedID, err = d.Plan.ComputeID(); err != nil || d.ComputedID == stored || d.UnknownField == "" {
+	d.ComputedID, err = d.Plan.ComputeID()
+	if err != nil || d.ComputedID == stored || d.UnknownField == "" {
 		return err
 	}
-	if d.ComputedID = digestWithEmptyFields(d.text, "id", stored); d.ComputedID != stored {
+	d.ComputedID = digestWithEmptyFields(d.text, "id", stored)
+	if d.ComputedID != stored {
 		d.ComputedID = digestWithEmptyFields(compacted(d.text), "id", stored)
 	}
 	return nil
@@ -92,7 +94,8 @@ func (d *Decoded) VerifyRecordDigest(key string) bool {
 		}
 		d.records = plan.Backends
 	}
-	record, stored := compacted(d.records[key]), backend.RecordDigest
+	record := compacted(d.records[key])
+	stored := backend.RecordDigest
 	return digestWithEmptyFields(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored
 }
 

@@ -87,7 +87,8 @@ func (p *Plan) AssignID() ([]byte, error) {
 // ComputeRecordDigest returns the digest of the backend's canonical encoding with recordDigest and
 // textDigest set to "".
 func (b Backend) ComputeRecordDigest() (string, error) {
-	b.RecordDigest, b.TextDigest = "", ""
+	b.RecordDigest = ""
+	b.TextDigest = ""
 	w := jsonWriter{json: make([]byte, 0, 512)}
 	w.backend(&b)
 	return Digest(w.json[:len(w.json)-1]), w.err

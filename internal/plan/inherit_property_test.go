@@ -30,13 +30,15 @@ func TestInheritsValidation_AgreesWithHAProxy(t *testing.T) {
 	if rejection := runHAProxyCheck(t, binary, dir, validDraft()); rejection != "" {
 		t.Fatalf("HAProxy rejects the initial configuration:\n%s", rejection)
 	}
-	inherited, others := 0, 0
+	inherited := 0
+	others := 0
 	for seed := *inheritSeed; inherited < *inheritPairs; seed++ {
 		random := rand.New(rand.NewPCG(seed, 0))
 		accepted := validDraft()
 		for range 60 {
 			next := accepted.mutated(random)
-			before, after := accepted.output(), next.output()
+			before := accepted.output()
+			after := next.output()
 			if bytes.Equal(before.text, after.text) && slices.Equal(before.plan.Files, after.plan.Files) {
 				continue
 			}
@@ -143,9 +145,11 @@ func (d draft) output() draftOutput {
 func (d draft) clone() draft {
 	c := draft{blocks: slices.Clone(d.blocks), files: map[string][]string{}}
 	for i, p := range c.blocks {
-		c.blocks[i].core, c.blocks[i].backends = slices.Clone(p.core), slices.Clone(p.backends)
+		c.blocks[i].core = slices.Clone(p.core)
+		c.blocks[i].backends = slices.Clone(p.backends)
 		for j, b := range p.backends {
-			c.blocks[i].backends[j].settings, c.blocks[i].backends[j].servers = slices.Clone(b.settings), slices.Clone(b.servers)
+			c.blocks[i].backends[j].settings = slices.Clone(b.settings)
+			c.blocks[i].backends[j].servers = slices.Clone(b.servers)
 		}
 	}
 	for path, rows := range d.files {
@@ -210,7 +214,9 @@ func (d draft) mutated(random *rand.Rand) draft {
 			from := next.blocks[random.IntN(len(next.blocks))]
 			if len(from.backends) > 0 {
 				b := pick(random, from.backends)
-				b.name, b.settings, b.servers = pick(random, draftBackendNames), slices.Clone(b.settings), slices.Clone(b.servers)
+				b.name = pick(random, draftBackendNames)
+				b.settings = slices.Clone(b.settings)
+				b.servers = slices.Clone(b.servers)
 				p.backends = append(p.backends, b)
 			}
 		case 3:

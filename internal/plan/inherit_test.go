@@ -85,7 +85,8 @@ func TestInheritsValidation(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			before, next := validDraft().output(), validDraft()
+			before := validDraft().output()
+			next := validDraft()
 			tc.change(&next)
 			after := next.output()
 			if got := InheritsValidation(before.plan, before.text, after.plan, after.text); got != tc.want {
@@ -97,7 +98,8 @@ func TestInheritsValidation(t *testing.T) {
 
 func TestInheritsValidation_RequiresEqualNonMapFiles(t *testing.T) {
 	for _, kind := range []string{FileCert, FileCA, FileCRTList, FileGeneral} {
-		before, after := validDraft().output(), validDraft().output()
+		before := validDraft().output()
+		after := validDraft().output()
 		before.plan.Files = append(before.plan.Files, File{Path: "a", Kind: kind, Digest: "1", Size: 1})
 		if InheritsValidation(before.plan, before.text, after.plan, after.text) || InheritsValidation(after.plan, after.text, before.plan, before.text) {
 			t.Errorf("validation is inherited although a %s file was added or removed", kind)

@@ -87,7 +87,8 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 		return nil, false
 	}
 	d := differ{from: from, to: to, crtLists: crtLists}
-	before, after := byPath(from.Files), byPath(to.Files)
+	before := byPath(from.Files)
+	after := byPath(to.Files)
 	switch {
 	case len(before) != len(from.Files) || len(after) != len(to.Files),
 		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.removeBackends():

@@ -77,7 +77,8 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 		}
 	}
 	for name := range lists {
-		strict, exclusive := true, true
+		strict := true
+		exclusive := true
 		for words := range linesContaining(config, name) {
 			if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
 				continue
@@ -85,7 +86,8 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 			exclusive = exclusive && onlyCRTList(words) == name
 			strict = strict && slices.Contains(words, "strict-sni") && !slices.Contains(words, "no-strict-sni")
 		}
-		if lists[name] = (CRTListUse{StrictSNI: strict}); !exclusive {
+		lists[name] = (CRTListUse{StrictSNI: strict})
+		if !exclusive {
 			delete(lists, name)
 		}
 	}

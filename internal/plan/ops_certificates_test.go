@@ -13,7 +13,8 @@ func TestDiffOperations_CRTLists(t *testing.T) {
 		return func(s *planSpec) { s.files[path] = File{Kind: FileCert} }
 	}
 	remove := func(path string) func(*planSpec) { return func(s *planSpec) { delete(s.files, path) } }
-	editList, update := setContent(list, "two"), Operation{Kind: OpCRTListUpdate, Path: list}
+	editList := setContent(list, "two")
+	update := Operation{Kind: OpCRTListUpdate, Path: list}
 	tests := []struct {
 		name    string
 		changes []func(*planSpec)
@@ -34,7 +35,8 @@ func TestDiffOperations_CRTLists(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			before, after := baseSpec(), baseSpec()
+			before := baseSpec()
+			after := baseSpec()
 			before.files[list] = File{Kind: FileGeneral, ReloadOnChange: true, Digest: "one"}
 			after.files[list] = before.files[list]
 			for _, change := range tc.changes {

@@ -30,7 +30,8 @@ func (d *differ) diffMap(path string) bool {
 // order. That is not always possible: set and delete affect all entries with a key, and add always
 // appends.
 func rowOperations(path string, before, after []MapEntry) ([]Operation, bool) {
-	beforeCounts, afterCounts := countKeys(before), countKeys(after)
+	beforeCounts := countKeys(before)
+	afterCounts := countKeys(after)
 	var kept []MapEntry
 	var deletes, sets, adds []Operation
 	for _, row := range before {

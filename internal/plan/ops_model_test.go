@@ -76,7 +76,8 @@ func (w fakeWorker) apply(t *testing.T, op Operation, to *Plan) {
 			server.Weight = new(int64(1))
 		}
 	case OpServerAddress:
-		server.Address, server.Port = op.Address, op.Port
+		server.Address = op.Address
+		server.Port = op.Port
 	case OpServerWeight:
 		server.Weight = op.Weight
 	case OpServerState:
@@ -154,7 +155,9 @@ func (s planSpec) plan(t *testing.T) *Plan {
 	p.Files = append(p.Files, File{Path: ConfigPath, Kind: FileConfig, Size: size, Digest: p.Sections[0].TextDigest})
 	for _, path := range slices.Sorted(maps.Keys(s.files)) {
 		f := s.files[path]
-		f.Path, f.Size, f.Digest = path, int64(len(f.Digest)), DigestString(f.Digest)
+		f.Path = path
+		f.Size = int64(len(f.Digest))
+		f.Digest = DigestString(f.Digest)
 		p.Files = append(p.Files, f)
 	}
 	for _, path := range slices.Sorted(maps.Keys(s.maps)) {

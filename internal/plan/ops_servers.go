@@ -19,7 +19,8 @@ func (d *differ) diffBackends() bool {
 			if before = after; !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
 				return false
 			}
-			if before.Servers = nil; !d.diffServers(before, after) {
+			before.Servers = nil
+			if !d.diffServers(before, after) {
 				return false
 			}
 			continue
@@ -52,7 +53,8 @@ func (d *differ) removeBackends() bool {
 		}
 		before := d.from.Backends[name]
 		after := before
-		if after.Servers = nil; !d.isProfileOnly(before) || !d.diffServers(before, after) || !d.add(Operation{Kind: OpBackendDelete, Backend: name}) {
+		after.Servers = nil
+		if !d.isProfileOnly(before) || !d.diffServers(before, after) || !d.add(Operation{Kind: OpBackendDelete, Backend: name}) {
 			return false
 		}
 	}
@@ -87,7 +89,8 @@ func sameKeywords(a, b []Keyword) bool {
 // diffServers adds the operations for the servers of one backend. Additions come first and
 // deletions last, so that capacity does not drop in between.
 func (d *differ) diffServers(before, after Backend) bool {
-	beforeByName, afterByName := byName(before.Servers), byName(after.Servers)
+	beforeByName := byName(before.Servers)
+	afterByName := byName(after.Servers)
 	if len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers) || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
 		return false
 	}

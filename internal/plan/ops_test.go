@@ -142,7 +142,8 @@ func TestDiffOperations(t *testing.T) {
 		{name: "host name replaced by an address", change: editBackend("named", func(b *Backend) { b.Servers[0].Address = "10.0.0.1" }), reload: true},
 		{name: "server keyword removed", change: editBackend("checked", func(b *Backend) { b.Servers[0].Extra = nil }), reload: true},
 		{name: "keyword added that may depend on the address", change: editBackend("checked", func(b *Backend) {
-			b.Servers[0].Extra, b.Servers[0].Port = []Keyword{{Name: "resolvers", Args: []string{"r"}}}, 7
+			b.Servers[0].Extra = []Keyword{{Name: "resolvers", Args: []string{"r"}}}
+			b.Servers[0].Port = 7
 		}), reload: true},
 		{name: "crt-list without plan entries changed", change: setContent("l.txt", "two"), reload: true},
 		{name: "first crt-list entry removed", change: setCRTListEntries(baseSpec().lists["list.txt"][1:]...), reload: true},
@@ -159,7 +160,8 @@ func TestDiffOperations(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			next := baseSpec()
 			tc.change(&next)
-			from, to := baseSpec().plan(t), next.plan(t)
+			from := baseSpec().plan(t)
+			to := next.plan(t)
 			ops, ok := DiffOperations(from, to)
 			if ok == tc.reload {
 				t.Fatalf("applicable without a reload: %t, want the opposite; operations %+v", ok, ops)
@@ -176,7 +178,8 @@ func TestDiffOperations(t *testing.T) {
 }
 
 func TestDiffOperations_LimitsOperations(t *testing.T) {
-	before, after := baseSpec(), baseSpec()
+	before := baseSpec()
+	after := baseSpec()
 	for i := range MaxOperations + 1 {
 		name := fmt.Sprint("x", i)
 		before.backends[name] = Backend{Shape: ShapeDynamic, Servers: []Server{{Name: "s", Address: "10.0.0.1", Port: 1}}}
@@ -206,12 +209,14 @@ func FuzzOperations(f *testing.F) {
 		first := randomSpec(r)
 		second := randomSpec(r)
 		if r.IntN(2) == 0 { // change only a few map entries
-			second.backends, second.files = first.backends, first.files
+			second.backends = first.backends
+			second.files = first.files
 			for path, rows := range first.maps {
 				second.maps[path] = editRows(r, rows)
 			}
 		}
-		from, to := first.plan(t), second.plan(t)
+		from := first.plan(t)
+		to := second.plan(t)
 		ops, ok := DiffOperations(from, to)
 		if !ok {
 			t.Fatalf("unexpected reload from %+v to %+v", from, to)

@@ -31,7 +31,8 @@ func TestDiffOperations_ServersWithDefaults(t *testing.T) {
 				return spec.plan(t)
 			}
 			first := Server{Name: "s1", Address: "10.0.0.1", Port: 80}
-			replaced, moved := Server{Name: "s2", Address: "10.0.0.2", Port: 80}, Server{Name: "s1", Address: "10.0.0.2", Port: 80}
+			replaced := Server{Name: "s2", Address: "10.0.0.2", Port: 80}
+			moved := Server{Name: "s1", Address: "10.0.0.2", Port: 80}
 			for change, next := range map[string]Server{"replaced": replaced, "moved": moved} {
 				if ops, ok := DiffOperations(withServer("", first), withServer("", next)); ok != inPlace {
 					t.Errorf("server %s: DiffOperations() = %+v, %t, want %t", change, ops, ok, inPlace)

@@ -81,7 +81,8 @@ func ForOutput(output *checkpoint.Output, public ...string) *Filter {
 	names := []string{plan.ConfigPath}
 	private := []string{string(output.Configuration), unquote.Replace(string(output.Configuration))}
 	for _, a := range output.Artifacts {
-		names, private = append(names, a.RuntimePath), append(private, string(a.Content))
+		names = append(names, a.RuntimePath)
+		private = append(private, string(a.Content))
 	}
 	for name := range output.Backends {
 		names = append(names, name)
@@ -112,7 +113,8 @@ func (f *Filter) Message(text string) string {
 	var out strings.Builder
 	done := 0
 	for _, at := range piece.FindAllStringIndex(text, -1) {
-		start, end := at[0], at[1]
+		start := at[0]
+		end := at[1]
 		var keep bool
 		if strings.ContainsAny(text[start:start+1], "'\"`<") {
 			if start++; end > start && strings.ContainsAny(text[end-1:end], "'\"`>") {

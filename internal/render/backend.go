@@ -109,7 +109,9 @@ func (e *backendSection) withProfile(profile string) (*backendSection, error) {
 	}
 	complete := *e
 	r := &complete.record
-	r.Profile, r.BodyDigest, r.CommentsDigest = profile, plan.LinesDigest(e.lines.Body), plan.LinesDigest(e.lines.Comments)
+	r.Profile = profile
+	r.BodyDigest = plan.LinesDigest(e.lines.Body)
+	r.CommentsDigest = plan.LinesDigest(e.lines.Comments)
 	r.TextDigest = plan.DigestString(e.text)
 	var err error
 	r.RecordDigest, err = r.ComputeRecordDigest()

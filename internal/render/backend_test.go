@@ -73,7 +73,8 @@ func TestNewBackend_TextAndRecord(t *testing.T) {
 			}
 			want := tc.want
 			want.TextDigest = plan.DigestString(tc.text)
-			want.BodyDigest, want.CommentsDigest = plan.LinesDigest(got.lines.Body), plan.LinesDigest(got.lines.Comments)
+			want.BodyDigest = plan.LinesDigest(got.lines.Body)
+			want.CommentsDigest = plan.LinesDigest(got.lines.Comments)
 			want.RecordDigest = got.record.RecordDigest
 			if diff := cmp.Diff(want, got.record); diff != "" {
 				t.Errorf("record (-want +got):\n%s", diff)

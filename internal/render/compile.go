@@ -61,13 +61,16 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	spec := &template.Spec
 	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}}
 	var err error
-	if r.values, err = topLevelValues(template); err != nil {
+	r.values, err = topLevelValues(template)
+	if err != nil {
 		return nil, err
 	}
-	if r.ingress.Options, err = ingressOptions(r.values); err != nil {
+	r.ingress.Options, err = ingressOptions(r.values)
+	if err != nil {
 		return nil, err
 	}
-	if r.indexPaths, err = validateResources(spec.WatchedResources); err != nil {
+	r.indexPaths, err = validateResources(spec.WatchedResources)
+	if err != nil {
 		return nil, err
 	}
 	r.sources = map[string]string{configTemplate: spec.HAProxyConfig.Template}

@@ -47,7 +47,9 @@ func serversFrom(data []byte) serverLists {
 	lists := serverLists{{}, {}, {{"name": "first", "address": "app.example", "port": 80, "extra": "check inter 2s"}}}
 	seen := map[[2]byte]bool{}
 	for ; len(data) >= 3 && len(seen) < 48; data = data[3:] {
-		list, name, flags := data[0]%3, data[0]/3%16, data[2]
+		list := data[0] % 3
+		name := data[0] / 3 % 16
+		flags := data[2]
 		if seen[[2]byte{list, name}] {
 			continue
 		}
@@ -87,7 +89,8 @@ func FuzzServerDelta_RebuildsRenderedOutput(f *testing.F) {
 		f.Add(data[:90], data[30:])
 	}
 	f.Fuzz(func(t *testing.T, before, after []byte) {
-		base, next := renderServers(t, serversFrom(before), ""), renderServers(t, serversFrom(after), "")
+		base := renderServers(t, serversFrom(before), "")
+		next := renderServers(t, serversFrom(after), "")
 		baseID := base.ID()
 		delta, target, err := deltaBetween(base, next)
 		if err != nil {
@@ -124,7 +127,9 @@ func TestServerDelta_CoversOnlyServerChanges(t *testing.T) {
 		}
 		return servers
 	}
-	a, b, large := server("a", "10.0.0.1"), server("b", "10.0.0.2"), many(1000, 1)
+	a := server("a", "10.0.0.1")
+	b := server("b", "10.0.0.2")
+	large := many(1000, 1)
 	for name, tc := range map[string]struct {
 		before, after serverLists
 		tail          string

@@ -28,7 +28,8 @@ type auxiliaryFiles struct {
 // renderAuxiliaryFiles renders and validates the declared files. It returns the files of the previous
 // output if they are equal, which is the case for an endpoint change.
 func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFiles, error) {
-	last, declared := r.lastFiles, make(map[string][]byte, len(r.files))
+	last := r.lastFiles
+	declared := make(map[string][]byte, len(r.files))
 	for _, path := range slices.Sorted(maps.Keys(r.files)) {
 		family := r.files[path]
 		content, err := r.renderFile(path)

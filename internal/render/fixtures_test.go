@@ -47,7 +47,8 @@ var smallDocuments = map[string]string{"blocklist": "192.0.2.1\n198.51.100.0/24\
 
 // withDocuments returns a copy of the snapshot with the given documents.
 func (s Snapshot) withDocuments(texts map[string]string) Snapshot {
-	out, kind := maps.Clone(s), Kind{}
+	out := maps.Clone(s)
+	kind := Kind{}
 	for name, text := range texts {
 		kind.Objects = append(kind.Objects, NewDocument(name, text))
 	}

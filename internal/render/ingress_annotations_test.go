@@ -200,7 +200,8 @@ func TestIngressLibrary_BackendProtocol(t *testing.T) {
 	for protocol, want := range map[string]string{"HTTP": "HTTP/1.1 false", "https": "HTTP/2.0 true", "GRPC": "HTTP/2.0 false", "GRPCS": "HTTP/2.0 true"} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprint(w, r.Proto, " ", r.TLS != nil) }))
 		if strings.HasSuffix(want, "true") {
-			server.EnableHTTP2, server.TLS = true, &tls.Config{}
+			server.EnableHTTP2 = true
+			server.TLS = &tls.Config{}
 			server.StartTLS()
 		} else {
 			server.Config.Protocols = new(http.Protocols)
@@ -248,13 +249,15 @@ func startReplicas(t *testing.T, count int) (port int, endpoints []string) {
 func TestIngressLibrary_CookieAffinitySurvivesEndpointChanges(t *testing.T) {
 	port, endpoints := startReplicas(t, 3)
 	sticky := annotatedYAML("/cart", "affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "session-cookie-expires: '5'", "session-cookie-samesite: none")
-	before, after := servingYAML(port, strings.Join(endpoints[1:], ","))+sticky, servingYAML(port, strings.Join(endpoints, ","))+sticky
+	before := servingYAML(port, strings.Join(endpoints[1:], ",")) + sticky
+	after := servingYAML(port, strings.Join(endpoints, ",")) + sticky
 	first := getFrom(t, "127.0.0.1", serveOnTCP(t, before, unchanged), "/cart")
 	cookie, err := http.ParseSetCookie(first.header.Get("Set-Cookie"))
 	if err != nil || cookie.Name != "route" || cookie.Path != "/cart" || cookie.MaxAge != 60 || !cookie.Secure || !cookie.HttpOnly {
 		t.Fatalf("cookie = %v, %v", cookie, err)
 	}
-	address, others := serveOnTCP(t, after, unchanged), map[string]bool{}
+	address := serveOnTCP(t, after, unchanged)
+	others := map[string]bool{}
 	for range 6 {
 		if got := getFrom(t, "127.0.0.1", address, "/cart", "Cookie: route="+cookie.Value).body; got != first.body {
 			t.Errorf("another proxy sent the client to %s, want %s", got, first.body)

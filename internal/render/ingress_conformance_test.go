@@ -70,7 +70,8 @@ func TestIngressLibrary_DefaultBackendOfAnyNamespaceGetsAllRequests(t *testing.T
 
 func TestIngressLibrary_BalancesOverAllEndpoints(t *testing.T) {
 	port, endpoints := startReplicas(t, 10)
-	address, reached := serveOnTCP(t, hostlessOnly(servingYAML(port, strings.Join(endpoints, ","))), allowHostless), map[string]bool{}
+	address := serveOnTCP(t, hostlessOnly(servingYAML(port, strings.Join(endpoints, ","))), allowHostless)
+	reached := map[string]bool{}
 	for range 100 {
 		reached[getFrom(t, "127.0.0.1", address, "/").body] = true
 	}

@@ -21,7 +21,8 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 	certificate, key := keyPair(t, "shop.example")
 	for _, replaced := range []bool{true, false} {
 		t.Run(fmt.Sprint("replaced=", replaced), func(t *testing.T) {
-			dir, oldSecurePort := t.TempDir(), ""
+			dir := t.TempDir()
+			oldSecurePort := ""
 			// start runs a worker. All workers share the handover socket, as those of one pod do.
 			start := func(version, annotations string) (p ingressProxy, web, secure string) {
 				app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -30,7 +31,8 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 				t.Cleanup(app.Close)
 				objects := strings.Replace(servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}"), "spec: {", "spec: {tls: [{secretName: tls}], ", 1)
 				out := renderObjects(t, objects+annotatedYAML("/admin", annotations), tlsSecret("shop", "tls", certificate, key))
-				webPort, securePort := freePort(t), fmt.Sprint(freePort(t))
+				webPort := freePort(t)
+				securePort := fmt.Sprint(freePort(t))
 				oldSecurePort = cmp.Or(oldSecurePort, securePort)
 				configuration := strings.NewReplacer(
 					handoverSocket, "unix@"+filepath.Join(dir, "h"), `"0.0.0.0:8443" v6only`, "127.0.0.1:"+securePort, "dst_port 8443", "dst_port "+oldSecurePort,
@@ -51,11 +53,16 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 				exchange(t, connection, "GET / HTTP/1.1", "Host: shop.example")
 				return connection
 			}
-			plain, post, admin, signal := connect(web), connect(secure), connect(secure), connect(web)
-			want, wantAdmin := "old", http.StatusOK
+			plain := connect(web)
+			post := connect(secure)
+			admin := connect(secure)
+			signal := connect(web)
+			want := "old"
+			wantAdmin := http.StatusOK
 			if replaced {
 				start("new", "denylist-source-range: 127.0.0.2")
-				want, wantAdmin = "new", http.StatusForbidden
+				want = "new"
+				wantAdmin = http.StatusForbidden
 			}
 			if err := old.process.Signal(syscall.SIGUSR1); err != nil {
 				t.Fatal(err)

@@ -62,9 +62,12 @@ func twoHostsYAML(secret string) string {
 func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 	const a, b = "a.example", "b.example"
 	is := func(o *unstructured.Unstructured) Kind { return Kind{Objects: []*unstructured.Unstructured{o}} }
-	old, renewed := is(secretVersion(t, "old", -1, 9, a, b)), is(secretVersion(t, "new", -1, 9, a, b))
-	onlyA, onlyB := is(secretVersion(t, "only-a", -1, 9, a)), is(secretVersion(t, "only-b", -1, 9, b))
-	expired, malformed := is(secretVersion(t, "expired", -9, -1, a, b)), is(withUID(tlsSecret("shop", "tls", []byte("x"), nil), "first"))
+	old := is(secretVersion(t, "old", -1, 9, a, b))
+	renewed := is(secretVersion(t, "new", -1, 9, a, b))
+	onlyA := is(secretVersion(t, "only-a", -1, 9, a))
+	onlyB := is(secretVersion(t, "only-b", -1, 9, b))
+	expired := is(secretVersion(t, "expired", -9, -1, a, b))
+	malformed := is(withUID(tlsSecret("shop", "tls", []byte("x"), nil), "first"))
 	tests := []struct {
 		name      string
 		isDefault bool
@@ -94,12 +97,14 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			template, secret := loadTemplate(t, ingressTemplate), "tls"
+			template := loadTemplate(t, ingressTemplate)
+			secret := "tls"
 			if tc.isDefault {
 				setIngressOption(t, template, `"defaultCertificate":{"namespace":"shop","name":"tls"}`)
 				secret = ""
 			}
-			snapshot, r := readObjects(t, []byte(twoHostsYAML(secret)), template), mustCompile(t, template)
+			snapshot := readObjects(t, []byte(twoHostsYAML(secret)), template)
+			r := mustCompile(t, template)
 			out := &Output{}
 			for i, step := range tc.steps {
 				snapshot["certificates"] = step
@@ -144,7 +149,8 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 func TestIngressLibrary_KeptCertificateEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		template := loadTemplate(t, ingressTemplate)
-		snapshot, r := readObjects(t, []byte(tlsIngressYAML("shop", "a.example", "tls")), template), mustCompile(t, template)
+		snapshot := readObjects(t, []byte(tlsIngressYAML("shop", "a.example", "tls")), template)
+		r := mustCompile(t, template)
 		out := &Output{}
 		for _, from := range []time.Duration{-1, 1} {
 			snapshot["certificates"] = Kind{Objects: []*unstructured.Unstructured{secretVersion(t, "any", from, 9, "a.example")}}

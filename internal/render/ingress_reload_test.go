@@ -14,7 +14,8 @@ func TestIngressLibrary_TLSHostsChangeWithoutReload(t *testing.T) {
 	const list, added = "files/certificates.txt", "ssl/shop_new.pem"
 	certificate, key := keyPair(t, "shop.example", "new.example")
 	otherCertificate, otherKey := keyPair(t, "new.example")
-	shop, secret := tlsIngressYAML("shop", "shop.example", "tls"), tlsSecret("shop", "tls", certificate, key)
+	shop := tlsIngressYAML("shop", "shop.example", "tls")
+	secret := tlsSecret("shop", "tls", certificate, key)
 	both := shop + ingressYAML(2, "shop", "new", "new.example", rootToWeb+", tls: [{hosts: [new.example], secretName: new}]}")
 	one := renderObjects(t, shop, secret)
 	two := renderObjects(t, both, secret, tlsSecret("shop", "new", certificate, key))

@@ -41,7 +41,8 @@ func startIngress(t *testing.T, out *checkpoint.Output) ingressProxy {
 // replaced by a Unix socket named after it.
 func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingressProxy {
 	t.Helper()
-	binary, dir := requires.HAProxy(t), writeOutput(t, out)
+	binary := requires.HAProxy(t)
+	dir := writeOutput(t, out)
 	p := ingressProxy{web: filepath.Join(dir, "8080.sock"), tls: filepath.Join(dir, "8443.sock")}
 	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
 	configuration = regexp.MustCompile(`(?m)^ *bind ":::.*\n`).ReplaceAllString(configuration, "")
@@ -55,7 +56,8 @@ func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingr
 	ctx, cancel := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, binary, "-db", "-dr", "-f", file)
 	logs := &bytes.Buffer{}
-	cmd.Stdout, cmd.Stderr = logs, logs
+	cmd.Stdout = logs
+	cmd.Stderr = logs
 	if err := cmd.Start(); err != nil {
 		cancel()
 		t.Fatal(err)

@@ -22,8 +22,12 @@ func TestIngressLibrary_SkipsNormalizationOnlyWhereItHasNoEffect(t *testing.T) {
 	if unconditional == shipped {
 		t.Fatal("the configuration has no conditions for normalization")
 	}
-	skipping, always := dial(t, startProxy(t, out.Output, shipped).web), dial(t, startProxy(t, out.Output, unconditional).web)
-	defer func() { _, _ = skipping.Close(), always.Close() }()
+	skipping := dial(t, startProxy(t, out.Output, shipped).web)
+	always := dial(t, startProxy(t, out.Output, unconditional).web)
+	defer func() {
+		_ = skipping.Close()
+		_ = always.Close()
+	}()
 
 	pieces := []string{"", "/", ".", "..", ";", "?", "%2e", "%2f"}
 	targets := []string{"http://shop.example", "http://shop.example?/../a", "http://shop.example/a/../b", "http://shop.example/a"}
@@ -43,7 +47,8 @@ func TestIngressLibrary_SkipsNormalizationOnlyWhereItHasNoEffect(t *testing.T) {
 	slices.Sort(targets)
 	for _, target := range slices.Compact(targets) {
 		request := []string{"GET " + target + " HTTP/1.1", "Host: shop.example"}
-		got, want := exchange(t, skipping, request...), exchange(t, always, request...)
+		got := exchange(t, skipping, request...)
+		want := exchange(t, always, request...)
 		if got.status != want.status || got.body != want.body {
 			t.Errorf("%s: response = %d %q, want %d %q", target, got.status, got.body, want.status, want.body)
 		}

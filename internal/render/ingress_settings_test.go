@@ -69,7 +69,8 @@ func TestIngressLibrary_AccessLogCanBeDisabled(t *testing.T) {
 		if err := log.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
-		line, buffer := "", make([]byte, 4096)
+		line := ""
+		buffer := make([]byte, 4096)
 		for !strings.Contains(line, "GET /") {
 			n, _, err := log.ReadFrom(buffer)
 			if err != nil {

@@ -341,7 +341,8 @@ func TestRender_SharesUnchangedFiles(t *testing.T) {
 		}
 		return output.Artifacts
 	}
-	pem, renewed := slices.Concat(keyPair(t, "a.example")), slices.Concat(keyPair(t, "b.example"))
+	pem := slices.Concat(keyPair(t, "a.example"))
+	renewed := slices.Concat(keyPair(t, "b.example"))
 	if first, second := artifacts("one", pem), artifacts("two", pem); &first[0] != &second[0] {
 		t.Error("the unchanged files were described again")
 	}

@@ -188,7 +188,8 @@ func TestIngressLibrary_ServesOnlyRoutedACMEChallengesOverHTTP(t *testing.T) {
 // and the runtime API must update both.
 func TestIngressLibrary_ACMERouteAddedAtRuntime(t *testing.T) {
 	const path = "/.well-known/acme-challenge/token"
-	out, socket := renderObjects(t, tlsIngressYAML("a", "a.example", "tls")), filepath.Join(t.TempDir(), "s")
+	out := renderObjects(t, tlsIngressYAML("a", "a.example", "tls"))
+	socket := filepath.Join(t.TempDir(), "s")
 	out.Configuration = fmt.Appendf(out.Configuration, "\nglobal\n    stats socket unix@%s level admin\n", socket)
 	p := startIngress(t, out.Output)
 	for _, step := range []struct{ command, want string }{

@@ -121,7 +121,8 @@ func TestIngressLibrary_RoutesOnNormalizedPath(t *testing.T) {
 	defer server.Close()
 	objects := servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}") + ingressYAML(2, "shop", "guard", "shop.example", strings.Replace(pathToWeb("/admin"), "name: web", "name: guard", 1)+"}")
 	out := renderObjects(t, objects)
-	routes, p := startIngress(t, out.Output), startProxy(t, out.Output, string(out.Configuration))
+	routes := startIngress(t, out.Output)
+	p := startProxy(t, out.Output, string(out.Configuration))
 	for _, path := range []string{"/admin/x", "/%61dmin/x", "//admin//x", "/./admin/x", "/x/../admin/x", "/%2E%2e/admin/x", "/admin%2fx", "/x/..%2Fadmin/x", "/admin;a=b/x", "/x/..;/admin/x"} {
 		if got, _ := routes.get(t, "http://shop.example"+path); got != "shop_guard_80" {
 			t.Errorf("%s is routed to %s, want shop_guard_80", path, got)
@@ -159,7 +160,8 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 		render := func(address string) *checkpoint.Output {
 			return renderObjects(t, servingYAML(8000, "{addresses: ["+address+"]}")+annotatedYAML("/app", "backend-protocol: "+protocol)).Output
 		}
-		before, after := render("192.0.2.1"), render("192.0.2.2")
+		before := render("192.0.2.1")
+		after := render("192.0.2.2")
 		// Each of the two routes has its own backend, which gains one server and loses one.
 		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 4 {
 			t.Errorf("%s: DiffOperations() = %+v, %t, want 4 operations", protocol, ops, ok)

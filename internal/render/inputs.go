@@ -120,9 +120,12 @@ func (i *Inputs) start(name string, resource v1alpha1.WatchedResource) *watch {
 // Update. If a resource has not synced or is unavailable, it returns an *Error that names it:
 // partial input could render a valid configuration that lacks routes.
 func (i *Inputs) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource) (Snapshot, error) {
-	out, watches := Snapshot{}, i.sorted()
+	out := Snapshot{}
+	watches := i.sorted()
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
-		resource, kind, err := resources[name], Kind{}, ErrNotSynced
+		resource := resources[name]
+		kind := Kind{}
+		err := ErrNotSynced
 		if w := findWatch(watches, name, resource); w != nil {
 			kind.Objects, err = w.objects(ctx)
 		}
@@ -168,7 +171,8 @@ func findWatch(watches []*watch, name string, resource v1alpha1.WatchedResource)
 
 // sameWatch reports whether a and b make the same requests to the API server.
 func sameWatch(a, b v1alpha1.WatchedResource) bool {
-	a.IndexBy, b.IndexBy = nil, nil
+	a.IndexBy = nil
+	b.IndexBy = nil
 	return reflect.DeepEqual(a, b)
 }
 
@@ -190,7 +194,8 @@ func validateResources(resources map[string]v1alpha1.WatchedResource) (map[strin
 			return nil, templateInvalid("", "watched resource %q: subresource %q cannot be watched", name, r.Resources)
 		}
 		var err error
-		if paths[name], err = parseIndexPaths(name, r.IndexBy); err != nil {
+		paths[name], err = parseIndexPaths(name, r.IndexBy)
+		if err != nil {
 			return nil, err
 		}
 	}

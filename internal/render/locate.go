@@ -100,7 +100,9 @@ func insertLocationMarks(tree *parse.Tree, source string) {
 func (r *Renderer) withTemplateLocation(ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error, options Options) *Error {
 	if location, ok := r.Locate(ctx, snapshot, configuration, problem.Line, options); ok {
 		problem.Err = fmt.Errorf("rendered line %d: %w", problem.Line, problem.Err)
-		problem.Template, problem.Line, problem.Output = location.Template, location.Line, false
+		problem.Template = location.Template
+		problem.Line = location.Line
+		problem.Output = false
 	}
 	return problem
 }

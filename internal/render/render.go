@@ -87,7 +87,8 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if err != nil {
 		return nil, err
 	}
-	r.lastBackends, r.lastFiles = state.backends, files
+	r.lastBackends = state.backends
+	r.lastFiles = files
 	out := &Output{Output: output}
 	if state.routes != nil {
 		out.Report = state.routes.Report
@@ -127,10 +128,12 @@ func (r *renderState) buildOutput(assembled *sectionBuilder, files *auxiliaryFil
 		Artifacts:         files.artifacts,
 	}
 	for name, e := range r.backends {
-		p.Backends[name], output.Backends[name] = e.record, e.lines
+		p.Backends[name] = e.record
+		output.Backends[name] = e.lines
 	}
 	var err error
-	if output.PlanJSON, err = p.AssignID(); err != nil {
+	output.PlanJSON, err = p.AssignID()
+	if err != nil {
 		return nil, fmt.Errorf("computing the plan ID: %w", err)
 	}
 	return output, nil

@@ -28,7 +28,8 @@ var update = flag.Bool("update", false, "rewrite golden files")
 // templateOf returns an HAProxyTemplateConfig with the given main template and spec changes.
 func templateOf(configuration string, change ...func(*v1alpha1.HAProxyTemplateConfigSpec)) *v1alpha1.HAProxyTemplateConfig {
 	t := &v1alpha1.HAProxyTemplateConfig{}
-	t.Name, t.Namespace = "edge", "edge"
+	t.Name = "edge"
+	t.Namespace = "edge"
 	t.Spec.HAProxyConfig.Template = configuration
 	for _, c := range change {
 		c(&t.Spec)
@@ -216,7 +217,8 @@ func TestRender_PassesHAProxyCheck(t *testing.T) {
 	configuration := strings.ReplaceAll(string(out.Configuration), " ssl crt ssl/web.pem", "")
 	write("haproxy.cfg", []byte(configuration))
 	cmd := exec.Command(binary, "-c", "-dr", "-f", "haproxy.cfg")
-	cmd.Dir, cmd.Env = dir, []string{"POD_IP=127.0.0.1"}
+	cmd.Dir = dir
+	cmd.Env = []string{"POD_IP=127.0.0.1"}
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("haproxy rejected the output: %v\n%s", err, output)
 	}

@@ -46,7 +46,8 @@ func (r *renderState) backend(data any) (string, error) {
 		marks := make([]string, len(d))
 		for i := range d {
 			var err error
-			if marks[i], err = r.addBackend(r.ingressBackend(&d[i])); err != nil {
+			marks[i], err = r.addBackend(r.ingressBackend(&d[i]))
+			if err != nil {
 				return "", err
 			}
 		}
@@ -101,7 +102,9 @@ func (t *sectionBuilder) addBackend(b *backendSection) {
 // Directives that HAProxy would attach to that backend are rejected, because its plan record would
 // lack them.
 func (t *sectionBuilder) addText(text []byte, after string) error {
-	start, at, name := 0, 0, ""
+	start := 0
+	at := 0
+	name := ""
 	end := func() {
 		if name == "" {
 			t.addSection(plan.SectionCore, "", text[start:at])
@@ -128,7 +131,8 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 			}
 			if next != name {
 				end()
-				start, name = at, next
+				start = at
+				name = next
 			}
 		}
 		at += len(line)
@@ -151,7 +155,9 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 	}
 	t.text.Grow(size)
 	missing := maps.Clone(r.backends)
-	from, at, after := 0, 0, ""
+	from := 0
+	at := 0
+	after := ""
 	for line := range bytes.Lines(text) {
 		begin := at
 		at += len(line)
@@ -173,7 +179,8 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		}
 		r.backends[name] = b
 		t.addBackend(b)
-		from, after = at, name
+		from = at
+		after = name
 	}
 	if err := t.addText(text[from:], after); err != nil {
 		return nil, err

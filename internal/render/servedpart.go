@@ -69,7 +69,8 @@ type ingressCutter struct {
 func (c *ingressCutter) cutRule(value any) map[string]any {
 	rule, _ := value.(map[string]any)
 	http, _ := rule["http"].(map[string]any)
-	host, all := ingress.RuleHost(stringAt(rule, "host")), listAt(http, "paths")
+	host := ingress.RuleHost(stringAt(rule, "host"))
+	all := listAt(http, "paths")
 	var paths []any
 	for _, each := range all {
 		fields, _ := each.(map[string]any)

@@ -24,7 +24,8 @@ func TestServedPart_KeepsWhatIsServedAndGainsNothing(t *testing.T) {
 		}
 		return fmt.Sprintf("{host: %q, http: {paths: [%s]}}", host, strings.Join(paths, ","))
 	}
-	own, taken := rule("own.example", "/app", "/x(y|z)"), rule("taken.example", "/", "/more")
+	own := rule("own.example", "/app", "/x(y|z)")
+	taken := rule("taken.example", "/", "/more")
 	both := "rules: [" + own + "," + taken + "]"
 	certificate, key := keyPair(t, "own.example", "taken.example")
 	tests := []struct{ name, annotations, spec, want string }{

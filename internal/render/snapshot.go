@@ -132,7 +132,8 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 			continue
 		}
 		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
-		heldBack, rejected := slices.Clone(kind.HeldBack), slices.Clone(kind.Rejected)
+		heldBack := slices.Clone(kind.HeldBack)
+		rejected := slices.Clone(kind.Rejected)
 		for _, o := range kind.Objects {
 			if revision, other := revisions[KeyOf(resource, o)]; !other {
 				objects = append(objects, o)
@@ -142,7 +143,9 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 				rejected = append(rejected, o)
 			}
 		}
-		kind.Objects, kind.HeldBack, kind.Rejected = objects, heldBack, rejected
+		kind.Objects = objects
+		kind.HeldBack = heldBack
+		kind.Rejected = rejected
 		out[resource] = kind
 	}
 	for key, o := range revisions {

@@ -59,7 +59,9 @@ func TestSnapshotWith_RendersAndIndexesOverrides(t *testing.T) {
 		t.Fatal(err)
 	}
 	newest := configMaps(revision(t, "a", "1", "2"), revision(t, "b", "2", "1"))
-	a, b, c := ObjectKey{"c", "ns", "a"}, ObjectKey{"c", "ns", "b"}, ObjectKey{"c", "ns", "c"}
+	a := ObjectKey{"c", "ns", "a"}
+	b := ObjectKey{"c", "ns", "b"}
+	c := ObjectKey{"c", "ns", "c"}
 	tests := []struct {
 		name, want string
 		revisions  map[ObjectKey]*unstructured.Unstructured

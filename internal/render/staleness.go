@@ -51,7 +51,8 @@ func (w *watch) recordResult(namespace string, err error) {
 	case err == nil && before.current() != nil:
 		after.recoveredAt = now
 	case err != nil:
-		after.err, after.recoveredAt = err, time.Time{}
+		after.err = err
+		after.recoveredAt = time.Time{}
 		if before.err == nil || !before.recoveredAt.IsZero() && now.Sub(before.recoveredAt) >= staleAfter {
 			after.since = now
 		}
@@ -91,7 +92,8 @@ func (w *watch) problem(now time.Time) string {
 	where := ""
 	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
 		if t := w.failures[namespace]; t.isReported(now) && (longest.err == nil || t.since.Before(longest.since)) {
-			longest, where = t, ""
+			longest = t
+			where = ""
 			if namespace != "" {
 				where = " in namespace " + namespace
 			}

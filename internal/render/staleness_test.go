@@ -66,7 +66,8 @@ func (s *fakeAPIServer) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *fakeAPIServer) set(broken string, watches bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.errorMessage, s.acceptWatches = broken, watches
+	s.errorMessage = broken
+	s.acceptWatches = watches
 	for _, end := range s.open {
 		_ = end.Close() // never fails
 	}

@@ -157,13 +157,15 @@ func (r *renderState) execute(name string, value any) ([]byte, error) {
 // renderFile renders the template of a file. Each file gets its own copy of the top-level values,
 // because templates can modify them.
 func (r *renderState) renderFile(name string) ([]byte, error) {
-	r.scopes, r.lastRead = r.scopes[:0], ObjectRef{}
+	r.scopes = r.scopes[:0]
+	r.lastRead = ObjectRef{}
 	return r.execute(name, runtime.DeepCopyJSON(r.values))
 }
 
 // descend and ascend track the nesting depth of templates.
 func (r *renderState) descend() (string, error) {
-	if r.depth++; r.depth > maxIncludeDepth {
+	r.depth++
+	if r.depth > maxIncludeDepth {
 		return "", fmt.Errorf("templates are nested deeper than %d", maxIncludeDepth)
 	}
 	return "", nil

@@ -51,9 +51,11 @@ func (r *renderState) currentObjects() []ObjectRef {
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
 func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
-	text, word := "", path.Base(file)
+	text := ""
+	word := path.Base(file)
 	if file == output.ConfigurationPath {
-		text, word = lineOf(string(output.Configuration), line), backendAt(output, line)
+		text = lineOf(string(output.Configuration), line)
+		word = backendAt(output, line)
 	}
 	for _, a := range output.Artifacts {
 		if a.RuntimePath != file {
@@ -81,7 +83,8 @@ func backendAt(output *checkpoint.Output, line int) string {
 		if line <= lines {
 			return section.Name
 		}
-		rest, line = rest[section.Length:], line-lines
+		rest = rest[section.Length:]
+		line = line - lines
 	}
 	return ""
 }
@@ -104,7 +107,8 @@ const minSuspectLineBytes = 4
 // likelySources returns the inputs that share the most bytes with text.
 func (s Snapshot) likelySources(text string) []ObjectRef {
 	text = text[:min(len(text), maxSuspectBytes)]
-	index, found := newSubstringIndex(text), make([]bool, len(text))
+	index := newSubstringIndex(text)
+	found := make([]bool, len(text))
 	// matchedBytes counts the bytes of text that also occur in others.
 	matchedBytes := func(others []string) (length int) {
 		clear(found)

@@ -20,7 +20,8 @@ func wantSuspects(t *testing.T, r *Renderer, s Snapshot, out *checkpoint.Output,
 	t.Helper()
 	dir := writeOutput(t, out)
 	cmd := exec.CommandContext(t.Context(), requires.HAProxy(t), "-c", "-f", out.ConfigurationPath)
-	cmd.Dir, cmd.Env = dir, []string{"POD_IP=127.0.0.1"}
+	cmd.Dir = dir
+	cmd.Env = []string{"POD_IP=127.0.0.1"}
 	output, err := cmd.CombinedOutput()
 	if err == nil || !strings.Contains(string(output), file) {
 		t.Fatalf("haproxy did not reject %s: %s", file, output)
@@ -145,7 +146,8 @@ func TestRender_MissingObjectBlamesNoBystander(t *testing.T) {
 // A Secret and a message that both repeat one letter must not take quadratic time.
 func TestSubstringIndex_RepetitiveTextIsNotQuadratic(t *testing.T) {
 	repeated := strings.Repeat("a", maxSuspectBytes)
-	p, found := newSubstringIndex(repeated), make([]bool, maxSuspectBytes)
+	p := newSubstringIndex(repeated)
+	found := make([]bool, maxSuspectBytes)
 	// markMatches checks only the first offset to see whether a substring is already marked.
 	p.markMatches(repeated, found)
 	clear(found[1:])

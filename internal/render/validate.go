@@ -37,7 +37,8 @@ var (
 // validateConfiguration rejects problems that "haproxy -c" cannot detect: directives that work in
 // the controller but not in a proxy pod, and text that would not survive being stored.
 func (r *Renderer) validateConfiguration(text []byte) *Error {
-	section, defaultPath := "", false
+	section := ""
+	defaultPath := false
 	problem := validateLines(configTemplate, text, func(line string) *Error {
 		var directive string
 		for directive = range strings.FieldsSeq(line) {
@@ -112,7 +113,8 @@ func (r *Renderer) isManaged(path string) bool {
 // scanLine strips the comment from a line and returns the environment variables that the line
 // references. HAProxy expands variables only inside double quotes.
 func scanLine(line string) (code string, names []string) {
-	inDoubleQuotes, inSingleQuotes := false, false
+	inDoubleQuotes := false
+	inSingleQuotes := false
 	for i := 0; i < len(line); i++ {
 		switch c := line[i]; {
 		case inSingleQuotes:
@@ -171,7 +173,9 @@ func validateLines(name string, text []byte, check func(line string) *Error) *Er
 	for line := range strings.SplitSeq(string(text), "\n") {
 		number++
 		if problem := check(line); problem != nil {
-			problem.Template, problem.Output, problem.Line = name, true, number
+			problem.Template = name
+			problem.Output = true
+			problem.Line = number
 			return problem
 		}
 	}

@@ -126,7 +126,8 @@ func TestAddresses_ParsesBlocklists(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			out, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"blocklist": tc.text}), Options{})
-			got, problem := "", ""
+			got := ""
+			problem := ""
 			if err != nil {
 				problem = err.Error()
 			} else {

@@ -75,7 +75,8 @@ func (w *watch) run(ctx context.Context) {
 		informers = append(informers, w.informer(namespace))
 	}
 	w.mu.Lock()
-	w.informers, w.creatable = informers, slices.Contains(served.Verbs, "create")
+	w.informers = informers
+	w.creatable = slices.Contains(served.Verbs, "create")
 	w.mu.Unlock()
 	for _, informer := range informers {
 		wg.Go(func() { informer.RunWithContext(ctx) })
@@ -120,7 +121,8 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
 	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)
 	selected := func(options metav1.ListOptions) metav1.ListOptions {
-		options.LabelSelector, options.FieldSelector = w.resource.LabelSelector, w.resource.FieldSelector
+		options.LabelSelector = w.resource.LabelSelector
+		options.FieldSelector = w.resource.FieldSelector
 		return options
 	}
 	// listed is true from a list request until the next watch request.
@@ -184,7 +186,8 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 // isIngressStatusUpdate reports whether only the status of an Ingress changed. The controller
 // writes the status of every new Ingress, and that must not trigger another render.
 func isIngressStatusUpdate(before, after any) bool {
-	old, updated := before.(*unstructured.Unstructured), after.(*unstructured.Unstructured)
+	old := before.(*unstructured.Unstructured)
+	updated := after.(*unstructured.Unstructured)
 	if updated.GetKind() != "Ingress" {
 		return false
 	}
@@ -222,7 +225,9 @@ func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apie
 // incomplete or cannot be trusted.
 func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, error) {
 	w.mu.Lock()
-	informers, creatable, problem := w.informers, w.creatable, w.worstError()
+	informers := w.informers
+	creatable := w.creatable
+	problem := w.worstError()
 	w.mu.Unlock()
 	if problem != nil && isPermanentError(problem) {
 		return nil, problem

@@ -34,7 +34,8 @@ func (d Difference) IsEmpty() bool {
 // Diff compares two tables. A TLS name counts as added or removed only if all TLS names of the
 // table that lacks it are known.
 func Diff(before, after *Table) Difference {
-	before, after = before.orEmpty(), after.orEmpty()
+	before = before.orEmpty()
+	after = after.orEmpty()
 	return Difference{Routes: diffRoutes(before, after), Backends: diffBackends(before, after), TLSNames: diffTLSNames(before.tls, after.tls)}
 }
 

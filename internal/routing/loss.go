@@ -34,7 +34,8 @@ type Loss struct {
 // route serves nothing, so it cannot be lost either. Otherwise a tenant could cause a loss by editing a
 // rejected Ingress, whose protected paths are closed.
 func Lost(before, after *Table) Loss {
-	before, after = before.orEmpty(), after.orEmpty()
+	before = before.orEmpty()
+	after = after.orEmpty()
 	d := Diff(before, after)
 	loss := Loss{
 		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != ClosedBackend }),

@@ -127,7 +127,8 @@ func TestDiff(t *testing.T) {
 
 func TestDiff_IgnoresUnknownTLSNames(t *testing.T) {
 	s := site{configuration: bindList, files: map[string]string{"files/list": "ssl/1\nssl/2", "ssl/1": issue(t, "a"), "ssl/2": issue(t, "b")}}
-	known, unknown := s.table(), New(s.plan(), nil, nil)
+	known := s.table()
+	unknown := New(s.plan(), nil, nil)
 	s.files["ssl/2"] = issue(t, "b")
 	partial := New(s.plan(), nil, known)
 	for _, other := range []*Table{unknown, partial} {
@@ -246,14 +247,16 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 			case 6:
 				delete(s.files, pick("ssl/0", "ssl/1"))
 			}
-			next, fresh := New(s.plan(), s.content, previous), s.table()
+			next := New(s.plan(), s.content, previous)
+			fresh := s.table()
 			if d := Diff(fresh, next); !d.IsEmpty() || next.Counts() != fresh.Counts() {
 				t.Fatalf("the incremental table differs: %+v, counts %+v, want %+v", d, next.Counts(), fresh.Counts())
 			}
 			if diff := cmp.Diff(Diff(previousFresh, fresh), Diff(previous, next)); diff != "" {
 				t.Fatalf("Diff() (-fresh +incremental):\n%s", diff)
 			}
-			previous, previousFresh = next, fresh
+			previous = next
+			previousFresh = fresh
 		}
 	})
 }

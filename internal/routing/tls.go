@@ -61,7 +61,8 @@ type leaf struct {
 }
 
 func newTLSTable(p *plan.Plan, content func(string) []byte, previous *Table) *tlsTable {
-	t, before := &tlsTable{}, previous.tls
+	t := &tlsTable{}
+	before := previous.tls
 
 	// 1. Find out what the listeners load.
 	if configuration := content(plan.ConfigPath); configuration != nil {

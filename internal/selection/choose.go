@@ -53,7 +53,8 @@ func Choose(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, 
 // rebuild restores the intended output from the intent's server delta and its base checkpoint. Only
 // the base needs a receipt, because the rebuilt output has no checkpoint that could store one.
 func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, *Refusal) {
-	delta, target := intent.Delta, intent.DeltaTarget()
+	delta := intent.Delta
+	target := intent.DeltaTarget()
 	refuse := func(problem *checkpoint.DeltaError) (*Choice, *Refusal) {
 		return nil, &Refusal{Reason: problem.Reason, Message: problem.Message,
 			Remedy: "Fix rendering, and check who can write Leases and Secrets in namespace " + t.Namespace}
@@ -76,7 +77,8 @@ func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice,
 	if problem != nil {
 		return refuse(problem)
 	}
-	choice.Output, choice.Delta = output, delta
+	choice.Output = output
+	choice.Delta = delta
 	return choice, nil
 }
 
@@ -113,7 +115,8 @@ func FindCheckpoint(t checkpoint.Template, s Snapshot, want checkpoint.OutputID)
 			// unreadable plan is not skipped, so that its damage is reported.
 		default:
 			if refusal := refusalFor(pointer.Name, &verdict); refusal == nil {
-				choice.Name, choice.Output = pointer.Name, output
+				choice.Name = pointer.Name
+				choice.Output = output
 			} else if first == nil {
 				first = refusal
 			}

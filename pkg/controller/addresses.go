@@ -29,11 +29,13 @@ func (in *inputs) addresses(ctx context.Context) *fleet.Addresses {
 	}
 	in.mu.Unlock()
 
-	resources, hasEndpoints := map[string]v1alpha1.WatchedResource{}, false
+	resources := map[string]v1alpha1.WatchedResource{}
+	hasEndpoints := false
 	for name, r := range spec.WatchedResources {
 		isEndpoints := r.APIVersion == discoveryv1.SchemeGroupVersion.String() && r.Resources == "endpointslices"
 		if isEndpoints || r.APIVersion == corev1.SchemeGroupVersion.String() && r.Resources == "services" {
-			resources[name], hasEndpoints = r, hasEndpoints || isEndpoints
+			resources[name] = r
+			hasEndpoints = hasEndpoints || isEndpoints
 		}
 	}
 	if !hasEndpoints {

@@ -116,7 +116,8 @@ func (cand *candidate) hasSettingsOf(t *v1alpha1.HAProxyTemplateConfig) bool {
 func (cand *candidate) reportStartFailure(cause error) {
 	cand.mu.Lock()
 	defer cand.mu.Unlock()
-	condition, text := metav1.Condition{Type: v1alpha1.ConditionLeaderElected}, ""
+	condition := metav1.Condition{Type: v1alpha1.ConditionLeaderElected}
+	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()
 		condition = newCondition(condition.Type, false, reasonTermRefused, fleet.Truncate(text, maxMessageBytes))

@@ -105,7 +105,8 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 	if err != nil && !refused {
 		return err
 	}
-	m.schemaURL, m.crds = url, refusal
+	m.schemaURL = url
+	m.crds = refusal
 	return nil
 }
 

@@ -109,7 +109,8 @@ func (w *eventWriter) Event(object runtime.Object, kind, reason, message string)
 		w.limiters.Add(e.key, limiter)
 	}
 	delay := limiter.(*rate.Limiter).ReserveN(now.Time, 1).DelayFrom(now.Time)
-	e.due, e.throttled = now.Add(delay), delay > 0
+	e.due = now.Add(delay)
+	e.throttled = delay > 0
 	w.waiting = append(w.waiting, e)
 	w.wake.Raise()
 }
@@ -169,7 +170,8 @@ func (w *eventWriter) write(ctx context.Context, e *waitingEvent) {
 		logger.V(2).Info("Could not store an event, will retry", "err", err)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		e.due, e.throttled = time.Now().Add(retryBackoff.Delay(e.failures+1)), false
+		e.due = time.Now().Add(retryBackoff.Delay(e.failures + 1))
+		e.throttled = false
 		e.failures++
 		w.waiting = append(w.waiting, e)
 	}

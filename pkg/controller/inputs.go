@@ -53,7 +53,8 @@ func (in *inputs) setLastGood(ctx context.Context, spec *v1alpha1.HAProxyTemplat
 func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if *field = (v1alpha1.HAProxyTemplateConfigSpec{}); spec != nil {
+	*field = (v1alpha1.HAProxyTemplateConfigSpec{})
+	if spec != nil {
 		*field = *spec
 	}
 	if in.opened {
@@ -104,7 +105,8 @@ func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 		source.Objects, err = in.snapshot(ctx, rev.spec)
 	}
 	syncing := errors.Is(err, render.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
-	if source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace; err != nil && !source.Pending {
+	source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace
+	if err != nil && !source.Pending {
 		source.Failure = build.FailureOf(err, nil)
 	}
 	return source

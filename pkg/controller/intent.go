@@ -111,7 +111,8 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 		return nil
 	}
 	err := w.term.SetCanary(ctx, canary)
-	if w.canaryUnconfirmed = err != nil; err == nil {
+	w.canaryUnconfirmed = err != nil
+	if err == nil {
 		w.canary = canary
 	}
 	return err
@@ -121,7 +122,9 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 // store.Load, because this term signs what it inherits. base is the checkpoint that the intent can be recovered
 // from, or nil.
 func (w *intentWriter) inherit(intent fencing.Intent, base *checkpoint.Base) {
-	w.inputs, w.canary, w.source = intent.Inputs, intent.Canary, recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
+	w.inputs = intent.Inputs
+	w.canary = intent.Canary
+	w.source = recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
 }
 
 // sourceFor returns the recovery source to record with in.output.
@@ -133,7 +136,8 @@ func (w *intentWriter) sourceFor(in deltaInputs) recoverySource {
 }
 
 func (w *intentWriter) confirmSource(source recoverySource, in deltaInputs) {
-	w.source, w.sourceInputs = source, in
+	w.source = source
+	w.sourceInputs = in
 	w.publisher.ConfirmBase(source.base, source.delta)
 }
 

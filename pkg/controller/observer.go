@@ -72,7 +72,8 @@ func (o *observer) OnReport(r fleet.Report) {
 
 // OnPodsChanged forgets the pods that are gone.
 func (o *observer) OnPodsChanged(pods []fleet.Pod) {
-	names, uids := make(map[string]string, len(pods)), sets.New[string]()
+	names := make(map[string]string, len(pods))
+	uids := sets.New[string]()
 	for _, pod := range pods {
 		names[pod.Name] = pod.UID
 		uids.Insert(pod.UID)

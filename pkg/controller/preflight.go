@@ -36,7 +36,8 @@ const maxSchemaAttempts = 6
 // preflight waits until the CRDs are installed and verifies that they are Holdfast's. It returns a
 // *RefusalError or the context's error.
 func (c *Controller) preflight(ctx context.Context) error {
-	last, attempts := "", 0
+	last := ""
+	attempts := 0
 	return wait.PollUntilContextCancel(ctx, preflightInterval, true, func(ctx context.Context) (done bool, err error) {
 		served, err := c.discoverResources(ctx)
 		if err == nil {

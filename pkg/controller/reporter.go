@@ -290,7 +290,8 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 			r.events.Event(e.Rejected, corev1.EventTypeWarning, eventRejected, "This object "+consequence+e.Message)
 		}
 	}
-	if r.notified = notified; len(entries) == 0 {
+	r.notified = notified
+	if len(entries) == 0 {
 		return newCondition(v1alpha1.ConditionInputsAccepted, true, reasonAccepted, "")
 	}
 
@@ -366,9 +367,11 @@ func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 	r.metrics.OmittedEndpoints.Set(float64(usage.OmittedServers))
 	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
 	if usage.AtMaxServers {
-		condition.Status, condition.Reason = metav1.ConditionFalse, string(ingress.ReasonEndpointsLimited)
+		condition.Status = metav1.ConditionFalse
+		condition.Reason = string(ingress.ReasonEndpointsLimited)
 	} else if bytes > limit.LowestMark() {
-		condition.Status, condition.Reason = metav1.ConditionFalse, reasonAboveHighWaterMark
+		condition.Status = metav1.ConditionFalse
+		condition.Reason = reasonAboveHighWaterMark
 	}
 	condition.ObservedGeneration = template.Generation
 	r.status.Set(condition)
@@ -425,9 +428,13 @@ func (r *reporter) reportRetention(problem string) {
 	r.retentionMu.Lock()
 	defer r.retentionMu.Unlock()
 	r.health.set(componentRetention, problem)
-	eventType, reason, message := corev1.EventTypeNormal, reasonRetained, messageRetained
+	eventType := corev1.EventTypeNormal
+	reason := reasonRetained
+	message := messageRetained
 	if problem != "" {
-		eventType, reason, message = corev1.EventTypeWarning, reasonNotRetained, fleet.Truncate(problem, maxMessageBytes)
+		eventType = corev1.EventTypeWarning
+		reason = reasonNotRetained
+		message = fleet.Truncate(problem, maxMessageBytes)
 	}
 	if message == r.retention {
 		return

@@ -55,10 +55,12 @@ func connect(ctx context.Context, s settings, demo bool) (*cluster, error) {
 	config.UserAgent = "holdfast-bench"
 	config.WarningHandler = rest.NoWarnings{} // the class annotation of every Ingress is deprecated
 	c := &cluster{settings: s, config: config, filled: map[string]bool{}}
-	if c.core, err = kubernetes.NewForConfig(config); err != nil {
+	c.core, err = kubernetes.NewForConfig(config)
+	if err != nil {
 		return nil, fmt.Errorf("creating Kubernetes client: %w", err)
 	}
-	if c.stored, err = versioned.NewForConfig(config); err != nil {
+	c.stored, err = versioned.NewForConfig(config)
+	if err != nil {
 		return nil, fmt.Errorf("creating Holdfast client: %w", err)
 	}
 	if demo {

@@ -60,9 +60,11 @@ func (c *comparison) set(q quantity, product string, value float64) {
 
 // print writes a Markdown table. A value that was not measured is left empty.
 func (c *comparison) print(w io.Writer) {
-	header, rule := fmt.Sprintf("| %d applications |", c.size), "|---|"
+	header := fmt.Sprintf("| %d applications |", c.size)
+	rule := "|---|"
 	for _, product := range c.products {
-		header, rule = header+" "+product+" |", rule+"--:|"
+		header = header + " " + product + " |"
+		rule = rule + "--:|"
 	}
 	fmt.Fprintf(w, "\n%s Target | Met |\n%s---|---|\n", header, rule)
 	for _, q := range c.rows {
@@ -87,7 +89,8 @@ func (q quantity) target() string {
 // verdict says whether Holdfast meets the target.
 func (c *comparison) verdict(q quantity) string {
 	value, measured := c.values[cell{q, holdfast}]
-	base, hasBase := 1.0, true
+	base := 1.0
+	hasBase := true
 	if q.peer != "" {
 		base, hasBase = c.values[cell{q, q.peer}]
 	}

@@ -123,7 +123,9 @@ func newSlowFleet() *slowFleet {
 func (f *slowFleet) beginRound(c *fleet.Prepared) (slowest time.Duration, done <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.waiting, f.current, f.done = map[string]bool{}, c, make(chan struct{})
+	f.waiting = map[string]bool{}
+	f.current = c
+	f.done = make(chan struct{})
 	for _, pod := range f.pods {
 		f.waiting[pod.UID] = true
 		a := f.agents[pod.Address]
@@ -174,7 +176,8 @@ func (f *slowFleet) Announce(_ context.Context, _ client.Target, epoch uint64) (
 func (f *slowFleet) State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
 	a := f.agents[target.Address]
 	a.mu.Lock()
-	state, delay := a.state, a.read
+	state := a.state
+	delay := a.read
 	a.mu.Unlock()
 	if err := wait(ctx, delay); err != nil {
 		return nil, err
@@ -195,7 +198,9 @@ func (f *slowFleet) Apply(ctx context.Context, target client.Target, request cli
 	if m.ExpectedPrevPlanID != a.state.AppliedPlanID || m.ExpectedPrevToken != a.state.AppliedToken {
 		return nil, &client.ConflictError{Pod: target.PodName, Conflict: api.Conflict{Reason: api.ReasonPrevMismatch}}
 	}
-	a.state.Phase, a.state.AppliedToken, a.state.Files = api.PhaseConfigured, m.Token, map[string]api.FileState{}
+	a.state.Phase = api.PhaseConfigured
+	a.state.AppliedToken = m.Token
+	a.state.Files = map[string]api.FileState{}
 	for _, file := range m.Files {
 		a.state.Files[file.Path] = file.FileState
 	}

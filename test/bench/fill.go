@@ -66,7 +66,8 @@ func (c *cluster) store(ctx context.Context, template *v1alpha1.HAProxyTemplateC
 	if err != nil {
 		return err
 	}
-	haptic, namespace := c.stored.HapticV1alpha1(), template.Namespace
+	haptic := c.stored.HapticV1alpha1()
+	namespace := template.Namespace
 	for _, o := range set.maps {
 		if _, err := haptic.HAProxyMapFiles(namespace).Create(ctx, o, metav1.CreateOptions{}); err != nil {
 			return fmt.Errorf("storing a map: %w", err)

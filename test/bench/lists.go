@@ -92,7 +92,8 @@ func (c *cluster) compareLists(ctx context.Context, gzip bool) (ratios, error) {
 			return ratios{}, err
 		}
 	}
-	v, s := median(views.durations), median(stored.durations)
+	v := median(views.durations)
+	s := median(stored.durations)
 	kind := "JSON"
 	if gzip {
 		kind = "gzip"
@@ -130,7 +131,8 @@ func (l *listing) read(ctx context.Context, client *http.Client, host string, gz
 		return err
 	}
 	defer response.Body.Close()
-	if l.bytes, err = io.Copy(io.Discard, response.Body); err != nil {
+	l.bytes, err = io.Copy(io.Discard, response.Body)
+	if err != nil {
 		return fmt.Errorf("reading %s: %w", l.path, err)
 	}
 	l.durations = append(l.durations, time.Since(started))

@@ -35,11 +35,14 @@ func measureMemory(ctx context.Context, c *cluster, _ settings, r *report) error
 				return err
 			}
 		}
-		if after[i], err = c.settledUsage(ctx, "restarted-"+namespace); err != nil {
+		after[i], err = c.settledUsage(ctx, "restarted-"+namespace)
+		if err != nil {
 			return err
 		}
 	}
-	idle, small, large := after[0], after[1], after[2]
+	idle := after[0]
+	small := after[1]
+	large := after[2]
 	restarted := c.perCheckpoint(idle.resident, large.resident)
 	logf("  after a restart: %.1f KiB resident per %d KiB checkpoint, %.1f KiB per %d KiB checkpoint; heap only %.1f KiB and %.1f KiB",
 		restarted, largeShape.configurationBytes>>10, c.perCheckpoint(idle.resident, small.resident), smallShape.configurationBytes>>10,
@@ -121,7 +124,8 @@ func (c *cluster) settledUsage(ctx context.Context, name string) (usage, error) 
 			return usage{}, err
 		}
 		if now.resident < best.resident-settleStep {
-			best.resident, still = now.resident, 0
+			best.resident = now.resident
+			still = 0
 		}
 	}
 	const mib = 1 << 20

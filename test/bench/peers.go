@@ -121,7 +121,8 @@ func (t *trial) run(ctx context.Context, measure func(*trial, context.Context) e
 		}
 	}()
 	var stop func() error
-	if t.ip, stop, err = t.start(ctx); err != nil {
+	t.ip, stop, err = t.start(ctx)
+	if err != nil {
 		return err
 	}
 	return errors.Join(measure(t, ctx), stop())
@@ -330,7 +331,8 @@ func (t *trial) churn(ctx context.Context) (used cpuUsage, megabytes float64, er
 	used, err = t.cpuDuring(func() (err error) {
 		for i := range int(t.cluster.window / churnInterval) {
 			last.application = plainRoutes + i%churnApplications
-			if last.endpoint, err = t.apps.moveEndpoint(ctx, last.application); err != nil {
+			last.endpoint, err = t.apps.moveEndpoint(ctx, last.application)
+			if err != nil {
 				return err
 			}
 			if err := wait(ctx, time.Until(began.Add(time.Duration(i+1)*churnInterval))); err != nil {

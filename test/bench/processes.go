@@ -66,7 +66,8 @@ func (ps processes) newestWorker() (pid int) {
 	for _, p := range ps {
 		isParent := func(other procfs.ProcStat) bool { return other.PID == p.PPID && other.Comm == "haproxy" }
 		if p.Comm == "haproxy" && p.Starttime >= started && slices.ContainsFunc(ps, isParent) {
-			pid, started = p.PID, p.Starttime
+			pid = p.PID
+			started = p.Starttime
 		}
 	}
 	return pid

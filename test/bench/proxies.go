@@ -87,7 +87,8 @@ func localProduct(name, program string, args ...string) product {
 	return product{name: name, processes: []string{program}, controller: program,
 		start: func(ctx context.Context) (string, func() error, error) {
 			cmd := exec.CommandContext(ctx, program, args...)
-			cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+			cmd.Stdout = os.Stderr
+			cmd.Stderr = os.Stderr
 			if err := cmd.Start(); err != nil {
 				return "", nil, fmt.Errorf("starting %s: %w", name, err)
 			}

@@ -58,8 +58,10 @@ func measurePublication(ctx context.Context, c *cluster, _ settings, r *report) 
 	for i, found := range p.costs {
 		logf("  publication %d: %d children and %d other writes, at most %d lists of a child kind, %d reads of a child, %d deletions, in %s",
 			i+1, found.children, found.extraWrites, found.lists, found.childReads, found.deletes, p.durations[i].Round(time.Millisecond))
-		worst.extraWrites, worst.lists = max(worst.extraWrites, found.extraWrites), max(worst.lists, found.lists)
-		worst.childReads, worst.deletes = max(worst.childReads, found.childReads), worst.deletes+found.deletes
+		worst.extraWrites = max(worst.extraWrites, found.extraWrites)
+		worst.lists = max(worst.lists, found.lists)
+		worst.childReads = max(worst.childReads, found.childReads)
+		worst.deletes = worst.deletes + found.deletes
 	}
 	r.add(target{name: "publication-writes-beyond-children", value: float64(worst.extraWrites), bound: extraWritesBound, relation: ceiling})
 	r.add(target{name: "publication-lists-per-child-kind", value: float64(worst.lists), bound: childListsBound, relation: ceiling})

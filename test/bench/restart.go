@@ -46,7 +46,8 @@ func measureRestart(ctx context.Context, c *cluster, s settings, r *report) erro
 			if err != nil {
 				return err
 			}
-			restarts, lists = append(restarts, restart.Round(time.Millisecond)), append(lists, list.Round(time.Millisecond))
+			restarts = append(restarts, restart.Round(time.Millisecond))
+			lists = append(lists, list.Round(time.Millisecond))
 		}
 		logf("  %s: all verdicts after %v, stored objects listed in %v", each.namespace, restarts, lists)
 		r.add(target{name: each.name, value: median(restarts).Seconds() / median(lists).Seconds(), bound: restartBound, unit: "x", relation: ceiling})

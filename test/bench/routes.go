@@ -126,7 +126,8 @@ func (c *cluster) serveHosts(ctx context.Context, what string, unserved []int, c
 		if err != nil {
 			return nil, err
 		}
-		took, everywhere = append(took, first), append(everywhere, last)
+		took = append(took, first)
+		everywhere = append(everywhere, last)
 		p.update(i + 1)
 	}
 	logf("  %s: served by every proxy after %.0f ms (median), %.0f ms (p95)", what, median(everywhere), percentile(everywhere, 0.95))
@@ -141,7 +142,8 @@ func (c *cluster) createRoute(ctx context.Context, host, service string) error {
 }
 
 func newRoute(host, service string) *networkingv1.Ingress {
-	class, prefix := "holdfast", networkingv1.PathTypePrefix
+	class := "holdfast"
+	prefix := networkingv1.PathTypePrefix
 	path := networkingv1.HTTPIngressPath{Path: "/", PathType: &prefix, Backend: networkingv1.IngressBackend{
 		Service: &networkingv1.IngressServiceBackend{Name: service, Port: networkingv1.ServiceBackendPort{Name: "http"}},
 	}}

@@ -128,7 +128,8 @@ func (c *cluster) findServer(ctx context.Context, before, namespace string) (*se
 		base: fmt.Sprintf("https://%s:%d", pods.Items[0].Status.PodIP, serverPort),
 	}
 	config := rest.CopyConfig(c.config)
-	config.CAData, config.ServerName = c.ca, serverName
+	config.CAData = c.ca
+	config.ServerName = serverName
 	s.client, err = rest.HTTPClientFor(config)
 	return s, err
 }
@@ -178,7 +179,8 @@ func (s *server) metrics(ctx context.Context, names ...string) ([]float64, error
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
 		if i := slices.Index(names, name); i >= 0 {
-			if values[i], err = strconv.ParseFloat(value, 64); err != nil {
+			values[i], err = strconv.ParseFloat(value, 64)
+			if err != nil {
 				return nil, fmt.Errorf("reading metric %s: %w", name, err)
 			}
 		}

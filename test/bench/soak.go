@@ -151,7 +151,9 @@ func (k *soak) compare(ctx context.Context, store cache.Store) error {
 	if err != nil {
 		return fmt.Errorf("listing the views: %w", err)
 	}
-	held, want, got := map[string]*views.RetainedCheckpoint{}, map[string]metav1.ConditionStatus{}, map[string]metav1.ConditionStatus{}
+	held := map[string]*views.RetainedCheckpoint{}
+	want := map[string]metav1.ConditionStatus{}
+	got := map[string]metav1.ConditionStatus{}
 	for _, obj := range store.List() {
 		v, ok := obj.(*views.RetainedCheckpoint)
 		if !ok {

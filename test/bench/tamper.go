@@ -97,7 +97,8 @@ func (c *cluster) newTampering(ctx context.Context) (*tampering, error) {
 		rawWatch.Stop()
 		return nil, fmt.Errorf("watching the views: %w", err)
 	}
-	t.maps, t.views = timestampEvents(ctx, rawWatch), timestampEvents(ctx, viewWatch)
+	t.maps = timestampEvents(ctx, rawWatch)
+	t.views = timestampEvents(ctx, viewWatch)
 	return t, nil
 }
 

@@ -20,7 +20,8 @@ const termTimeout = 2 * time.Minute
 // newTemplate creates a template. The benchmarks only use its name and UID.
 func (c *cluster) newTemplate(ctx context.Context, o *outputs, name string) (*v1alpha1.HAProxyTemplateConfig, error) {
 	template := o.template.DeepCopy()
-	template.Namespace, template.Name = termNamespace, name
+	template.Namespace = termNamespace
+	template.Name = name
 	template, err := c.stored.HapticV1alpha1().HAProxyTemplateConfigs(termNamespace).Create(ctx, template, metav1.CreateOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("storing template %s: %w", name, err)

@@ -99,7 +99,8 @@ func newSubject(ctx context.Context, s shape) (*subject, error) {
 		return nil, err
 	}
 	template := made.template
-	template.Namespace, template.UID = largeNamespace, types.UID("9d6c1d3e-6f0e-4a53-9d1e-000000000000")
+	template.Namespace = largeNamespace
+	template.UID = types.UID("9d6c1d3e-6f0e-4a53-9d1e-000000000000")
 	set, err := newStoredSet(template, output)
 	if err != nil {
 		return nil, err
@@ -135,9 +136,11 @@ func (f *subject) measure(output *checkpoint.Output) error {
 	if err != nil {
 		return fmt.Errorf("encoding backend lines: %w", err)
 	}
-	f.plan, f.payload = int64(len(plan)), int64(len(plan)+len(lines))
+	f.plan = int64(len(plan))
+	f.payload = int64(len(plan) + len(lines))
 	small := *f.bundle.Checkpoint
-	small.Content, small.Compressed = "#", false
+	small.Content = "#"
+	small.Compressed = false
 	f.payloadOnly = &small
 	return nil
 }

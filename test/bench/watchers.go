@@ -175,7 +175,8 @@ func (c *cluster) flip(ctx context.Context, v *victim) error {
 func (c *cluster) changeAll(ctx context.Context, victims []*victim, nameOf func(*victim) string) (written map[string][]time.Time, perSecond float64, err error) {
 	ticker := time.NewTicker(time.Second / changesPerSecond)
 	defer ticker.Stop()
-	started, changes := time.Now(), changesPerVictim*len(victims)
+	started := time.Now()
+	changes := changesPerVictim * len(victims)
 	written = map[string][]time.Time{}
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
@@ -228,9 +229,11 @@ func firstString(event []byte, name string) string {
 
 func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 	defer events.Close()
-	seen, versions := map[string][]time.Time{}, map[string]bool{}
+	seen := map[string][]time.Time{}
+	versions := map[string]bool{}
 	w.mu.Lock()
-	w.seen[i], w.versions[i] = seen, versions
+	w.seen[i] = seen
+	w.versions[i] = versions
 	w.mu.Unlock()
 	lines := bufio.NewReaderSize(events, maxEventBytes)
 	for {
@@ -239,7 +242,9 @@ func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 		if ctx.Err() != nil {
 			return
 		}
-		kind, name, version := watch.EventType(firstString(event, "type")), firstString(event, "name"), firstString(event, "resourceVersion")
+		kind := watch.EventType(firstString(event, "type"))
+		name := firstString(event, "name")
+		version := firstString(event, "resourceVersion")
 		w.mu.Lock()
 		switch {
 		case err != nil || kind == watch.Error:
@@ -249,7 +254,8 @@ func (w *eventTimes) listen(ctx context.Context, i int, events io.ReadCloser) {
 		case kind == watch.Modified:
 			versions[version] = true
 			seen[name] = append(seen[name], at)
-			if w.count++; w.count == w.want {
+			w.count++
+			if w.count == w.want {
 				close(w.allReceived)
 			}
 		}

@@ -95,7 +95,9 @@ func parseError(t *testing.T, kubectl string, args []string) string {
 // TestDocumentedCommands_Parse finds kubectl commands and flags in the documentation that do not
 // exist.
 func TestDocumentedCommands_Parse(t *testing.T) {
-	binary, tried, seen := kubectl(t), 0, map[string]bool{}
+	binary := kubectl(t)
+	tried := 0
+	seen := map[string]bool{}
 	for _, c := range commands(t) {
 		if line := strings.Join(c.args, " "); plugins[c.args[0]] || seen[line] {
 			continue

@@ -123,9 +123,11 @@ func conditionConstants(t *testing.T) []conditionConstant {
 				}
 				c := conditionConstant{path: file.path, name: name, comment: comment(spec.Doc), blockComment: comment(block.Doc)}
 				if !block.Lparen.IsValid() {
-					c.comment, c.blockComment = c.blockComment, ""
+					c.comment = c.blockComment
+					c.blockComment = ""
 				}
-				if c.value = constantValue(t, spec.Values[0]); upperCamel.MatchString(c.value) {
+				c.value = constantValue(t, spec.Values[0])
+				if upperCamel.MatchString(c.value) {
 					found = append(found, c)
 				}
 			}

@@ -18,8 +18,10 @@ func TestConformancePage_NamesExistingTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	packagePattern, testPattern := regexp.MustCompile("`((?:pkg|internal|test)/[a-z/]+)`"), regexp.MustCompile(`\bTest[A-Z]\w+`)
-	sources, checked := map[string]string{}, 0
+	packagePattern := regexp.MustCompile("`((?:pkg|internal|test)/[a-z/]+)`")
+	testPattern := regexp.MustCompile(`\bTest[A-Z]\w+`)
+	sources := map[string]string{}
+	checked := 0
 	for line := range strings.Lines(string(page)) {
 		var packages []string
 		for _, match := range packagePattern.FindAllStringSubmatch(line, -1) {

@@ -27,7 +27,9 @@ func seriesNames(t *testing.T) map[string]bool {
 	names := map[string]bool{}
 	for name, m := range declaredMetrics(t) {
 		if m.kind == "histogram" {
-			names[name+"_bucket"], names[name+"_sum"], names[name+"_count"] = true, true, true
+			names[name+"_bucket"] = true
+			names[name+"_sum"] = true
+			names[name+"_count"] = true
 		} else {
 			names[name] = true
 		}
@@ -64,7 +66,8 @@ func panels(t *testing.T) []panel {
 // TestDashboard_UsesDeclaredMetrics checks that some binary declares every metric that the
 // dashboard queries. The tests in internal/render check HAProxy's own metrics.
 func TestDashboard_UsesDeclaredMetrics(t *testing.T) {
-	exists, ids := seriesNames(t), map[int]bool{}
+	exists := seriesNames(t)
+	ids := map[int]bool{}
 	name := regexp.MustCompile(`\b(?:holdfast|haptic|haproxy|container)_[a-z_]+`)
 	queries := 0
 	for _, p := range panels(t) {

@@ -87,7 +87,8 @@ func brokenLinks(t *testing.T, files fs.FS) (broken []string, checked int) {
 			return nil
 		}
 		text, err := fs.ReadFile(files, name)
-		texts[name], names = string(text), append(names, name)
+		texts[name] = string(text)
+		names = append(names, name)
 		return err
 	})
 	if err != nil {
@@ -124,9 +125,12 @@ type documentLink struct {
 
 // linksOf returns the links into the repository that the named file contains.
 func linksOf(name, text string) []documentLink {
-	pattern, dir := pageMention, "."
+	pattern := pageMention
+	dir := "."
 	if path.Ext(name) == ".md" {
-		pattern, dir, text = markdownLink, path.Dir(name), inlineCode.ReplaceAllString(withoutCodeBlocks(text), "")
+		pattern = markdownLink
+		dir = path.Dir(name)
+		text = inlineCode.ReplaceAllString(withoutCodeBlocks(text), "")
 	}
 	var links []documentLink
 	for i, line := range strings.Split(text, "\n") {
@@ -145,11 +149,14 @@ func linksOf(name, text string) []documentLink {
 			case parsed.IsAbs():
 				continue
 			case parsed.Path == "":
-				link.file, link.anchor = name, parsed.Fragment
+				link.file = name
+				link.anchor = parsed.Fragment
 			case path.IsAbs(parsed.Path):
-				link.file, link.anchor = path.Join(".", parsed.Path), parsed.Fragment
+				link.file = path.Join(".", parsed.Path)
+				link.anchor = parsed.Fragment
 			default:
-				link.file, link.anchor = path.Join(dir, parsed.Path), parsed.Fragment
+				link.file = path.Join(dir, parsed.Path)
+				link.anchor = parsed.Fragment
 			}
 			links = append(links, link)
 		}
@@ -159,7 +166,8 @@ func linksOf(name, text string) []documentLink {
 
 // withoutCodeBlocks replaces the lines of fenced code blocks with empty lines.
 func withoutCodeBlocks(text string) string {
-	lines, inBlock := strings.Split(text, "\n"), false
+	lines := strings.Split(text, "\n")
+	inBlock := false
 	for i, line := range lines {
 		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
 		if isFence {
@@ -186,7 +194,8 @@ func anchorsOf(text string) []string {
 	seen := map[string]int{}
 	for _, match := range markdownHeading.FindAllStringSubmatch(text, -1) {
 		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-")
-		if seen[anchor]++; seen[anchor] > 1 {
+		seen[anchor]++
+		if seen[anchor] > 1 {
 			anchor = fmt.Sprintf("%s-%d", anchor, seen[anchor]-1)
 		}
 		anchors = append(anchors, anchor)

@@ -74,7 +74,8 @@ func declaredMetrics(t *testing.T) map[string]metric {
 	}
 
 	// A function whose metrics depend on its parameters is evaluated wherever it is called.
-	helpers, places := scope{}, map[*ast.CallExpr]string{}
+	helpers := scope{}
+	places := map[*ast.CallExpr]string{}
 	for _, file := range sources(t) {
 		for _, decl := range file.Decls {
 			finder.walk(decl, maps.Clone(packages[path.Dir(file.path)]))
@@ -141,9 +142,12 @@ func (f metricFinder) walk(node ast.Node, s scope) {
 func (f metricFinder) add(call *ast.CallExpr, s scope, kind string, vector bool) {
 	var name, help, labels any = nil, nil, []string{}
 	if kind == "" {
-		name, help, labels = s.eval(call.Args[0]), s.eval(call.Args[1]), s.eval(call.Args[2])
+		name = s.eval(call.Args[0])
+		help = s.eval(call.Args[1])
+		labels = s.eval(call.Args[2])
 	} else if options, ok := s.eval(call.Args[0]).(scope); ok {
-		name, help = metricName(options.field("Namespace"), options.field("Subsystem"), options["Name"]), options["Help"]
+		name = metricName(options.field("Namespace"), options.field("Subsystem"), options["Name"])
+		help = options["Help"]
 		if vector {
 			labels = s.eval(call.Args[1])
 		}
@@ -189,14 +193,16 @@ type function struct {
 
 // bind returns the scope of the function's body for a call from the scope caller.
 func (f function) bind(call *ast.CallExpr, caller scope) scope {
-	inner, args := maps.Clone(f.outer), call.Args
+	inner := maps.Clone(f.outer)
+	args := call.Args
 	for _, field := range f.signature.Params.List {
 		_, variadic := field.Type.(*ast.Ellipsis)
 		for _, name := range field.Names {
 			if variadic {
 				inner[name.Name] = caller.list(args)
 			} else if len(args) > 0 {
-				inner[name.Name], args = caller.eval(args[0]), args[1:]
+				inner[name.Name] = caller.eval(args[0])
+				args = args[1:]
 			}
 		}
 	}

@@ -96,7 +96,8 @@ func crdInfos(t *testing.T) []resourceInfo {
 		if err := yaml.Unmarshal(raw, &crd); err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
-		names, version := crd.Spec.Names, crd.Spec.Versions[0]
+		names := crd.Spec.Names
+		version := crd.Spec.Versions[0]
 		info := resourceInfo{
 			kind: names.Kind, apiVersion: crd.Spec.Group + "/" + version.Name, plural: names.Plural,
 			shortNames: names.ShortNames, selectors: []string{"metadata.name", "metadata.namespace"},

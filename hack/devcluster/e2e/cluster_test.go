@@ -61,7 +61,8 @@ func (c *cluster) run(env []string, args ...string) (string, int) {
 	cmd := exec.CommandContext(ctx, c.binary, args...)
 	cmd.Env = append(append(os.Environ(), "HOLDFAST_DEVCLUSTER="+c.dir), env...)
 	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	_ = cmd.Run()
 	if cmd.ProcessState == nil {
 		c.t.Fatalf("%s could not be started", c.binary)
@@ -86,7 +87,8 @@ func (c *cluster) up() string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if c.client, err = kubernetes.NewForConfig(config); err != nil {
+	c.client, err = kubernetes.NewForConfig(config)
+	if err != nil {
 		c.t.Fatal(err)
 	}
 	return output

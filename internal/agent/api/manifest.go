@@ -97,7 +97,8 @@ const proofPrefix = "sha256:"
 
 // Identify computes the digest, proof and size of content in one pass. It returns any read error.
 func Identify(content io.Reader) (FileState, error) {
-	fast, full := xxhash.New(), sha256.New()
+	fast := xxhash.New()
+	full := sha256.New()
 	size, err := io.Copy(io.MultiWriter(fast, full), content)
 	return FileState{
 		Digest: fmt.Sprintf("%016x", fast.Sum64()),

@@ -10,10 +10,12 @@ import (
 
 func withOps(ops ...plan.Operation) Manifest {
 	m := validManifest()
-	m.ExpectedPrevPlanID, m.ExpectedPrevPlanProof = m.PlanID, m.PlanProof
+	m.ExpectedPrevPlanID = m.PlanID
+	m.ExpectedPrevPlanProof = m.PlanProof
 	m.Files = append(m.Files, Declare(File{Path: "a.map", Kind: plan.FileMap}, nil), Declare(File{Path: "a.pem", Kind: plan.FileCert}, nil),
 		Declare(File{Path: "a.txt", Kind: plan.FileCRTList}, nil), Declare(File{Path: "ca.pem", Kind: plan.FileCA}, nil))
-	m.InPlaceOps, m.Ops = true, ops
+	m.InPlaceOps = true
+	m.Ops = ops
 	return m
 }
 
@@ -110,7 +112,8 @@ func TestValidateOps_RejectsInvalidOperations(t *testing.T) {
 	m.Mode = ModeReload
 	wantFieldError(t, m, "in_place_ops", "in_place_ops with mode reload")
 	m = withOps()
-	m.ExpectedPrevPlanID, m.ExpectedPrevPlanProof = "", ""
+	m.ExpectedPrevPlanID = ""
+	m.ExpectedPrevPlanProof = ""
 	wantFieldError(t, m, "in_place_ops", "in_place_ops without a previous plan")
 	m = withOps()
 	if err := m.Validate(); err != nil {

@@ -122,7 +122,8 @@ func (p *compressionCache) retain(m *api.Manifest) {
 		return
 	}
 	before := p.entries
-	p.plan, p.entries = m.PlanProof, make(map[string]func() []byte)
+	p.plan = m.PlanProof
+	p.entries = make(map[string]func() []byte)
 	for _, f := range m.Files {
 		if packed := before[f.Proof]; packed != nil {
 			p.entries[f.Proof] = packed

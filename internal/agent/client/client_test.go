@@ -200,7 +200,8 @@ func TestApply_CompressesEachFileOnce(t *testing.T) {
 	if again := send(); &again[0] != &first[0] {
 		t.Error("an unchanged file was compressed again for the next output")
 	}
-	request.Manifest.PlanProof, request.Manifest.Files = "3", nil
+	request.Manifest.PlanProof = "3"
+	request.Manifest.Files = nil
 	if send(); len(c.compressed.entries) != 0 {
 		t.Errorf("cache still has %d files from earlier outputs", len(c.compressed.entries))
 	}

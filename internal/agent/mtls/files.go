@@ -82,7 +82,8 @@ func Open(dir string, gracePeriod time.Duration) (*Files, error) {
 	if err := f.reload(); err != nil {
 		return nil, fmt.Errorf("reading certificates: %w", err)
 	}
-	f.checked, f.current.roots = time.Now(), f.trustedCAs()
+	f.checked = time.Now()
+	f.current.roots = f.trustedCAs()
 	return f, nil
 }
 
@@ -99,7 +100,8 @@ func (f *Files) get(ctx context.Context) credentials {
 	if err != nil && problem != f.lastErr {
 		klog.FromContext(ctx).Error(err, "Failed to reload TLS certificates, keeping the previous ones", "dir", f.dir)
 	}
-	f.lastErr, f.current.roots = problem, f.trustedCAs()
+	f.current.roots = f.trustedCAs()
+	f.lastErr = problem
 	return f.current
 }
 
@@ -122,7 +124,8 @@ func (f *Files) reload() error {
 	if f.raw[2] != nil && f.gracePeriod > 0 && !bytes.Equal(raw[2], f.raw[2]) {
 		f.retireCA(raw[2])
 	}
-	f.raw, f.current.certificate = raw, certificate
+	f.raw = raw
+	f.current.certificate = certificate
 	return nil
 }
 
@@ -134,7 +137,8 @@ func (f *Files) read() (raw [3][]byte, err error) {
 		dir = data
 	}
 	for i, name := range []string{CertFile, KeyFile, CAFile} {
-		if raw[i], err = readFile(filepath.Join(dir, name)); err != nil {
+		raw[i], err = readFile(filepath.Join(dir, name))
+		if err != nil {
 			return raw, err
 		}
 	}

@@ -79,7 +79,8 @@ func must(t *testing.T, err error) {
 }
 
 func TestAuthorize(t *testing.T) {
-	ours, theirs := newTestCA(t), newTestCA(t)
+	ours := newTestCA(t)
+	theirs := newTestCA(t)
 	dir := t.TempDir()
 	certificate, key := ours.issue(t, unchanged)
 	writeFiles(t, dir, certificate, key, ours.pem())

@@ -52,7 +52,9 @@ func TestPreviousCA_ExpiresAfterGracePeriod(t *testing.T) {
 		t.Run(gracePeriod.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir := t.TempDir()
-				first, second, third := newTestCA(t), newTestCA(t), newTestCA(t)
+				first := newTestCA(t)
+				second := newTestCA(t)
+				third := newTestCA(t)
 				certificate, key := first.issue(t, longLived)
 				mountSecret(t, dir, 1, certificate, key, first.pem())
 				files, err := Open(dir, gracePeriod)
@@ -142,7 +144,8 @@ func TestPreviousCA_Limits(t *testing.T) {
 // All three files must come from the same version of the Secret.
 func TestReload_ReadsOneSecretVersion(t *testing.T) {
 	dir := t.TempDir()
-	a, b := newTestCA(t), newTestCA(t)
+	a := newTestCA(t)
+	b := newTestCA(t)
 	certificate, key := a.issue(t, unchanged)
 	mountSecret(t, dir, 1, certificate, key, a.pem())
 	files, err := Open(dir, 0)
@@ -161,7 +164,8 @@ func TestReload_ReadsOneSecretVersion(t *testing.T) {
 // The metric turns negative at expiry and follows a renewed Secret.
 func TestExpiryMetric(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, a := t.TempDir(), newTestCA(t)
+		dir := t.TempDir()
+		a := newTestCA(t)
 		certificate, key := a.issue(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(time.Hour) })
 		mountSecret(t, dir, 1, certificate, key, a.pem())
 		files, err := Open(dir, 0)

@@ -130,7 +130,8 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 		return fmt.Errorf("reading the current symlink: %w", err)
 	}
 	p := act.pending
-	p.Set, p.Previous = act.staged.ID, previous
+	p.Set = act.staged.ID
+	p.Previous = previous
 	if !workerModified {
 		p.Worker = a.observed.worker()
 	}
@@ -166,20 +167,27 @@ func (a *agent) revertSwitch() error {
 		return fmt.Errorf("restoring the previous set: %w", err)
 	}
 	a.metrics.rollbacks.Inc()
-	a.journal.Pending, a.journal.RollbackWorker = nil, &p.Worker
+	a.journal.Pending = nil
+	a.journal.RollbackWorker = &p.Worker
 	return a.persistJournal()
 }
 
 // commit records that the worker is verified to run the given set.
 func (a *agent) commit(verified *fileSet, p *pendingApply) {
 	j := a.journal
-	j.Current, j.Pending, j.RollbackWorker, j.Disowned = verified.ID, nil, nil, false
-	j.Scheduled, a.scheduled = nil, nil // The scheduled set was this one or an older one.
-	j.AppliedToken, j.LastManifest = p.Token, p.Manifest
+	j.Current = verified.ID
+	j.Pending = nil
+	j.RollbackWorker = nil
+	j.Disowned = false
+	j.Scheduled = nil
+	a.scheduled = nil // The scheduled set was this one or an older one.
+	j.AppliedToken = p.Token
+	j.LastManifest = p.Manifest
 	j.TemplateUID = cmp.Or(p.NewTemplateUID, j.TemplateUID)
 	j.Generation++
 	j.addGood(verified)
-	a.current, a.filesErr = verified, nil
+	a.current = verified
+	a.filesErr = nil
 	a.metrics.generation.Set(float64(j.Generation))
 }
 
@@ -196,7 +204,8 @@ func (a *agent) rollback(ctx context.Context, staged *fileSet, outcome reloadRes
 	default:
 		detail.Message = a.explainRejection(ctx, staged.ID)
 	}
-	a.journal.Scheduled, a.scheduled = nil, nil // The scheduled set was this one or an older one.
+	a.journal.Scheduled = nil
+	a.scheduled = nil // The scheduled set was this one or an older one.
 	a.restorePreviousSet(ctx)
 	a.observe(ctx)
 	return a.reject(staged.PlanID, detail)
@@ -216,6 +225,7 @@ func (a *agent) restorePreviousSet(ctx context.Context) {
 func (a *agent) reject(planID string, detail *api.ErrorDetail) *api.Result {
 	a.metrics.rejections.WithLabelValues(detail.Stage).Inc()
 	result := a.recordResult(planID, api.OutcomeRejected)
-	result.Rollback, result.Error = true, detail
+	result.Rollback = true
+	result.Error = detail
 	return result
 }

@@ -16,7 +16,8 @@ func TestVerify_WaitsForReloadAdoption(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
-	request, reads := p.request(p.output("two")), 0
+	request := p.request(p.output("two"))
+	reads := 0
 	p.agent.disk.intercept(func(string) error {
 		// The agent writes its journal after the reload, to adopt the new worker.
 		if reads > 0 {

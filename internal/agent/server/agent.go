@@ -143,7 +143,8 @@ func (l masterState) restarted(before masterState) bool {
 func (a *agent) recordObservation(ctx context.Context, seen observation, err error) {
 	before := a.workerStatus()
 	pid := a.observed.Info.PID
-	a.observed, a.observeErr = seen, err
+	a.observed = seen
+	a.observeErr = err
 	after := a.workerStatus()
 	logger := klog.FromContext(ctx)
 	if err == nil {

@@ -75,7 +75,10 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	// Raise the fence before acting on the request. It is persisted together with the result.
 	j := a.journal
 	if j.Fence != m.Token || j.FencePlan != planOf(m) {
-		j.Fence, j.FencePlan, j.FenceTerm, a.dirty = m.Token, planOf(m), up.term, true
+		j.Fence = m.Token
+		j.FencePlan = planOf(m)
+		j.FenceTerm = up.term
+		a.dirty = true
 	}
 	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
 		a.cancelFencedReload(ctx)
@@ -139,11 +142,13 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		if result != nil || err != nil {
 			return result, err
 		}
-		staged.NonceSetID, staged.UpdatedWorker = "", nil // Fall back to a reload, which needs a new nonce.
+		staged.NonceSetID = ""
+		staged.UpdatedWorker = nil // Fall back to a reload, which needs a new nonce.
 	}
 	if err := a.completeSet(up, staged); err != nil {
 		if len(act.ops) > 0 {
-			a.journal.RollbackWorker, a.dirty = &workerID{}, true
+			a.journal.RollbackWorker = &workerID{}
+			a.dirty = true
 		}
 		return nil, err
 	}
@@ -234,7 +239,9 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 		return api.Floor{}, c
 	}
 	if epoch > a.journal.Fence.LeaderEpoch {
-		a.journal.Fence, a.journal.FencePlan, a.journal.FenceTerm = api.Token{LeaderEpoch: epoch}, planRef{}, term
+		a.journal.Fence = api.Token{LeaderEpoch: epoch}
+		a.journal.FencePlan = planRef{}
+		a.journal.FenceTerm = term
 		a.dirty = true
 		a.cancelFencedReload(ctx)
 		klog.FromContext(ctx).V(2).Info("Raised the epoch floor", "epoch", epoch)

@@ -37,7 +37,8 @@ func TestReloadLatency(t *testing.T) {
 		t.Skip("set " + envBench + " to measure")
 	}
 	for _, count := range []int{300, 3000} {
-		p, other := newPod(t), newStoppedPod(t)
+		p := newPod(t)
+		other := newStoppedPod(t)
 		other.startHAProxy()
 		s := &haproxy{master: other.layout.masterSocket(), worker: other.layout.workerSocket(), reloadTimeout: waitLimit}
 		eventually(t, "HAProxy startup", func() bool { _, err := s.observe(t.Context()); return err == nil })
@@ -65,7 +66,8 @@ func TestReloadLatency(t *testing.T) {
 		for _, times := range [][]time.Duration{byAgent, byHand} {
 			slices.Sort(times)
 		}
-		agent, hand := byAgent[len(byAgent)/2], byHand[len(byHand)/2]
+		agent := byAgent[len(byAgent)/2]
+		hand := byHand[len(byHand)/2]
 		t.Logf("%d backends: %s through the agent, %s directly, ratio %.2f (best %s and %s)", count,
 			agent.Round(time.Millisecond), hand.Round(time.Millisecond), float64(agent)/float64(hand), byAgent[0].Round(time.Millisecond), byHand[0].Round(time.Millisecond))
 	}
@@ -93,7 +95,8 @@ func TestAgent_StaysWithinMemoryBudget(t *testing.T) {
 			t.Fatalf("verified state: %+v, %v", state, err)
 		}
 	}
-	resident, worst := memoryOf(t, d.command.Process.Pid, "VmRSS:"), memoryOf(t, d.command.Process.Pid, "VmHWM:")
+	resident := memoryOf(t, d.command.Process.Pid, "VmRSS:")
+	worst := memoryOf(t, d.command.Process.Pid, "VmHWM:")
 	t.Logf("resident memory %.1f MiB, peak %.1f MiB, including test code", float64(resident)/(1<<20), float64(worst)/(1<<20))
 	if worst > maxResidentBytes && !raceEnabled {
 		t.Errorf("peak resident memory = %d bytes, want at most %d", worst, maxResidentBytes)
@@ -118,7 +121,8 @@ func TestNewHostLatency(t *testing.T) {
 		t.Skip("set " + envBench + " to measure")
 	}
 	for _, certificates := range []int{10, 1000} {
-		p, port := newPod(t), freePort(t)
+		p := newPod(t)
+		port := freePort(t)
 		o := p.largeOutput("bench", 3000).edit(t, api.ConfigPath, "    http-request return", fmt.Sprintf("    bind 127.0.0.1:%d ssl crt-list certs/list.crtlist\n    http-request return", port))
 		o["certs/list.crtlist"] = ""
 		host := func(i int) (string, output) {

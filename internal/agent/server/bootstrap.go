@@ -70,9 +70,13 @@ func freshJournal(l layout, id string) *journal {
 	if err != nil {
 		return fresh
 	}
-	fresh.TemplateUID, fresh.TemplateName = old.TemplateUID, old.TemplateName
-	fresh.Fence, fresh.FencePlan, fresh.FenceTerm = old.Fence, old.FencePlan, old.FenceTerm
-	fresh.AppliedToken, fresh.Generation = old.AppliedToken, old.Generation
+	fresh.TemplateUID = old.TemplateUID
+	fresh.TemplateName = old.TemplateName
+	fresh.Fence = old.Fence
+	fresh.FencePlan = old.FencePlan
+	fresh.FenceTerm = old.FenceTerm
+	fresh.AppliedToken = old.AppliedToken
+	fresh.Generation = old.Generation
 	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
 	return fresh
 }

@@ -115,7 +115,8 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the previous configuration after a rollback yet")
 	}
-	began, before := time.Now(), a.observed
+	began := time.Now()
+	before := a.observed
 	if n := len(before.Old); n > 0 {
 		// If HAProxy has just reloaded, let the previous worker close its listeners first. Continue after the timeout,
 		// so that a hung old worker does not block every canary.

@@ -59,8 +59,10 @@ func (p *canaryPod) movedHTTPS() output {
 // heldSite returns an output whose readiness path leads to a server that fails the probe, but only
 // after release is called. arrived is closed once a probe waits for that server.
 func (p *canaryPod) heldSite() (o output, arrived <-chan struct{}, release func()) {
-	waiting, released := make(chan struct{}), make(chan struct{})
-	arrive, release := sync.OnceFunc(func() { close(waiting) }), sync.OnceFunc(func() { close(released) })
+	waiting := make(chan struct{})
+	released := make(chan struct{})
+	arrive := sync.OnceFunc(func() { close(waiting) })
+	release = sync.OnceFunc(func() { close(released) })
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		arrive()
 		<-released
@@ -91,7 +93,8 @@ func (p *canaryPod) applyCanary(o output) *api.Result {
 // startCanary sends a canary apply in the background and returns when a probe has arrived.
 func (p *canaryPod) startCanary(ctx context.Context, o output, arrived <-chan struct{}) <-chan error {
 	p.t.Helper()
-	request, done := p.canaryRequest(o), make(chan error, 1)
+	request := p.canaryRequest(o)
+	done := make(chan error, 1)
 	go func() {
 		_, err := p.client.Apply(ctx, p.target, request)
 		done <- err
@@ -133,7 +136,8 @@ func TestCanary_RestoresPreviousOutputIfProbeFails(t *testing.T) {
 		{"listener on another address", p.site("after", fmt.Sprint("${POD_IP}:", p.tlsPort()), fmt.Sprint("127.0.0.2:", p.tlsPort())),
 			"https", fmt.Sprintf(`probe "https": connection to :%d was refused`, p.tlsPort())},
 	} {
-		before, began := p.state(true), time.Now()
+		before := p.state(true)
+		began := time.Now()
 		result := p.applyCanary(tc.output)
 		t.Logf("%s: rejected and restored in %s", tc.name, time.Since(began))
 		if diff := cmp.Diff(&api.ErrorDetail{Stage: api.StageProbe, Message: tc.message}, result.Error); diff != "" {
@@ -235,7 +239,8 @@ func TestAwaitHandover_FailsWhilePreviousWorkerHangs(t *testing.T) {
 func TestCanary_DoesNotStartWithoutWorker(t *testing.T) {
 	t.Parallel()
 	p := newCanaryPod(t)
-	before, request := p.state(true), p.canaryRequest(p.movedHTTPS())
+	before := p.state(true)
+	request := p.canaryRequest(p.movedHTTPS())
 	p.killHAProxy()
 	if result, err := p.client.Apply(t.Context(), p.target, request); err == nil || !strings.Contains(err.Error(), "cannot start the canary") {
 		t.Errorf("apply = %+v, %v; want it not to start", result, err)
@@ -294,7 +299,8 @@ func TestCanary_IsNotAdoptedAfterCrashDuringProbes(t *testing.T) {
 func TestCanary_IsRolledBackAfterAgentIsKilled(t *testing.T) {
 	t.Parallel()
 	p := newCanaryPod(t)
-	before, harmful := p.state(true), p.movedHTTPS()
+	before := p.state(true)
+	harmful := p.movedHTTPS()
 	p.probes = p.probes[1:2] // A TCP probe passes in time on any machine.
 	killedAfterLoad := false
 	for step := int64(1); !killedAfterLoad; step += int64(iterations(1, 4)) {

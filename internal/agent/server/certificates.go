@@ -225,7 +225,8 @@ func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload, wa
 // an empty line would end the payload and HAProxy would execute the rest as commands. Unusual
 // files return an error, which leads to a reload instead.
 func certificatePayload(content []byte) (string, error) {
-	certificates, keys := 0, 0
+	certificates := 0
+	keys := 0
 	var payload strings.Builder
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
 		switch {

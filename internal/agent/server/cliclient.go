@@ -206,7 +206,8 @@ func (c *cliClient) tryAcquire(target cliTarget) (*cliConn, <-chan struct{}, err
 		return nil, nil, errCLIShutdown
 	}
 	if c.conns == nil {
-		c.conns, c.released = map[*cliConn]struct{}{}, make(chan struct{})
+		c.conns = map[*cliConn]struct{}{}
+		c.released = make(chan struct{})
 	}
 	open := 0
 	for entry := range c.conns {

@@ -184,7 +184,8 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 
 func TestCLIClient_ConnectionLimitDelaysNewCommands(t *testing.T) {
 	t.Parallel()
-	fake, c := newFakeCLI(t), &cliClient{}
+	fake := newFakeCLI(t)
+	c := &cliClient{}
 	var abandoned []net.Conn
 	for range maxCLIConnsPerProcess {
 		abandoned = append(abandoned, fake.abandon(c, "@!7 show info"))
@@ -227,7 +228,8 @@ func TestObserve_MasterAtConnectionLimitIsSilent(t *testing.T) {
 
 func TestCLIClient_ClosesHungConnectionAfterLifetime(t *testing.T) {
 	t.Parallel()
-	fake, c := newFakeCLI(t), &cliClient{connLifetime: 500 * time.Millisecond}
+	fake := newFakeCLI(t)
+	c := &cliClient{connLifetime: 500 * time.Millisecond}
 	conn := fake.abandon(c, "show info")
 	must(t, waitForCall(t, startCall(func() error { c.shutdown(time.Hour); return nil })))
 	if _, err := io.WriteString(conn, largeResponse); err == nil {
@@ -237,7 +239,8 @@ func TestCLIClient_ClosesHungConnectionAfterLifetime(t *testing.T) {
 
 func TestCLIClient_ShutdownClosesHungConnectionAfterTimeout(t *testing.T) {
 	t.Parallel()
-	fake, c := newFakeCLI(t), &cliClient{}
+	fake := newFakeCLI(t)
+	c := &cliClient{}
 	conn := fake.abandon(c, "show info")
 	must(t, waitForCall(t, startCall(func() error { c.shutdown(time.Millisecond); return nil })))
 	if _, err := io.WriteString(conn, largeResponse); err == nil {

@@ -43,7 +43,8 @@ func parseProcesses(response string) (processTable, error) {
 		return processTable{}, errors.New("process table is truncated")
 	}
 	var p processTable
-	section, reloads := "", 0
+	section := ""
+	reloads := 0
 	for line := range strings.SplitSeq(response, "\n") {
 		fields := strings.Fields(line)
 		switch {
@@ -76,7 +77,8 @@ func parseProcesses(response string) (processTable, error) {
 func (p *processTable) inferCurrentWorker() {
 	if newest := len(p.Old) - 1; p.Worker == 0 && newest >= 0 {
 		p.Inferred = p.Old[newest]
-		p.Worker, p.Old = p.Inferred.PID, p.Old[:newest]
+		p.Worker = p.Inferred.PID
+		p.Old = p.Old[:newest]
 	}
 }
 
@@ -98,7 +100,8 @@ func (p *processTable) parseRow(section string, fields []string, column int) err
 	}
 	switch {
 	case section == "" && fields[1] == "master":
-		p.MasterPID, p.Reloads = pid, reloads
+		p.MasterPID = pid
+		p.Reloads = reloads
 		failed := failedReloadsPattern.FindStringSubmatch(strings.Join(fields, " "))
 		if failed == nil {
 			return errors.New("process table has no count of failed reloads")

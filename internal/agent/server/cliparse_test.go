@@ -21,7 +21,8 @@ const table26 = `#<PID>          <type>          <reloads>       <uptime>       
 
 func TestParseProcesses(t *testing.T) {
 	old := []oldWorker{{PID: 9267, Reloads: 3}}
-	many, manyOld := strings.Split(table26, "# programs")[0], slices.Clone(old)
+	many := strings.Split(table26, "# programs")[0]
+	manyOld := slices.Clone(old)
 	for i := range 250 {
 		many += fmt.Sprintf("%d            worker          %d               0d00h01m00s     2.6.12-1+deb12u4\n", 10000+i, i+4)
 		manyOld = slices.Insert(manyOld, 0, oldWorker{PID: int64(10000 + i), Reloads: int64(i + 4)})

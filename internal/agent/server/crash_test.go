@@ -45,7 +45,8 @@ func TestApply_SurvivesCrashAtEveryWrite(t *testing.T) {
 func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 	t := p.t
 	t.Helper()
-	before, next := p.served(), fmt.Sprintf("round %d", step)
+	before := p.served()
+	next := fmt.Sprintf("round %d", step)
 	var count atomic.Int64
 	var at atomic.Value
 	p.agent.disk.intercept(func(what string) error {
@@ -65,7 +66,8 @@ func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 		p.startHAProxy()
 	}
 	p.startAgent()
-	state, got := p.state(true), p.served()
+	state := p.state(true)
+	got := p.served()
 	what := fmt.Sprintf("crash at step %d (%v, apply: %v)", step, at.Load(), err)
 	if got != before && got != next {
 		t.Fatalf("%s: serves %q, want %q or %q", what, got, before, next)
@@ -129,7 +131,8 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 		result, err := p.client.Apply(t.Context(), p.target, p.request(p.output(next)))
 		failed := count.Load() >= step
 		p.agent.disk.intercept(nil)
-		state, got := p.state(true), p.served()
+		state := p.state(true)
+		got := p.served()
 		if state.Phase != api.PhaseConfigured || state.InvariantViolation != "" {
 			t.Fatalf("step %d: phase %s, violation %q, apply %+v %v", step, state.Phase, state.InvariantViolation, result, err)
 		}
@@ -171,7 +174,8 @@ func TestInitialize_SurvivesCrashAtEveryStep(t *testing.T) {
 		bootstrap, loadErr := loadSet(l, j.Current)
 		must(t, loadErr)
 		a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &disk{})
-		a.journal, a.current = j, bootstrap
+		a.journal = j
+		a.current = bootstrap
 		must(t, a.checkFiles())
 		if err == nil {
 			return

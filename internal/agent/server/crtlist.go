@@ -58,11 +58,13 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 // that it loaded first, so a change at runtime could make it serve a different certificate than it would after a
 // reload.
 func contestedCertificates(lines []crtListLine) map[string]bool {
-	contested, owners := map[string]bool{}, make(map[string]string, len(lines))
+	contested := map[string]bool{}
+	owners := make(map[string]string, len(lines))
 	for _, line := range lines {
 		for _, host := range line.hosts() {
 			if owner, taken := owners[host]; taken && owner != line.certificate() {
-				contested[owner], contested[line.certificate()] = true, true
+				contested[owner] = true
+				contested[line.certificate()] = true
 			}
 			owners[host] = line.certificate()
 		}
@@ -135,12 +137,14 @@ func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []str
 		wanted[line]++
 	}
 	for _, have := range loaded {
-		if wanted[have.line]--; wanted[have.line] < 0 {
+		wanted[have.line]--
+		if wanted[have.line] < 0 {
 			surplus = append(surplus, have.ref)
 		}
 	}
 	for _, line := range l.lines {
-		if wanted[line]--; wanted[line] >= 0 {
+		wanted[line]--
+		if wanted[line] >= 0 {
 			missing = append(missing, line)
 		}
 	}

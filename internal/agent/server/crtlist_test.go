@@ -45,7 +45,8 @@ func (p *pod) withLines(o output, lines ...string) output {
 	for _, line := range lines {
 		name, filters, _ := strings.Cut(line, " ")
 		path := "ssl/" + name + ".pem"
-		if next[path] = o[path]; o[path] == "" {
+		next[path] = o[path]
+		if o[path] == "" {
 			next[path] = p.newPEM()
 		}
 		next[sniList] += path + " " + filters + "\n"
@@ -128,7 +129,9 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 	for _, bindOptions := range []string{"", "strict-sni"} {
 		t.Run("options="+bindOptions, func(t *testing.T) {
 			t.Parallel()
-			p, reference, logs := newStoppedPod(t), newPod(t), &lockedBuffer{}
+			p := newStoppedPod(t)
+			reference := newPod(t)
+			logs := &lockedBuffer{}
 			p.logs = klog.NewContext(context.Background(), funcr.New(func(_, args string) { _, _ = io.WriteString(logs, args+"\n") }, funcr.Options{Verbosity: 10}))
 			p.startHAProxy()
 			p.startAgent()
@@ -159,7 +162,8 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 
 // checkAlwaysServed repeats handshakes for name while change runs. None of them may fail.
 func (p *pod) checkAlwaysServed(name string, change func()) {
-	t, address := p.t, fmt.Sprintf("%s:%d", sniAddresses[0], p.tlsPort())
+	t := p.t
+	address := fmt.Sprintf("%s:%d", sniAddresses[0], p.tlsPort())
 	p.waitForHandover()
 	ctx, cancel := context.WithCancel(t.Context())
 	var client sync.WaitGroup
@@ -182,7 +186,8 @@ func (p *pod) checkAlwaysServed(name string, change func()) {
 // host that moves between lines must have a certificate at all times.
 func TestInPlace_CRTListRandomSequence(t *testing.T) {
 	t.Parallel()
-	p, reference := newPod(t), newPod(t)
+	p := newPod(t)
+	reference := newPod(t)
 	r := rand.New(rand.NewPCG(1, 0))
 	current := p.sniOutput("strict-sni", "c1 a.example")
 	p.mustLoad(current)

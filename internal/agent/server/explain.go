@@ -28,7 +28,8 @@ func (a *agent) explainRejection(ctx context.Context, id string) string {
 	check := exec.CommandContext(ctx, a.config.HAProxyBinary, arguments...)
 	check.WaitDelay = time.Second
 	output := &tailBuffer{limit: api.MaxMessageBytes}
-	check.Stdout, check.Stderr = output, output
+	check.Stdout = output
+	check.Stderr = output
 	err := check.Run()
 	var exit *exec.ExitError
 	switch {

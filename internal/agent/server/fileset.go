@@ -77,12 +77,14 @@ func (s *fileSet) sameFiles(files []api.File) bool {
 func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
 		// Consecutive outputs list their files in the same order, and most of them are equal.
-		old, files := s.Files, files
+		old := s.Files
+		files := files
 		for len(old) > 0 && len(files) > 0 && old[0].Path == files[0].Path {
 			if old[0] != files[0] && !yield(old[0], files[0]) {
 				return
 			}
-			old, files = old[1:], files[1:]
+			old = old[1:]
+			files = files[1:]
 		}
 		left := byPath(old)
 		for _, now := range files {

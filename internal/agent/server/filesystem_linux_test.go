@@ -69,9 +69,12 @@ func TestApply_FullFileSystem(t *testing.T) {
 	t.Parallel()
 	p := newPodOnTmpfs(t, 512<<10)
 	p.mustLoad(p.output("round 0"))
-	filler, serves, failed := filepath.Join(p.layout.dir, "filler"), "round 0", 0
+	filler := filepath.Join(p.layout.dir, "filler")
+	serves := "round 0"
+	failed := 0
 	for room := 0; ; room += 4 << 10 {
-		before, next := p.state(true), fmt.Sprintf("room for %d", room)
+		before := p.state(true)
+		next := fmt.Sprintf("room for %d", room)
 		request := p.request(p.output(next).with("a.map", strings.Repeat(next+" x\n", 1000)).with("b/b.map", next+" y\n"))
 		fillDisk(t, filler, room)
 		result, err := p.client.Apply(t.Context(), p.target, request)
@@ -124,7 +127,8 @@ func TestApply_ReadOnlyFileSystem(t *testing.T) {
 	t.Parallel()
 	p := newPodOnTmpfs(t, 1<<20)
 	p.mustLoad(p.output("one"))
-	before, request := p.state(true), p.request(p.output("two"))
+	before := p.state(true)
+	request := p.request(p.output("two"))
 	remount := func(flags uintptr) {
 		must(t, syscall.Mount("tmpfs", p.layout.dir, "tmpfs", syscall.MS_REMOUNT|flags, "size=1m"))
 	}
@@ -179,7 +183,8 @@ func TestApply_BindMountedFile(t *testing.T) {
 	for i := range 5 {
 		p.mustLoad(p.output(fmt.Sprintf("round %d", i)))
 	}
-	before, request := p.state(true), p.request(p.output("two"))
+	before := p.state(true)
+	request := p.request(p.output("two"))
 	mount(t, over, p.layout.journal(), "", syscall.MS_BIND, "")
 	_, err := p.client.Apply(t.Context(), p.target, request)
 	wantStage(t, "apply", err, http.StatusInternalServerError, api.StageFiles)

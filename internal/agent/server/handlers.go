@@ -143,7 +143,8 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		up.local = netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), local.AddrPort().Port())
 	}
-	if up.reloadInterval, err = reloadIntervalParam(r, s.agent.config.MinReloadInterval); err != nil {
+	up.reloadInterval, err = reloadIntervalParam(r, s.agent.config.MinReloadInterval)
+	if err != nil {
 		return nil, err
 	}
 	if err := s.agent.receive(form, up); err != nil {
@@ -171,17 +172,24 @@ func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error, s
 	var conflict *api.Conflict
 	var missing *api.Missing
 	var reqErr *requestError
-	status, detail := http.StatusInternalServerError, api.ErrorDetail{Stage: stage, Message: sanitizeMessage(err.Error())}
+	status := http.StatusInternalServerError
+	detail := api.ErrorDetail{Stage: stage, Message: sanitizeMessage(err.Error())}
 	var body any = &detail
 	switch {
 	case errors.As(err, &conflict):
-		status, detail.Stage, body = http.StatusConflict, "conflict", s.agent.addPodState(conflict)
+		status = http.StatusConflict
+		detail.Stage = "conflict"
+		body = s.agent.addPodState(conflict)
 	case errors.As(err, &missing):
-		status, detail.Stage, body = http.StatusConflict, "missing", missing
+		status = http.StatusConflict
+		detail.Stage = "missing"
+		body = missing
 	case errors.As(err, &reqErr):
-		status, detail = reqErr.status, api.ErrorDetail{Stage: reqErr.stage, Message: sanitizeMessage(reqErr.err.Error())}
+		status = reqErr.status
+		detail = api.ErrorDetail{Stage: reqErr.stage, Message: sanitizeMessage(reqErr.err.Error())}
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		status, detail.Stage = http.StatusServiceUnavailable, api.StageBusy
+		status = http.StatusServiceUnavailable
+		detail.Stage = api.StageBusy
 	}
 	if r.URL.Path == api.RouteApply {
 		s.agent.metrics.rejections.WithLabelValues(detail.Stage).Inc()

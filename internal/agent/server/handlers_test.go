@@ -18,7 +18,8 @@ func TestAPI_RejectsInvalidHeadersAndParameters(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
-	before, files := p.stateWithoutOldWorkers(), p.listFiles()
+	before := p.stateWithoutOldWorkers()
+	files := p.listFiles()
 	form := func(header http.Header) http.Header {
 		header.Set("Content-Type", "multipart/form-data; boundary=x")
 		return header
@@ -76,7 +77,8 @@ func (s *slowReader) Read(b []byte) (int, error) {
 	}
 	b[0] = ' '
 	if len(s.sent) > 0 {
-		b[0], s.sent = s.sent[0], s.sent[1:]
+		b[0] = s.sent[0]
+		s.sent = s.sent[1:]
 	}
 	return 1, nil
 }

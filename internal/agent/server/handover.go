@@ -47,7 +47,8 @@ const handoverQueryTimeout = 200 * time.Millisecond
 func (s *haproxy) awaitHandover(ctx context.Context, pid int64, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	stopping, queryTimeout := false, handoverQueryTimeout
+	stopping := false
+	queryTimeout := handoverQueryTimeout
 	for sleep(ctx, handoverPoll) == nil {
 		seen, err := s.observe(ctx)
 		if err != nil {

@@ -53,7 +53,8 @@ func (s *haproxy) observe(ctx context.Context) (observation, error) {
 		return observation{Master: api.MasterUnresponsive}, fmt.Errorf("listing HAProxy processes: %w", err)
 	}
 	seen := observation{Master: api.MasterResponsive}
-	if seen.processTable, err = parseProcesses(response); err != nil {
+	seen.processTable, err = parseProcesses(response)
+	if err != nil {
 		// An unparsable table does not show whether a worker exists.
 		return observation{Master: api.MasterUnresponsive}, err
 	}
@@ -65,7 +66,8 @@ func (s *haproxy) observe(ctx context.Context) (observation, error) {
 		return seen, err
 	}
 	if seen.inferredWorkerWasReplaced(info) {
-		seen.Worker, seen.Old = 0, append(seen.Old, seen.Inferred)
+		seen.Worker = 0
+		seen.Old = append(seen.Old, seen.Inferred)
 		return seen, errNoWorker
 	}
 	seen.Info = info
@@ -125,7 +127,8 @@ func (s *haproxy) reload(ctx context.Context, nonce string) (o reloadResult) {
 	defer cancel()
 	for wait := pollStart; !o.step(ctx, s, nonce); wait = min(wait*3/2, pollMax) {
 		if err := sleep(ctx, wait); err != nil {
-			o.Result, o.Err = api.StageUnresolved, cmp.Or(o.Err, err)
+			o.Err = cmp.Or(o.Err, err)
+			o.Result = api.StageUnresolved
 			break
 		}
 	}
@@ -148,10 +151,13 @@ func (o *reloadResult) step(ctx context.Context, s *haproxy, nonce string) bool 
 		// checked too.
 		o.Before = seen
 	case err == nil && seen.Info.Description == nonce && seen.Reloads > o.Before.Reloads && seen.worker() != o.Before.worker():
-		o.After, o.Err, o.Result = seen, nil, api.OutcomeReload
+		o.After = seen
+		o.Err = nil
+		o.Result = api.OutcomeReload
 		return true
 	}
-	o.After, o.Err = seen, err
+	o.After = seen
+	o.Err = err
 	switch {
 	case seen.Reloads == o.Before.Reloads:
 		return o.send(ctx, s)
@@ -172,7 +178,8 @@ func (o *reloadResult) send(ctx context.Context, s *haproxy) bool {
 		return false
 	}
 	var failed bool
-	if failed, o.Log = parseReload(response); !failed {
+	failed, o.Log = parseReload(response)
+	if !failed {
 		return false
 	}
 	// The master is back on its previous configuration. Find out which worker is serving.
@@ -203,7 +210,8 @@ func (s *haproxy) drain(ctx context.Context, timeout time.Duration) api.DrainRep
 		if seen.Master != api.MasterAbsent {
 			lastSeen = time.Now()
 		}
-		ended, waited := time.Since(lastSeen) >= masterGoneAfter, time.Since(began)
+		ended := time.Since(lastSeen) >= masterGoneAfter
+		waited := time.Since(began)
 		if ended || waited >= timeout || sleep(ctx, pollMax) != nil {
 			return api.DrainReport{Ended: ended, Waited: waited.Round(time.Millisecond).String(), Connections: seen.Info.Connections}
 		}

@@ -33,7 +33,8 @@ func (p *pod) startHAProxyWith(flags ...string) {
 	command := exec.Command(requires.HAProxy(p.t), append(arguments, "-S", p.layout.masterSocket()+",level,admin",
 		"-f", filepath.Join(p.layout.current(), "haproxy.cfg"), "-f", p.layout.nonce())...)
 	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
-	command.Stdout, command.Stderr = p.log, p.log
+	command.Stdout = p.log
+	command.Stderr = p.log
 	if err := command.Start(); err != nil {
 		p.t.Fatal(err)
 	}

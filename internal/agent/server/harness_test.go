@@ -152,7 +152,8 @@ func (p *pod) startAgent() {
 		}
 	})
 	p.t.Cleanup(stopped)
-	p.agent, p.stop = server.agent, stopped
+	p.agent = server.agent
+	p.stop = stopped
 	for late := time.After(waitLimit); !server.agent.ready(); {
 		select {
 		case <-time.After(pollStart):
@@ -170,16 +171,20 @@ func (p *pod) newServer() *Server {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	server.agent.disk, server.agent.slots.disk, server.agent.haproxy.reloadTimeout = p.disk, p.disk, p.reloadTimeout
+	server.agent.disk = p.disk
+	server.agent.slots.disk = p.disk
+	server.agent.haproxy.reloadTimeout = p.reloadTimeout
 	return server
 }
 
 // newConfig returns the configuration for a new agent process and points the client at that agent.
 func (p *pod) newConfig() Config {
 	p.t.Helper()
-	p.agentAddr, p.healthAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t)), fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
+	p.agentAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
+	p.healthAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
 	var err error
-	if p.client, err = client.New(filepath.Join(p.dir, "controller-tls")); err != nil {
+	p.client, err = client.New(filepath.Join(p.dir, "controller-tls"))
+	if err != nil {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(p.client.Close)

@@ -105,14 +105,16 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		updateErr = worker.verifyUpdate(opsCtx, up.manifest.Ops)
 	}
 	if err := saving.Wait(); err != nil {
-		a.journal.RollbackWorker, a.dirty = &workerID{}, true
+		a.journal.RollbackWorker = &workerID{}
+		a.dirty = true
 		return nil, err
 	}
 	if updateErr != nil {
 		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
 		// Abandon the prepared switch. The caller reloads or discards the set and then writes the
 		// journal.
-		a.journal.Pending, a.dirty = nil, true
+		a.journal.Pending = nil
+		a.dirty = true
 		a.slots.markStaged(staged.ID)
 		return nil, nil
 	}

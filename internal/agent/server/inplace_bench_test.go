@@ -35,7 +35,8 @@ func TestOperationLatency(t *testing.T) {
 			next func(round int) (output, plan.Operation)
 		}{
 			{"one server's address", func(round int) (output, plan.Operation) {
-				was, now := 1000+round, 1001+round
+				was := 1000 + round
+				now := 1001 + round
 				line := "    server s2 127.0.0.2:%d\n"
 				head, tail, _ := strings.Cut(o[api.ConfigPath], "backend b0\n")
 				tail = strings.Replace(tail, fmt.Sprintf(line, was), fmt.Sprintf(line, now), 1)
@@ -55,7 +56,8 @@ func TestOperationLatency(t *testing.T) {
 			for round := range 21 {
 				next, op := kind.next(round)
 				request := p.request(next)
-				request.Manifest.InPlaceOps, request.Manifest.Ops = true, []plan.Operation{op}
+				request.Manifest.InPlaceOps = true
+				request.Manifest.Ops = []plan.Operation{op}
 				began := time.Now()
 				result, err := p.client.Apply(t.Context(), p.target, request)
 				byClient = append(byClient, time.Since(began))
@@ -90,7 +92,9 @@ func TestOperationLatency_ManyCertificates(t *testing.T) {
 		p.seq++
 		request := next.request(api.Token{LeaderEpoch: 1, RenderSeq: p.seq})
 		m := &request.Manifest
-		m.ExpectedPrevPlanID, m.ExpectedPrevPlanProof, m.ExpectedPrevToken = state.AppliedPlanID, state.AppliedPlanProof, state.AppliedToken
+		m.ExpectedPrevPlanID = state.AppliedPlanID
+		m.ExpectedPrevPlanProof = state.AppliedPlanProof
+		m.ExpectedPrevToken = state.AppliedToken
 		m.InPlaceOps = true
 		m.Ops = ops
 		request.Held = state.Files
@@ -99,7 +103,8 @@ func TestOperationLatency_ManyCertificates(t *testing.T) {
 		if err != nil || result.Mode != api.OutcomeRuntime {
 			t.Fatalf("%s: %+v, %v", name, result, err)
 		}
-		times[name], o = append(times[name], time.Since(began)), next
+		times[name] = append(times[name], time.Since(began))
+		o = next
 	}
 	for range 7 {
 		weight++

@@ -59,7 +59,8 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	certificate, key := p.certs.pair(t, "www.example.org")
 	current := output{api.ConfigPath: bind}.with("certs/www.pem", string(certificate)+string(key))
 	p.mustLoad(current)
-	serial, secrets := serialOf(t, certificate), []string{keyFragment(key)}
+	serial := serialOf(t, certificate)
+	secrets := []string{keyFragment(key)}
 	var results []*api.Result
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -72,7 +73,8 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 				t.Fatalf("apply outcome %s, operations %+v: %+v", result.Mode, result.OpResults, result.Error)
 			}
 			if result.OK {
-				serial, current = serialOf(t, certificate), next
+				serial = serialOf(t, certificate)
+				current = next
 			}
 			if got := p.servedSerial(port); got != serial {
 				t.Errorf("served certificate has serial %s, want %s", got, serial)
@@ -140,7 +142,8 @@ func TestCLIClient_ErrorOmitsPayload(t *testing.T) {
 func TestCertificatePayload(t *testing.T) {
 	authority := newTestCA(t)
 	certificate, key := authority.pair(t, "x")
-	c, k := string(certificate), string(key)
+	c := string(certificate)
+	k := string(key)
 	encrypted := strings.Replace(k, "-----\n", "-----\nProc-Type: 4,ENCRYPTED\n\n", 1)
 	tests := []struct {
 		name    string

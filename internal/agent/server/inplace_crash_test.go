@@ -40,7 +40,8 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 	}
 	// Kill the worker between the state request and the apply.
 	request := p.request(next.with("note.txt", "x"))
-	request.Manifest.InPlaceOps, request.Manifest.Ops = true, []plan.Operation{set}
+	request.Manifest.InPlaceOps = true
+	request.Manifest.Ops = []plan.Operation{set}
 	must(t, syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL))
 	_ = p.haproxy.Wait()
 	p.haproxy = nil
@@ -62,7 +63,8 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 	current := p.richOutput("start").with("maps/hosts.map", "k 0\n")
 	p.mustLoad(current)
 	p.stop()
-	between, stride := false, int64(iterations(1, 3))
+	between := false
+	stride := int64(iterations(1, 3))
 	for step := int64(1); ; step += stride {
 		value := fmt.Sprint(step)
 		next := current.with("maps/hosts.map", "k "+value+"\n")
@@ -120,7 +122,8 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	request := p.request(next)
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
-	worker, restarted := p.state(true).HAProxy, false
+	worker := p.state(true).HAProxy
+	restarted := false
 	p.agent.disk.intercept(func(step string) error {
 		if restarted || step != "rename "+p.layout.current() {
 			return nil

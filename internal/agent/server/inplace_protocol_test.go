@@ -84,7 +84,8 @@ func (p *pod) servedFor(host string) string {
 	p.waitForHandover()
 	request, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+p.frontend(), http.NoBody)
 	must(p.t, err)
-	request.Host, request.Close = host, true
+	request.Host = host
+	request.Close = true
 	response, err := http.DefaultTransport.RoundTrip(request)
 	must(p.t, err)
 	defer response.Body.Close()
@@ -142,7 +143,8 @@ func TestInPlace_ReplacesServersOfHTTP2AndTLSBackends(t *testing.T) {
 func TestInPlace_AddedServerIsVerified(t *testing.T) {
 	t.Parallel()
 	const keywords, refused = "ssl verify required ca-file auth/ca.pem verifyhost app.example", "503 Service Unavailable"
-	p, ca := newPod(t), certificates.NewAuthority(t, "trusted")
+	p := newPod(t)
+	ca := certificates.NewAuthority(t, "trusted")
 	withServers := func(apps ...protocolApp) output {
 		return p.protocolOutput(keywords, apps...).with("auth/ca.pem", string(ca.PEM))
 	}

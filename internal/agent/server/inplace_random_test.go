@@ -24,7 +24,8 @@ type routingModel struct {
 }
 
 func (s routingModel) clone() routingModel {
-	s.rows, s.servers = slices.Clone(s.rows), slices.Clone(s.servers)
+	s.rows = slices.Clone(s.rows)
+	s.servers = slices.Clone(s.servers)
 	return s
 }
 
@@ -82,7 +83,8 @@ func (s routingModel) change(random *rand.Rand) routingModel {
 			next.rows = slices.Delete(next.rows, i, i+1)
 		}
 	case 3:
-		next.servers[at].Address, next.servers[at].Port = fmt.Sprintf("127.0.0.%d", 1+random.IntN(9)), 1+random.Int64N(9)
+		next.servers[at].Address = fmt.Sprintf("127.0.0.%d", 1+random.IntN(9))
+		next.servers[at].Port = 1 + random.Int64N(9)
 	case 4:
 		next.servers[at].Weight = []*int64{nil, new(int64(0)), new(int64(100))}[random.IntN(3)]
 	case 5:
@@ -131,7 +133,9 @@ func TestInPlace_RandomSequence(t *testing.T) {
 	p.mustLoad(loaded)
 	counts := map[string]int{}
 	for step := range iterations(500, 40) {
-		next, drift, want := current, "", api.Outcome("")
+		next := current
+		drift := ""
+		want := api.Outcome("")
 		before := p.state(true)
 		switch what := random.IntN(13); what {
 		case 0:
@@ -158,9 +162,11 @@ func TestInPlace_RandomSequence(t *testing.T) {
 			if drift = p.state(true).InvariantViolation; drift == "" {
 				t.Fatalf("step %d: manual change was not detected", step)
 			}
-			next, want = current.change(random), api.OutcomeReload
+			next = current.change(random)
+			want = api.OutcomeReload
 		default:
-			next, want = current.change(random), api.OutcomeRuntime
+			next = current.change(random)
+			want = api.OutcomeRuntime
 		}
 		was, from := current.render(p)
 		o, to := next.render(p)
@@ -173,7 +179,8 @@ func TestInPlace_RandomSequence(t *testing.T) {
 				t.Fatalf("step %d: plan.Compose succeeded = %t, want outcome %s", step, ok, want)
 			}
 			request := p.request(o)
-			request.Manifest.InPlaceOps, request.Manifest.Ops = ok, ops
+			request.Manifest.InPlaceOps = ok
+			request.Manifest.Ops = ops
 			result, err := p.client.Apply(t.Context(), p.target, request)
 			must(t, err)
 			if result.Mode != want || (want == api.OutcomeRuntime && result.HAProxy != before.HAProxy) {

@@ -24,7 +24,8 @@ func (p *pod) applyOps(o output, ops ...plan.Operation) *api.Result {
 func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...plan.Operation) *api.Result {
 	p.t.Helper()
 	request := p.request(o)
-	request.Manifest.InPlaceOps, request.Manifest.Ops = true, ops
+	request.Manifest.InPlaceOps = true
+	request.Manifest.Ops = ops
 	meanwhile()
 	result, err := p.client.Apply(p.t.Context(), p.target, request)
 	must(p.t, err)
@@ -102,11 +103,19 @@ func TestInPlace_Operations(t *testing.T) {
 	server := func(kind plan.OperationKind) plan.Operation {
 		return plan.Operation{Kind: kind, Backend: "b", Server: "s1"}
 	}
-	address, weight, state, added, gone := server(plan.OpServerAddress), server(plan.OpServerWeight), server(plan.OpServerState), server(plan.OpServerAdd), server(plan.OpServerDelete)
-	address.Address, address.Port = "127.0.0.9", 99
+	address := server(plan.OpServerAddress)
+	weight := server(plan.OpServerWeight)
+	state := server(plan.OpServerState)
+	added := server(plan.OpServerAdd)
+	gone := server(plan.OpServerDelete)
+	address.Address = "127.0.0.9"
+	address.Port = 99
 	weight.Weight = new(int64(0))
 	state.Server = "s2"
-	added.Server, added.Address, added.Port, added.Weight = "s3", "::1", 3, new(int64(7))
+	added.Server = "s3"
+	added.Address = "::1"
+	added.Port = 3
+	added.Weight = new(int64(7))
 	row := func(kind plan.OperationKind, key, value string) plan.Operation {
 		return plan.Operation{Kind: kind, Path: "maps/hosts.map", Key: key, Value: value}
 	}
@@ -172,7 +181,8 @@ func TestInPlace_AddsAndDeletesBackend(t *testing.T) {
 		p.mustFallBack(func() {}, next, add...)
 		return
 	}
-	row.Kind, row.Value = plan.OpMapDelete, ""
+	row.Kind = plan.OpMapDelete
+	row.Value = ""
 	remove := []plan.Operation{row, {Kind: plan.OpServerDelete, Backend: "app", Server: "s"}, {Kind: plan.OpBackendDelete, Backend: "app"}}
 	for range 3 {
 		p.mustApplyInPlace(next, add...)
@@ -205,12 +215,14 @@ func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 			}
 			before := current["maps/hosts.map"]
 			next := current.with("maps/hosts.map", strings.TrimSuffix(before, before[strings.LastIndex(before[:len(before)-1], "\n")+1:])+text+" "+value+"\n")
-			op.Kind, op.Value = plan.OpMapSet, value
+			op.Kind = plan.OpMapSet
+			op.Value = value
 			p.mustApplyInPlace(next, op)
 			current = next
 		}
 		rest := strings.TrimSuffix(current["maps/hosts.map"], text+" x\n")
-		op.Kind, op.Value = plan.OpMapDelete, ""
+		op.Kind = plan.OpMapDelete
+		op.Value = ""
 		current = current.with("maps/hosts.map", rest)
 		p.mustApplyInPlace(current, op)
 	}

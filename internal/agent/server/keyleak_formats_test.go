@@ -180,7 +180,8 @@ func (p *recordingPod) record(result *api.Result, err error) *api.Result {
 func (p *recordingPod) send(o output, ops ...plan.Operation) *api.Result {
 	p.t.Helper()
 	request := p.request(o)
-	request.Manifest.InPlaceOps, request.Manifest.Ops = len(ops) > 0, ops
+	request.Manifest.InPlaceOps = len(ops) > 0
+	request.Manifest.Ops = ops
 	result, err := p.client.Apply(p.t.Context(), p.target, request)
 	must(p.t, err)
 	return p.record(result, err)

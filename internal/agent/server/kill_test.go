@@ -148,7 +148,8 @@ func (p *pod) outputWithKey(body string) output {
 func (p *pod) killAt(step int64) bool {
 	t := p.t
 	t.Helper()
-	before, next := p.served(), fmt.Sprintf("round %d", step)
+	before := p.served()
+	next := fmt.Sprintf("round %d", step)
 	d := p.startAgentProcess(step)
 	if p.reloadInterval > 0 {
 		// Reload once in this process, so that the next reload is scheduled.

@@ -102,7 +102,8 @@ func TestState_ShowsResultAfterLostResponse(t *testing.T) {
 	applyLost := func(o output, ops ...plan.Operation) *api.Result {
 		t.Helper()
 		request := p.request(o)
-		request.Manifest.InPlaceOps, request.Manifest.Ops = len(ops) > 0, ops
+		request.Manifest.InPlaceOps = len(ops) > 0
+		request.Manifest.Ops = ops
 		_, err := p.client.State(t.Context(), target, client.StateOptions{}) // Opens the connection that the apply will reuse.
 		must(t, err)
 		network.dropNextResponse()

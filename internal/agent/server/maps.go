@@ -70,7 +70,8 @@ func parseWorkerRow(line []byte) (mapRow, bool) {
 // compareRows compares a file with the worker's rows in order, because order and duplicates affect
 // map lookups. Errors identify rows only by number, since values may be confidential.
 func compareRows(file, worker io.Reader) error {
-	fileRows, workerRows := rowReader{scanner: newLineScanner(file), parse: parseFileRow}, rowReader{scanner: newLineScanner(worker), parse: parseWorkerRow}
+	fileRows := rowReader{scanner: newLineScanner(file), parse: parseFileRow}
+	workerRows := rowReader{scanner: newLineScanner(worker), parse: parseWorkerRow}
 	for number := 1; ; number++ {
 		want, moreInFile, err := fileRows.next()
 		if err != nil {

@@ -57,7 +57,8 @@ func (a *agent) stopOldWorker(ctx context.Context, oldest oldWorker) {
 		a.metrics.oldWorkersStopped.Inc()
 		logger.Info("Closing the oldest worker's connections because the limit on old workers is reached", "worker", oldest.PID, "limit", a.config.MaxOldWorkers)
 	}
-	a.lastStoppedPID, a.lastStoppedAt = oldest.PID, time.Now()
+	a.lastStoppedPID = oldest.PID
+	a.lastStoppedAt = time.Now()
 	if err := a.haproxy.closeSessions(ctx, oldest.PID); err != nil {
 		logger.Error(err, "Failed to close the oldest worker's connections", "worker", oldest.PID)
 	}

@@ -122,11 +122,13 @@ func TestOldWorkers_OldestIsStoppedAtLimit(t *testing.T) {
 func TestOldWorkers_ReloadStorm(t *testing.T) {
 	t.Parallel()
 	p := newStoppedPod(t)
-	p.reloadInterval, p.maxOld = 200*time.Millisecond, 2
+	p.reloadInterval = 200 * time.Millisecond
+	p.maxOld = 2
 	l := p.tunnels()
 	p.startHAProxy()
 	p.startAgent()
-	began, most := time.Now(), 0
+	began := time.Now()
+	most := 0
 	for i := range 60 {
 		result := p.apply(l.output(fmt.Sprintf("round %d", i)))
 		if !result.OK {

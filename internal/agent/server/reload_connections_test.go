@@ -52,7 +52,8 @@ func startProber(t *testing.T, address string) *prober {
 					k.failed = append(k.failed, err.Error())
 					return
 				}
-				k.longest, last = max(k.longest, time.Since(last)), time.Now()
+				k.longest = max(k.longest, time.Since(last))
+				last = time.Now()
 			})
 		}
 	}()

@@ -112,9 +112,11 @@ func TestReload_AlternatingValidAndInvalidOutputs(t *testing.T) {
 		o := p.output(fmt.Sprintf("round %d", i))
 		expected := api.OutcomeReload
 		if i%2 == 1 {
-			o, expected = output{api.ConfigPath: o[api.ConfigPath] + "    nonsense\n"}, api.OutcomeRejected
+			o = output{api.ConfigPath: o[api.ConfigPath] + "    nonsense\n"}
+			expected = api.OutcomeRejected
 		}
-		got, want = append(got, p.apply(o).Mode), append(want, expected)
+		got = append(got, p.apply(o).Mode)
+		want = append(want, expected)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("outcomes (-want +got):\n%s", diff)
@@ -235,7 +237,8 @@ func TestReload_UnresolvedIsRolledBack(t *testing.T) {
 
 func TestDefaultBootstrap_IsValid(t *testing.T) {
 	t.Parallel()
-	binary, path := requires.HAProxy(t), filepath.Join(t.TempDir(), "bootstrap.cfg")
+	binary := requires.HAProxy(t)
+	path := filepath.Join(t.TempDir(), "bootstrap.cfg")
 	must(t, os.WriteFile(path, defaultBootstrap, 0o600))
 	check := exec.CommandContext(t.Context(), binary, "-c", "-dW", "-f", path)
 	check.Env = append(os.Environ(), "POD_IP=127.0.0.1")

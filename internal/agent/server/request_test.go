@@ -149,7 +149,8 @@ func TestUpload_InvalidRequestsChangeNothing(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
 	good := p.request(p.output("two").with("a.map", "a b\n"))
-	before, files := p.stateWithoutOldWorkers(), p.listFiles()
+	before := p.stateWithoutOldWorkers()
+	files := p.listFiles()
 	for _, tc := range invalidRequests(t, good) {
 		t.Run(tc.name, func(t *testing.T) {
 			contentType, body := encodeParts(t, tc.parts...)
@@ -227,7 +228,8 @@ func TestFencing_RejectsFailedPreconditions(t *testing.T) {
 	wantConflict(t, err, api.ReasonEpochJump)
 
 	apply := func(o output, token api.Token, change func(*client.Target, *api.Manifest)) error {
-		request, target := p.request(o), p.target
+		request := p.request(o)
+		target := p.target
 		request.Manifest.Token = token
 		if change != nil {
 			change(&target, &request.Manifest)
@@ -258,8 +260,10 @@ func TestFencing_RejectsFailedPreconditions(t *testing.T) {
 func TestFencing_RejectsSameEpochFromAnotherTerm(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	former, next := p.target, p.target
-	former.Term, next.Term = "former", "next"
+	former := p.target
+	next := p.target
+	former.Term = "former"
+	next.Term = "next"
 	apply := func(from client.Target, o output, token api.Token) error {
 		request := p.request(o)
 		request.Manifest.Token = token

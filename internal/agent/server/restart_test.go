@@ -186,7 +186,8 @@ func TestRestart_LostJournalDisownsPod(t *testing.T) {
 
 // After the "current" symlink is lost, the pod must still accept the term that it last saw.
 func TestInitialize_KeepsFence(t *testing.T) {
-	l, d := layout{dir: t.TempDir()}, &disk{}
+	l := layout{dir: t.TempDir()}
+	d := &disk{}
 	must(t, saveJournal(d, l, &journal{Current: newSetID("s0"), Fence: api.Token{LeaderEpoch: 3}, FenceTerm: "leader"}))
 	must(t, initializeDir(t.Context(), d, l, nil))
 	j, err := loadJournal(l)

@@ -53,13 +53,15 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 		return a.activate(ctx, act)
 	}
 	staged := act.staged
-	j, before := a.journal, *a.journal
+	j := a.journal
+	before := *a.journal
 	due := act.due.UTC().Truncate(time.Millisecond)
 	j.Scheduled = &scheduledApply{
 		Set: staged.ID, Plan: staged.ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, NewTemplateUID: act.pending.NewTemplateUID, Due: due,
 	}
 	result := a.recordResult(staged.PlanID, api.OutcomeScheduled)
-	result.OpResults, result.ReloadPendingAt = act.ops, &due
+	result.OpResults = act.ops
+	result.ReloadPendingAt = &due
 	if err := a.persistJournal(); err != nil {
 		*j = before
 		return nil, err
@@ -85,7 +87,8 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 // reload. Map rows must not route a host whose certificate waits for the reload. A removed backend
 // stays with its servers, because the change to the map that routes to it may be waiting too.
 func earlyOps(ops []plan.Operation) []plan.Operation {
-	skipRows, removed := false, map[string]bool{}
+	skipRows := false
+	removed := map[string]bool{}
 	for _, op := range ops {
 		skipRows = skipRows || op.Kind == plan.OpCRTListUpdate
 		if op.Kind == plan.OpBackendDelete {
@@ -168,7 +171,8 @@ func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDeta
 	if a.hasEarlyOps() {
 		a.journal.RollbackWorker = &workerID{}
 	}
-	a.journal.Scheduled, a.scheduled = nil, nil
+	a.journal.Scheduled = nil
+	a.scheduled = nil
 	a.finishApply(ctx, a.reject(plan, detail))
 }
 
@@ -179,7 +183,8 @@ func (a *agent) loadScheduled(ctx context.Context) {
 		return
 	}
 	var err error
-	if a.scheduled, err = loadSet(a.layout, s.Set); err != nil {
+	a.scheduled, err = loadSet(a.layout, s.Set)
+	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the scheduled file set, dropping its reload", "set", s.Set)
 		a.metrics.violations.WithLabelValues(violationScheduled).Inc()
 		a.journal.Scheduled = nil

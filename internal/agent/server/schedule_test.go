@@ -149,7 +149,8 @@ func TestScheduledReload_CanceledByLaterTerm(t *testing.T) {
 	p.mustSchedule(p.output("three"))
 	// A rejected apply from a later term also cancels the reload.
 	rejected := p.request(p.output("four"))
-	rejected.Manifest.Token.LeaderEpoch, rejected.Manifest.ExpectedPrevPlanProof = 12, api.PlanProof(nil)
+	rejected.Manifest.Token.LeaderEpoch = 12
+	rejected.Manifest.ExpectedPrevPlanProof = api.PlanProof(nil)
 	_, err = p.client.Apply(t.Context(), p.target, rejected)
 	wantConflict(t, err, api.ReasonPrevMismatch)
 	if state = p.state(true); state.ReloadPendingAt != nil || state.AppliedPlanID != before.AppliedPlanID {

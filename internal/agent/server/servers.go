@@ -53,7 +53,9 @@ type backendConfig struct {
 // only returns the part of the configuration that a response about one backend must match.
 func (b *backendConfig) only(backend string) *backendConfig {
 	part := *b
-	part.list, part.index, part.requested = nil, nil, backend
+	part.list = nil
+	part.index = nil
+	part.requested = backend
 	for i := range b.list {
 		if b.list[i].backend == backend {
 			part.list = append(part.list, b.list[i])
@@ -66,7 +68,8 @@ func (b *backendConfig) only(backend string) *backendConfig {
 // not have. The result is never nil, and may also include the "listen" sections that follow them.
 func differingBackends(earlier, config string) sets.Set[string] {
 	const header = "\nbackend "
-	known, names := sets.New(strings.Split(earlier, header)...), sets.New[string]()
+	known := sets.New(strings.Split(earlier, header)...)
+	names := sets.New[string]()
 	for i, text := range strings.Split(config, header) {
 		if known.Has(text) {
 			continue
@@ -312,7 +315,8 @@ func checkServers(response io.Reader, want *backendConfig) error {
 
 // compareRow compares the current row with the configuration and marks its server as seen.
 func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
-	backend, name := t.value("be_name"), t.value("srv_name")
+	backend := t.value("be_name")
+	name := t.value("srv_name")
 	open, declared := want.hasTemplate[string(backend)]
 	if !declared {
 		return nil // An internal backend, or one from a section that parseServers skips.
@@ -321,7 +325,9 @@ func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
 	var server serverConfig
 	switch {
 	case ok:
-		seen[i], server, t.next = true, want.list[i], i+1
+		seen[i] = true
+		server = want.list[i]
+		t.next = i + 1
 		server.fullyParsed = server.fullyParsed && want.plainDefaults
 	case !open:
 		return &driftError{violationServers, fmt.Sprintf("server %s/%s: is not in the configuration", backend, name)}

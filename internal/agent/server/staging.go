@@ -45,7 +45,8 @@ func newStaging(s *slotPool) (*staging, error) {
 		return nil, err
 	}
 	st := &staging{slotPool: s, id: id, have: make(map[string]bool), leftovers: leftovers}
-	if st.root, err = os.OpenRoot(filepath.Join(s.layout.set(id), setFiles)); err != nil {
+	st.root, err = os.OpenRoot(filepath.Join(s.layout.set(id), setFiles))
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("opening set: %w", err), s.release(id))
 	}
 	return st, nil

@@ -69,9 +69,11 @@ func (a *agent) restoreState(ctx context.Context) {
 		j.RollbackWorker = &workerID{} // The previous process may have run runtime operations.
 	}
 	if a.config.TemplateUID != "" {
-		j.TemplateUID, j.TemplateName = a.config.TemplateUID, ""
+		j.TemplateUID = a.config.TemplateUID
+		j.TemplateName = ""
 	}
-	if a.current, err = loadSet(a.layout, j.Current); err != nil {
+	a.current, err = loadSet(a.layout, j.Current)
+	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")
 	} else if a.current.isOutput() && len(a.current.plan) == 0 {
 		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload", "set", j.Current, "plan", a.current.PlanID)
@@ -125,7 +127,8 @@ func (a *agent) adopt(ctx context.Context, adopted *fileSet, p *pendingApply, se
 		if again.Result != api.OutcomeReload {
 			return errors.Join(again.Err, a.revertSwitch())
 		}
-		outcome, seen = api.OutcomeReload, again.After
+		outcome = api.OutcomeReload
+		seen = again.After
 	}
 	a.commit(adopted, p)
 	a.recordObservation(ctx, seen, nil)
@@ -153,12 +156,14 @@ func (a *agent) repairWorker(ctx context.Context) {
 			a.recordObservation(ctx, outcome.After, outcome.Err)
 			return
 		}
-		a.observed, a.lastRepair = outcome.After, time.Time{}
+		a.observed = outcome.After
+		a.lastRepair = time.Time{}
 	}
 	if a.observed.Info.Description != a.nonce() {
 		return // The worker was already foreign before the switch.
 	}
-	a.journal.RollbackWorker, a.dirty = nil, true
+	a.journal.RollbackWorker = nil
+	a.dirty = true
 	a.recordObservation(ctx, a.observed, nil)
 }
 

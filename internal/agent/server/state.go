@@ -65,14 +65,18 @@ func (a *agent) plans() api.Plans {
 	applied := a.appliedPlan()
 	plans := api.Plans{AppliedPlanID: applied.ID, AppliedPlanProof: applied.Proof}
 	if a.workerStatus() == api.WorkerOwned {
-		running, committed := a.loadedPlan(), a.committedPlan()
-		plans.RunningPlanID, plans.RunningPlanProof = running.ID, running.Proof
+		running := a.loadedPlan()
+		committed := a.committedPlan()
+		plans.RunningPlanID = running.ID
+		plans.RunningPlanProof = running.Proof
 		if running != committed {
-			plans.WorkerOpsPlanID, plans.WorkerOpsPlanProof = committed.ID, committed.Proof
+			plans.WorkerOpsPlanID = committed.ID
+			plans.WorkerOpsPlanProof = committed.Proof
 		}
 	}
 	if good := a.journal.Good; len(good) > 0 {
-		plans.LKGPlanID, plans.LKGPlanProof = good[0].Plan.ID, good[0].Plan.Proof
+		plans.LKGPlanID = good[0].Plan.ID
+		plans.LKGPlanProof = good[0].Plan.Proof
 	}
 	return plans
 }
@@ -116,7 +120,12 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 // addPodState adds the pod's published state to a conflict.
 func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
 	at := a.published.Load().state
-	c.Plans, c.AppliedToken, c.EpochFloor, c.Phase = at.Plans, at.AppliedToken, at.EpochFloor, at.Phase
-	c.PodUID, c.TemplateUID, c.TemplateName = at.PodUID, at.TemplateUID, at.TemplateName
+	c.Plans = at.Plans
+	c.AppliedToken = at.AppliedToken
+	c.EpochFloor = at.EpochFloor
+	c.Phase = at.Phase
+	c.PodUID = at.PodUID
+	c.TemplateUID = at.TemplateUID
+	c.TemplateName = at.TemplateName
 	return c
 }

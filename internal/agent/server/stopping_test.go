@@ -18,7 +18,8 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 	l := p.tunnels()
 	p.mustLoad(l.output("one"))
 	p.stateWithoutOldWorkers()
-	open, next := l.open(), p.request(l.output("two"))
+	open := l.open()
+	next := p.request(l.output("two"))
 	must(t, p.haproxy.Process.Signal(syscall.SIGUSR1))
 	eventually(t, "HAProxy's soft stop", func() bool {
 		seen, err := p.agent.haproxy.observe(t.Context())

@@ -14,7 +14,8 @@ import (
 // startWithMixedSets starts HAProxy with the configuration of one set and the nonce of another,
 // like a container that starts during a switch. Its next reload reads the current set.
 func (p *pod) startWithMixedSets(set, nonceOfSet string) error {
-	config, nonce := filepath.Join(p.dir, "torn"), filepath.Join(p.dir, "torn.cfg")
+	config := filepath.Join(p.dir, "torn")
+	nonce := filepath.Join(p.dir, "torn.cfg")
 	files, err := filepath.Abs(filepath.Join(p.layout.dir, set))
 	if err == nil {
 		err = os.Symlink(files, config)
@@ -28,7 +29,8 @@ func (p *pod) startWithMixedSets(set, nonceOfSet string) error {
 	p.haproxy = exec.Command(requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.masterSocket()+",level,admin",
 		"-f", filepath.Join(config, api.ConfigPath), "-f", nonce)
 	p.haproxy.Env = append(os.Environ(), "POD_IP=127.0.0.1")
-	p.haproxy.Stdout, p.haproxy.Stderr = p.log, p.log
+	p.haproxy.Stdout = p.log
+	p.haproxy.Stderr = p.log
 	if err := p.haproxy.Start(); err != nil {
 		return err
 	}
@@ -56,7 +58,8 @@ func TestReload_HAProxyRestartDuringSwitch(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.richOutput("start"))
-	next, torn := p.richOutput("next").with("maps/hosts.map", "other rows\n"), false
+	next := p.richOutput("next").with("maps/hosts.map", "other rows\n")
+	torn := false
 	p.agent.disk.intercept(func(step string) error {
 		if torn || step != "rename "+p.layout.current() {
 			return nil

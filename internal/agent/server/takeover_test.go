@@ -11,7 +11,9 @@ import (
 
 // lead makes the client act as a term of the given template and announces its epoch.
 func (p *pod) lead(name, uid string, epoch uint64) error {
-	p.target.TemplateName, p.target.TemplateUID, p.target.Term = name, uid, "term-of-"+uid
+	p.target.TemplateName = name
+	p.target.TemplateUID = uid
+	p.target.Term = "term-of-" + uid
 	_, err := p.client.Announce(p.t.Context(), p.target, epoch)
 	return err
 }
@@ -39,7 +41,8 @@ func TestTakeover_RecreatedTemplate(t *testing.T) {
 	must(t, p.lead("web", "old", 7))
 	p.mustLoad(p.output("old"))
 	p.restartAgent()
-	oldLeader, paused := p.target, p.request(p.output("paused"))
+	oldLeader := p.target
+	paused := p.request(p.output("paused"))
 
 	// The new template can read the state, but it must get above the floor to change anything.
 	for _, epoch := range []uint64{1, 7} {

@@ -38,7 +38,8 @@ func (a *agent) receive(form *multipart.Reader, up *upload) error {
 		return c
 	}
 	var err error
-	if up.staging, err = newStaging(a.slots); err != nil {
+	up.staging, err = newStaging(a.slots)
+	if err != nil {
 		return err
 	}
 	up.planSizeHint = len(published.state.AppliedPlan)

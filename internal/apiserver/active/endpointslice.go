@@ -39,7 +39,8 @@ func (r *Replica) runSliceSync(ctx context.Context) {
 
 func (r *Replica) syncSlice(ctx context.Context) error {
 	r.mu.Lock()
-	currentRole, lost := r.role, r.lostAt
+	currentRole := r.role
+	lost := r.lostAt
 	r.mu.Unlock()
 	switch currentRole {
 	case roleLeader:

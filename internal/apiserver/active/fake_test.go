@@ -141,7 +141,8 @@ func (l *link) loseReplies(lost bool) {
 // call runs a request against the cluster and injects the configured failures.
 func (l *link) call(ctx context.Context, do func(c *fakeCluster) error) error {
 	l.mu.Lock()
-	fails, lost := l.fails, l.lost
+	fails := l.fails
+	lost := l.lost
 	l.mu.Unlock()
 	if fails || ctx.Err() != nil {
 		return errLink
@@ -281,7 +282,10 @@ const lag = 3 * time.Second
 
 func configFor(cluster *fakeCluster, address string, views Views) (Config, *link) {
 	settings := NewSettings()
-	settings.Lease, settings.Service, settings.Namespace, settings.Address = "lease", "slice", "system", address
+	settings.Lease = "lease"
+	settings.Service = "slice"
+	settings.Namespace = "system"
+	settings.Address = address
 	to := &link{cluster: cluster}
 	return Config{
 		Settings: settings, HostName: fmt.Sprintf("pod-%s", address),
@@ -298,7 +302,8 @@ func start(t *testing.T, cluster *fakeCluster, address string) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Replica, p.link = replica, to
+	p.Replica = replica
+	p.link = to
 	ctx, cancel := context.WithCancel(t.Context())
 	go replica.Run(ctx)
 	p.kill = func() {

@@ -78,7 +78,9 @@ func (l *lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []b
 func (l *lock) read(ctx context.Context) (*coordinationv1.Lease, error) {
 	lease, err := l.readLease(ctx)
 	if err == nil {
-		l.lease, l.confirmed, l.highestSeen = lease, time.Now(), max(l.highestSeen, stampOf(lease))
+		l.lease = lease
+		l.confirmed = time.Now()
+		l.highestSeen = max(l.highestSeen, stampOf(lease))
 	}
 	return lease, err
 }
@@ -117,7 +119,8 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 		return nil
 	}
 	if l.releasedVersion != l.lease.ResourceVersion {
-		l.releasedVersion, l.releasedAt = l.lease.ResourceVersion, time.Now()
+		l.releasedVersion = l.lease.ResourceVersion
+		l.releasedAt = time.Now()
 	}
 	if time.Since(l.releasedAt) >= l.HandOverLimit-leaseDuration {
 		return nil
@@ -143,7 +146,10 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 	if err != nil {
 		return fmt.Errorf("writing the Lease of the active replica: %w", err)
 	}
-	l.lease, l.confirmed, l.versions, l.recorded = stored, time.Now(), versions, stamp
+	l.lease = stored
+	l.confirmed = time.Now()
+	l.versions = versions
+	l.recorded = stamp
 	if !l.leading {
 		l.leading = true
 		l.onAcquired(versions)

@@ -34,7 +34,8 @@ func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			l := &lock{highestSeen: tc.read}
 			if tc.used > 0 {
-				l.versions, l.recorded = viewcache.NewVersions(at(tc.used)), tc.used
+				l.versions = viewcache.NewVersions(at(tc.used))
+				l.recorded = tc.used
 			}
 			if got := l.versionsForNewTerm(&coordinationv1.Lease{}, tc.now).Latest().UnixMilli(); got != tc.want {
 				t.Errorf("got %d, want %d", got, tc.want)
@@ -96,7 +97,10 @@ func TestDesiredSlice(t *testing.T) {
 
 func TestSettings_Validate(t *testing.T) {
 	valid := NewSettings()
-	valid.Lease, valid.Service, valid.Namespace, valid.Address = "lease", "slice", "system", first
+	valid.Lease = "lease"
+	valid.Service = "slice"
+	valid.Namespace = "system"
+	valid.Address = first
 	tests := []struct {
 		name   string
 		change func(s *Settings)

@@ -176,7 +176,9 @@ func (r *Replica) stopLeading(ctx context.Context) {
 	if r.role != roleLeader {
 		return
 	}
-	r.role, r.lostAt, r.replacedAt = roleFormerLeader, time.Now(), time.Time{}
+	r.role = roleFormerLeader
+	r.lostAt = time.Now()
+	r.replacedAt = time.Time{}
 	r.active.Set(0)
 	klog.FromContext(ctx).Info("Stopped being the active replica")
 	r.triggerSync()

@@ -52,13 +52,16 @@ func runWithCluster(name string, t *testing.T, run func(t *testing.T, c *fakeClu
 
 func TestReplica_Takeover(t *testing.T) {
 	runWithCluster("a standby takes over within six seconds of a crash", t, func(t *testing.T, c *fakeCluster) {
-		a, b := start(t, c, first), start(t, c, second)
+		a := start(t, c, first)
+		b := start(t, c, second)
 		waitUntil(t, "a replica is active", func() bool { return c.activeAddress() != "" })
 		worst := time.Duration(0)
 		for range 40 {
-			dead, next := a, second
+			dead := a
+			next := second
 			if c.activeAddress() == second {
-				dead, next = b, first
+				dead = b
+				next = first
 			}
 			time.Sleep(7 * time.Second)
 			dead.kill()
@@ -137,7 +140,8 @@ func TestReplica_Takeover(t *testing.T) {
 		start(t, c, first)
 		waitUntil(t, "it is active", isActive(c, first))
 		c.mu.Lock()
-		c.slice.Endpoints, c.slice.ResourceVersion = nil, "tampered"
+		c.slice.Endpoints = nil
+		c.slice.ResourceVersion = "tampered"
 		c.mu.Unlock()
 		waitUntil(t, "it is active again", isActive(c, first))
 	})

@@ -179,7 +179,8 @@ func (l *simulation) step() {
 }
 
 func (l *simulation) change() {
-	name, value := fmt.Sprintf("x%d", l.rand.IntN(4)), strconv.Itoa(l.rand.IntN(5))
+	name := fmt.Sprintf("x%d", l.rand.IntN(4))
+	value := strconv.Itoa(l.rand.IntN(5))
 	if l.rand.IntN(4) == 0 {
 		delete(l.want, name)
 		for _, s := range l.servers {

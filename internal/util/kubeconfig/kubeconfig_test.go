@@ -42,7 +42,8 @@ func TestWithRelistOnInterrupt_InformersRecoverFromEtcdRestore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := fakeapi.New(fakeapi.Options{})
-				config, listed := server.Config("informer"), &listCounter{}
+				config := server.Config("informer")
+				listed := &listCounter{}
 				config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 					listed.RoundTripper = next
 					return listed
@@ -111,7 +112,8 @@ func (f *failingStreamingLists) RoundTrip(request *http.Request) (*http.Response
 func TestWithRelistOnInterrupt_FailedStreamingListFallsBackToListAndWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := fakeapi.New(fakeapi.Options{})
-		config, failing := server.Config("informer"), &failingStreamingLists{}
+		config := server.Config("informer")
+		failing := &failingStreamingLists{}
 		config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 			failing.RoundTripper = next
 			return failing

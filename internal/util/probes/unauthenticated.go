@@ -85,7 +85,8 @@ func (s *UnauthenticatedConns[K]) closeLongestIdle() {
 	var oldest trackedConn
 	for key, tracked := range s.open {
 		if oldest.Conn == nil || tracked.lastActive.Before(oldest.lastActive) {
-			oldestKey, oldest = key, tracked
+			oldestKey = key
+			oldest = tracked
 		}
 	}
 	delete(s.open, oldestKey)

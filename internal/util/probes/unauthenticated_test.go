@@ -21,7 +21,8 @@ func (l *pipeListener) Accept() (net.Conn, error) { return l.next, nil }
 // since.
 func TestLimitUnauthenticated_ClosesLongestIdleConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, clients := &http.Server{}, &pipeListener{}
+		server := &http.Server{}
+		clients := &pipeListener{}
 		port := LimitUnauthenticated(server, clients)
 		accept := func() (client, accepted net.Conn) {
 			client, clients.next = net.Pipe()

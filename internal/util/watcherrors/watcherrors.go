@@ -27,7 +27,8 @@ func Observe(source watch.Interface, onError func(error)) watch.Interface {
 	go func() {
 		defer close(events)
 		defer source.Stop()
-		opened, empty := time.Now(), true
+		opened := time.Now()
+		empty := true
 		for {
 			select {
 			case <-observed.StopChan():

@@ -62,7 +62,8 @@ func TestIntentView_BoundsForgedCanaries(t *testing.T) {
 	for _, since := range []time.Time{{}, time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -7200))} {
 		forged := fencing.Canary{PodName: text, Probe: text, Reason: fencing.CanaryReason(text), Since: since}
 		in := validIntentInput()
-		in.Intent.Intent.Canary, in.Intent.Intent.RejectedCanaries = &forged, slices.Repeat([]fencing.Canary{forged}, 100)
+		in.Intent.Intent.Canary = &forged
+		in.Intent.Intent.RejectedCanaries = slices.Repeat([]fencing.Canary{forged}, 100)
 		raw, err := json.Marshal(in.view())
 		if err != nil {
 			t.Fatal(err)

@@ -72,7 +72,10 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	if form := in.Verdict.SetIDForm; form != 0 {
 		v.Status.LoadedBy = form.Releases()
 	}
-	verified, promoted, acknowledged, intended := in.verified(), in.promoted(), in.acknowledged(), in.intended()
+	verified := in.verified()
+	promoted := in.promoted()
+	acknowledged := in.acknowledged()
+	intended := in.intended()
 	loadable := in.Load.loadable(in.Modified)
 	if loadable.status == metav1.ConditionTrue {
 		loadable.since = in.Meta.Created

@@ -86,9 +86,12 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 	if v == nil || v.template != template || !ptr.Equal(v.pointer, pointer) {
 		v = n.verify(r, template, pointer, result)
 	}
-	in.Verdict, in.StoredFiles, in.Modified = v.verdict, v.storedFiles, v.modified
+	in.Verdict = v.verdict
+	in.StoredFiles = v.storedFiles
+	in.Modified = v.modified
 	in.Load = n.loadInput(r, template, in.Leases.Acquired)
-	result.Verdict, result.View = in.Verdict, in.view()
+	result.Verdict = in.Verdict
+	result.View = in.view()
 	reuseUnchanged(result.View, r.view)
 	v.storedFiles = result.View.Status.StoredFiles // keep only the copy that the views share
 	return result
@@ -138,13 +141,15 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 		},
 	})
 	v.storedFiles = artifactStatuses(v.verdict.Artifacts)
-	r.pendingChecksum, r.verification = nil, nil
+	r.pendingChecksum = nil
+	r.verification = nil
 	switch {
 	case len(result.UnreadFiles) > 0:
 	case pendingEvidence != "":
 		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
 	case pointer != nil:
-		v.pointer, r.verification = new(*pointer), v
+		r.verification = v
+		v.pointer = new(*pointer)
 	}
 	result.PendingChecksum = r.pendingChecksum
 	return v

@@ -25,7 +25,8 @@ func (n *Namespace) putChild(fact *storedFile, fetched bool) {
 	f := n.ensureFile(File{fact.Kind(), fact.Name})
 	fact.Name = f.Name
 	n.markPublishers(f.File, f.child, fact)
-	f.child, f.fetched = fact, fetched
+	f.child = fact
+	f.fetched = fetched
 	for _, name := range f.referencedBy {
 		delete(n.checkpoints[name].missingFiles, f.File)
 	}
@@ -45,7 +46,8 @@ func (n *Namespace) ensureFile(key File) *file {
 // clearFile drops the data of a file. The entry itself remains while a checkpoint references it.
 func (n *Namespace) clearFile(f *file) {
 	n.markPublishers(f.File, f.child, nil)
-	f.child, f.fetched = nil, false
+	f.child = nil
+	f.fetched = false
 	if !f.referenced() {
 		delete(n.files, f.File)
 	}

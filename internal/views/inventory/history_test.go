@@ -26,14 +26,21 @@ func TestIntentView_HistoryOutcomes(t *testing.T) {
 		{"promoted checkpoint", func(*intentInput) {}, [2]views.HistoryOutcome{views.OutcomeRetained, views.OutcomeReplaced}},
 		{"unpromoted checkpoint", func(in *intentInput) { in.Checkpoints[0].Status.Position = views.PositionUnpromoted },
 			[2]views.HistoryOutcome{views.OutcomePending, views.OutcomeReplaced}},
-		{"receipt but no checkpoint", func(in *intentInput) { in.Checkpoints, in.Pods = nil, []checkpoint.PodEntry{proof} },
+		{"receipt but no checkpoint", func(in *intentInput) {
+			in.Checkpoints = nil
+			in.Pods = []checkpoint.PodEntry{proof}
+		},
 			[2]views.HistoryOutcome{views.OutcomeAcknowledged, views.OutcomeReplaced}},
 		{"no receipt and no checkpoint", func(in *intentInput) { in.Checkpoints = nil }, [2]views.HistoryOutcome{views.OutcomePending, views.OutcomeReplaced}},
-		{"no receipt and no checkpoint, and the intent has changed", func(in *intentInput) { in.Checkpoints, in.Intent.Intent.PlanID = nil, "another" },
+		{"no receipt and no checkpoint, and the intent has changed", func(in *intentInput) {
+			in.Checkpoints = nil
+			in.Intent.Intent.PlanID = "another"
+		},
 			[2]views.HistoryOutcome{views.OutcomeReplaced, views.OutcomeReplaced}},
 		{"outcomes recorded in the history", func(in *intentInput) {
 			in.Checkpoints = nil
-			in.Intent.Intent.History[0].Outcome, in.Intent.Intent.History[1].Outcome = fencing.OutcomeRefused, fencing.OutcomeRetained
+			in.Intent.Intent.History[0].Outcome = fencing.OutcomeRefused
+			in.Intent.Intent.History[1].Outcome = fencing.OutcomeRetained
 		}, [2]views.HistoryOutcome{views.OutcomeRefused, views.OutcomeRetained}},
 	}
 	for _, tc := range tests {

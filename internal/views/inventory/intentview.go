@@ -289,7 +289,8 @@ func (in *intentInput) historyEntry(i int) views.HistoryEntry {
 	}
 	switch outcome := max(e.Outcome, in.observedOutcome(e)); {
 	case outcome == fencing.OutcomeRecovery:
-		v.Outcome, v.Message = views.OutcomeRecovery, e.Cause
+		v.Outcome = views.OutcomeRecovery
+		v.Message = e.Cause
 	case outcome >= fencing.OutcomeRetained:
 		v.Outcome = views.OutcomeRetained
 	case outcome == fencing.OutcomeAcknowledged:

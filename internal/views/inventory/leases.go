@@ -56,7 +56,8 @@ func (t *Template) ElectionNames() []string {
 func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	leases := Leases{RetainedName: checkpoint.RetainedStateLeaseName(t.Name)}
 	if r := stored[leases.RetainedName]; r != nil {
-		leases.Retained, leases.Recorded = r.Retained, r.Recorded
+		leases.Retained = r.Retained
+		leases.Recorded = r.Recorded
 	}
 	candidates := t.ElectionNames()
 	leases.ElectionName = candidates[0]
@@ -66,7 +67,9 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	for _, name := range candidates {
 		if l := stored[name]; l != nil {
 			leases.ElectionName = name
-			leases.Election, leases.Acquired, leases.Expired = l.Election, l.Acquired, l.Expired
+			leases.Election = l.Election
+			leases.Acquired = l.Acquired
+			leases.Expired = l.Expired
 			break
 		}
 	}
@@ -135,7 +138,8 @@ func (in *leadership) lastChanged() time.Time {
 }
 
 func (in *leadership) fenced() conditionState {
-	l, intent := &in.Leases.Election, &in.Intent.Intent
+	l := &in.Leases.Election
+	intent := &in.Intent.Intent
 	switch {
 	case in.Intent.Source == fencing.SourceNone:
 		return conditionUnknown(checkpoint.ReasonNoIntent, "there is no readable intent record", in.lastChanged())
@@ -196,7 +200,8 @@ func (in *leadership) leaderless() bool {
 // A success only applies to the checkpoint and the term that it tested. A failure stands until the next
 // rehearsal, because most causes, such as a quota, outlast an output.
 func (in *leadership) rehearsed(since time.Time) (state conditionState, current bool) {
-	r, intent := in.Leases.Retained.Rehearsal, &in.Intent.Intent
+	r := in.Leases.Retained.Rehearsal
+	intent := &in.Intent.Intent
 	switch {
 	case r == nil:
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false

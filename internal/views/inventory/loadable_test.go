@@ -13,7 +13,8 @@ func TestLoadable_ReportsIncompatibleHAPTICUpgrade(t *testing.T) {
 	of := func(form checkpoint.SetIDForm) verdictSummary {
 		return verdictSummary{checkpoint.Verified, form, ids, true}
 	}
-	old, current := of(checkpoint.FiveLists), of(checkpoint.SixLists)
+	old := of(checkpoint.FiveLists)
+	current := of(checkpoint.SixLists)
 	tests := []struct {
 		name string
 		in   loadInput

@@ -198,7 +198,9 @@ func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
 	if before != nil && before.UID == fact.UID {
 		// Cached checksums are keyed by content and stay valid. The set of missing files is reset
 		// if the references changed, because the files may have been created since.
-		r.checksums, r.view, r.summary = before.checksums, before.view, before.summary
+		r.checksums = before.checksums
+		r.view = before.view
+		r.summary = before.summary
 		if slices.Equal(before.references(), fact.references()) {
 			r.missingFiles = before.missingFiles
 		}

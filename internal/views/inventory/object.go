@@ -80,7 +80,8 @@ type Object struct {
 // Expired returns a copy of the Lease that is marked as expired. The caller decides when a Lease
 // has expired, because this package has no clock. It panics if o is not a Lease.
 func (o *Object) Expired() *Object {
-	expired, lease := *o, *o.fact.(*Lease)
+	expired := *o
+	lease := *o.fact.(*Lease)
 	lease.Expired = o.Renewed.Add(o.Duration)
 	expired.fact = &lease
 	return &expired
@@ -128,7 +129,8 @@ func Read(obj any) (*Object, error) {
 	case *coordinationv1.Lease:
 		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: readLease(o)}
 		if spec := &o.Spec; spec.RenewTime != nil && spec.LeaseDurationSeconds != nil {
-			read.Renewed, read.Duration = spec.RenewTime.Time, time.Duration(*spec.LeaseDurationSeconds)*time.Second
+			read.Renewed = spec.RenewTime.Time
+			read.Duration = time.Duration(*spec.LeaseDurationSeconds) * time.Second
 		}
 		return read, nil
 	}
@@ -202,7 +204,8 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
 	}
 	name, uid := convert.TemplateOf(o)
-	fact.templateName, fact.templateUID = intern.String(name), intern.String(uid)
+	fact.templateName = intern.String(name)
+	fact.templateUID = intern.String(uid)
 	return fact
 }
 

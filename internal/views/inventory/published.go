@@ -68,7 +68,8 @@ func (n *Namespace) addPublished(t *Template, v *views.DeploymentIntent) {
 	}
 	children := &publishedChildren{inventory: n, wasOverdue: p.overdue, modified: t.Created}
 	state := n.verifyPublished(t, p, children)
-	p.awaited, p.overdue = children.awaited, children.overdue
+	p.awaited = children.awaited
+	p.overdue = children.overdue
 	if p.overdue != (File{}) {
 		p.awaited = File{}
 	}

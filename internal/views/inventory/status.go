@@ -12,7 +12,8 @@ import (
 
 // checkpointState summarizes the conditions of a RetainedCheckpoint.
 func checkpointState(conditions []metav1.Condition) (state views.CheckpointState, reason string) {
-	verified, recoverable := FindCondition(conditions, views.ConditionVerified), FindCondition(conditions, views.ConditionRecoverable)
+	verified := FindCondition(conditions, views.ConditionVerified)
+	recoverable := FindCondition(conditions, views.ConditionRecoverable)
 	acknowledged := FindCondition(conditions, views.ConditionAcknowledged)
 	superseded := FindCondition(conditions, views.ConditionIntended).Reason == string(checkpoint.ReasonIntentNamesAnotherOutput)
 	switch {

@@ -14,10 +14,12 @@ func TestViews_State(t *testing.T) {
 	type change = func(in *checkpointInput)
 	var (
 		damaged = func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+			in.Verdict.State = checkpoint.Damaged
+			in.Verdict.Reason = checkpoint.ReasonChecksumMismatch
 		}
 		forbidden = func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonNotPermitted
+			in.Verdict.State = checkpoint.Unknown
+			in.Verdict.Reason = checkpoint.ReasonNotPermitted
 		}
 		superseded = func(in *checkpointInput) { in.Intent.Intent.Checksum = "newer" }
 		noReceipt  = func(in *checkpointInput) { in.Verdict.Acknowledged = false }
@@ -79,7 +81,8 @@ func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
 		}, "False QuotaExceeded, False NotActive, True LeaderRecorded, Unrecoverable"},
 		{"the Lease expired", func(in *leadership) { in.Leases.Expired = recorded }, noLeader + "Unrecoverable"},
 		{"the Lease expired during a recovery", func(in *leadership) {
-			in.Leases.Expired, in.Intent.Intent.Active = recorded, &fencing.ActiveRecovery{}
+			in.Leases.Expired = recorded
+			in.Intent.Intent.Active = &fencing.ActiveRecovery{}
 		}, noLeader + "Unrecoverable"},
 		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, noLeader + "Recoverable"},
 	}

@@ -97,14 +97,18 @@ func TestCheckpointView_Conditions(t *testing.T) {
 	}{
 		{"valid", func(*checkpointInput) {}, nil},
 		{"damaged", func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+			in.Verdict.State = checkpoint.Damaged
+			in.Verdict.Reason = checkpoint.ReasonChecksumMismatch
 		}, map[string]string{"Verified": "False ChecksumMismatch", "Recoverable": "False NotVerified"}},
 		{"verification in progress", func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
+			in.Verdict.State = checkpoint.Unknown
+			in.Verdict.Reason = checkpoint.ReasonVerifying
 		}, map[string]string{"Verified": "Unknown Verifying", "Recoverable": "Unknown Verifying"}},
 		{"False takes precedence over Unknown", func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
-			in.Verdict.Acknowledged, in.Verdict.Receipt = false, nil
+			in.Verdict.State = checkpoint.Unknown
+			in.Verdict.Reason = checkpoint.ReasonVerifying
+			in.Verdict.Acknowledged = false
+			in.Verdict.Receipt = nil
 		}, map[string]string{"Verified": "Unknown Verifying", "Acknowledged": "False ReceiptMissing", "Recoverable": "False NotAcknowledged"}},
 		{"not promoted", func(in *checkpointInput) { in.Output.Pointers = nil },
 			map[string]string{"Promoted": "False Unpromoted", "Recoverable": "False NotPromoted"}},
@@ -120,8 +124,11 @@ func TestCheckpointView_Conditions(t *testing.T) {
 		{"ordinary HAProxyCfg terminating", func(in *checkpointInput) { in.Output.Terminating = true },
 			map[string]string{"Recoverable": "False Terminating"}},
 		{"payload unreadable", func(in *checkpointInput) {
-			in.Verdict.State, in.Verdict.Reason, in.Verdict.PlanID = checkpoint.Damaged, checkpoint.ReasonPayloadUnreadable, ""
-			in.Verdict.Acknowledged, in.Verdict.Receipt = false, nil
+			in.Verdict.State = checkpoint.Damaged
+			in.Verdict.Reason = checkpoint.ReasonPayloadUnreadable
+			in.Verdict.PlanID = ""
+			in.Verdict.Acknowledged = false
+			in.Verdict.Receipt = nil
 		}, map[string]string{
 			"Verified": "False PayloadUnreadable", "Acknowledged": "Unknown PlanUnreadable",
 			"Intended": "Unknown PlanUnreadable", "Recoverable": "False NotVerified",
@@ -171,13 +178,20 @@ func TestViews_UnchangedConditionsKeepTransitionTimes(t *testing.T) {
 	in := validInput()
 	in.Intent.Intent.History = fencing.History{{PlanID: planID, Checksum: checksum, First: created, Last: modified}}
 	intents := validIntentInput()
-	intents.Intent, intents.Checkpoints = in.Intent, []*views.RetainedCheckpoint{in.view()}
-	wantCheckpoint, wantIntent := transitions(in.view().Status.Conditions), transitions(intents.view().Status.Conditions)
-
-	repaired, rehearsed := recorded.Add(time.Hour), recorded.Add(2*time.Hour)
-	in.Modified, in.Leases.Recorded, intents.Leases.Recorded = repaired, rehearsed, rehearsed
+	intents.Intent = in.Intent
 	intents.Checkpoints = []*views.RetainedCheckpoint{in.view()}
-	wantCheckpoint["Verified"], wantCheckpoint["Recoverable"], wantIntent["Recoverable"] = repaired, repaired, repaired
+	wantCheckpoint := transitions(in.view().Status.Conditions)
+	wantIntent := transitions(intents.view().Status.Conditions)
+
+	repaired := recorded.Add(time.Hour)
+	rehearsed := recorded.Add(2 * time.Hour)
+	in.Modified = repaired
+	in.Leases.Recorded = rehearsed
+	intents.Leases.Recorded = rehearsed
+	intents.Checkpoints = []*views.RetainedCheckpoint{in.view()}
+	wantCheckpoint["Verified"] = repaired
+	wantCheckpoint["Recoverable"] = repaired
+	wantIntent["Recoverable"] = repaired
 	wantIntent["Rehearsed"] = rehearsed // without a rehearsal, the condition uses the Lease's write time
 	if diff := cmp.Diff(wantCheckpoint, transitions(in.view().Status.Conditions)); diff != "" {
 		t.Errorf("times of the checkpoint after a repair (-want +got):\n%s", diff)
@@ -218,7 +232,9 @@ func TestCheckpointView_PodsAreFilteredAndSorted(t *testing.T) {
 func TestCheckpointView_MessageNamesFileAndCountsFindings(t *testing.T) {
 	in := validInput()
 	finding := checkpoint.Finding{State: checkpoint.Damaged, Reason: checkpoint.ReasonChecksumMismatch, Message: "HAProxyMapFile/x: checksum differs"}
-	in.Verdict.State, in.Verdict.Reason, in.Verdict.Message = finding.State, finding.Reason, finding.Message
+	in.Verdict.State = finding.State
+	in.Verdict.Reason = finding.Reason
+	in.Verdict.Message = finding.Message
 	in.Verdict.Findings = []checkpoint.Finding{finding, {State: checkpoint.Note}, finding, finding}
 	in.Verdict.Artifacts = []checkpoint.ArtifactVerdict{{
 		Descriptor: checkpoint.Descriptor{Family: checkpoint.Map, Path: "maps/hosts.map"},
@@ -253,7 +269,10 @@ func TestIntentView_Conditions(t *testing.T) {
 		{"nothing was ever deployed", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{} }, map[string]string{
 			"Readable": "True NoIntent", "Fenced": "Unknown NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed",
 		}},
-		{"claimed, but nothing deployed yet", func(in *intentInput) { in.Intent.Intent.PlanID, in.Intent.Intent.Checksum = "", "" },
+		{"claimed, but nothing deployed yet", func(in *intentInput) {
+			in.Intent.Intent.PlanID = ""
+			in.Intent.Intent.Checksum = ""
+		},
 			map[string]string{"Readable": "True NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed"}},
 		{"unreadable", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} }, map[string]string{
 			"Readable": "False IntentUnreadable", "Fenced": "Unknown NoIntent", "Checkpointed": "Unknown IntentUnreadable", "Recoverable": "Unknown IntentUnreadable",
@@ -261,19 +280,26 @@ func TestIntentView_Conditions(t *testing.T) {
 		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"Readable": "True LeasesDisagree"}},
 		{"the other Lease is unreadable", func(in *intentInput) { in.Intent.Problem = errors.New("broken") },
 			map[string]string{"Readable": "True OtherLeaseUnreadable"}},
-		{"another leader took over", func(in *intentInput) { in.Leases.Election.Epoch, in.Leases.Election.Holder = 8, "h2" },
+		{"another leader took over", func(in *intentInput) {
+			in.Leases.Election.Epoch = 8
+			in.Leases.Election.Holder = "h2"
+		},
 			map[string]string{"Fenced": "False OtherLeader"}},
 		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, map[string]string{"Fenced": "False NoLeader", "Active": "Unknown NoLeader"}},
 		{"the epoch is unreadable", func(in *intentInput) { in.Leases.Election.EpochErr = errors.New("broken") },
 			map[string]string{"Fenced": "Unknown EpochUnreadable"}},
 		{"a record without a holder", func(in *intentInput) { in.Intent.Intent.Holder = "" }, nil},
-		{"standalone", func(in *intentInput) { in.Template.Standalone, in.Leases.Election = true, fencing.ElectionLease{} },
+		{"standalone", func(in *intentInput) {
+			in.Template.Standalone = true
+			in.Leases.Election = fencing.ElectionLease{}
+		},
 			map[string]string{"Fenced": "True Standalone"}},
 		{"the checkpoint is missing", func(in *intentInput) { in.Checkpoints = nil },
 			map[string]string{"Loadable": "Unknown CheckpointMissing", "Checkpointed": "False CheckpointMissing", "Recoverable": "False NotCheckpointed"}},
 		{"the checkpoint is damaged", func(in *intentInput) {
 			damaged := validInput()
-			damaged.Verdict.State, damaged.Verdict.Reason = checkpoint.Damaged, checkpoint.ReasonChecksumMismatch
+			damaged.Verdict.State = checkpoint.Damaged
+			damaged.Verdict.Reason = checkpoint.ReasonChecksumMismatch
 			in.Checkpoints = []*views.RetainedCheckpoint{damaged.view()}
 		}, map[string]string{"Recoverable": "False NotVerified"}},
 		{"the checkpoint's plan cannot be read", func(in *intentInput) { in.Checkpoints[0].Status.PlanID = "" },
@@ -281,7 +307,8 @@ func TestIntentView_Conditions(t *testing.T) {
 		{"rehearsal failed", func(in *intentInput) {
 			refused := validInput()
 			refused.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating", Message: "pod p1", Since: recorded}
-			in.Leases, in.Checkpoints = refused.Leases, []*views.RetainedCheckpoint{refused.view()}
+			in.Leases = refused.Leases
+			in.Checkpoints = []*views.RetainedCheckpoint{refused.view()}
 		}, map[string]string{"Rehearsed": "False PodViolating", "Recoverable": "False PodViolating"}},
 		{"rehearsal failed and the plan cannot be read", func(in *intentInput) {
 			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "IntentOutranCheckpoint", Since: recorded}
@@ -289,7 +316,10 @@ func TestIntentView_Conditions(t *testing.T) {
 		}, map[string]string{
 			"Checkpointed": "Unknown PlanUnreadable", "Rehearsed": "False IntentOutranCheckpoint", "Recoverable": "False IntentOutranCheckpoint",
 		}},
-		{"no permission to read Leases", func(in *intentInput) { in.Leases.Absence, in.Intent = checkpoint.Forbidden, fencing.EffectiveIntent{} }, map[string]string{
+		{"no permission to read Leases", func(in *intentInput) {
+			in.Leases.Absence = checkpoint.Forbidden
+			in.Intent = fencing.EffectiveIntent{}
+		}, map[string]string{
 			"Rehearsed": "Unknown NotPermitted",
 			"Readable":  "Unknown NotPermitted", "Fenced": "Unknown NotPermitted", "Checkpointed": "Unknown NotPermitted",
 			"Recoverable": "Unknown NotPermitted", "Active": "Unknown NotPermitted",
@@ -327,9 +357,13 @@ func TestIntentView_PrefersRecoverableCheckpoint(t *testing.T) {
 }
 
 func TestIntentView_IsUnknownWhileAnAlternativeToADamagedCheckpointIsVerifying(t *testing.T) {
-	in, damaged, unfinished := validIntentInput(), validInput(), validInput()
-	damaged.Meta.Name, damaged.Verdict.State = "c0", checkpoint.Damaged
-	unfinished.Verdict.State, unfinished.Verdict.Reason = checkpoint.Unknown, checkpoint.ReasonVerifying
+	in := validIntentInput()
+	damaged := validInput()
+	unfinished := validInput()
+	damaged.Meta.Name = "c0"
+	damaged.Verdict.State = checkpoint.Damaged
+	unfinished.Verdict.State = checkpoint.Unknown
+	unfinished.Verdict.Reason = checkpoint.ReasonVerifying
 	in.Checkpoints = []*views.RetainedCheckpoint{damaged.view(), unfinished.view()}
 	if got := conditionsOf(in.view().Status.Conditions)["Recoverable"]; got != "Unknown Verifying" {
 		t.Errorf("Recoverable = %s, want Unknown Verifying", got)
@@ -353,7 +387,8 @@ func TestIntentView_ShowsSourceAndHidesClaim(t *testing.T) {
 
 func TestCondition_TruncatesLongMessage(t *testing.T) {
 	in := validInput()
-	in.Verdict.State, in.Verdict.Message = checkpoint.Damaged, strings.Repeat("x", 2*maxMessageBytes)
+	in.Verdict.State = checkpoint.Damaged
+	in.Verdict.Message = strings.Repeat("x", 2*maxMessageBytes)
 	for _, c := range in.view().Status.Conditions {
 		if len(c.Message) > maxMessageBytes {
 			t.Errorf("%s has a message of %d bytes", c.Type, len(c.Message))

@@ -302,7 +302,8 @@ func TestGet_ReturnsCopy(t *testing.T) {
 	c := newTestCache(Options[testView]{})
 	c.Set(newTestView("a", "x", "1"))
 	got := c.Get("a", "x")
-	got.Kind, got.ResourceVersion = "Changed", "1"
+	got.Kind = "Changed"
+	got.ResourceVersion = "1"
 	again := c.Get("a", "x")
 	if again.Kind != "" || again.ResourceVersion == "1" {
 		t.Errorf("modifying a returned object changed the cache: %v", again)

@@ -82,7 +82,8 @@ func listAndWatch(t *testing.T, c *testCache, rounds int, followed *atomic.Int64
 			if _, had := known[obj.Name]; had != (e.Type != watch.Added) {
 				t.Errorf("unexpected %s event for %s (already known: %v)", e.Type, obj.Name, had)
 			}
-			if known[obj.Name] = obj.Labels["value"]; e.Type == watch.Deleted {
+			known[obj.Name] = obj.Labels["value"]
+			if e.Type == watch.Deleted {
 				delete(known, obj.Name)
 			}
 		}

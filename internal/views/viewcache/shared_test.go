@@ -41,7 +41,8 @@ func TestWatch_EncodesEachEventOnceForAllWatchers(t *testing.T) {
 		var handlers sync.WaitGroup
 		for i, w := range watches {
 			handlers.Go(func() {
-				e, variant := <-w.ResultChan(), variants[i%len(variants)]
+				e := <-w.ResultChan()
+				variant := variants[i%len(variants)]
 				id := fmt.Sprint(variant.format, " ", e.Type)
 				var got strings.Builder
 				err := e.Object.(runtime.CacheableObject).CacheEncode(runtime.Identifier(id), func(obj runtime.Object, to io.Writer) error {

@@ -149,7 +149,8 @@ func (c *client) disconnect() {
 		for range c.watch.ResultChan() { // discard buffered events, like a broken connection
 		}
 	}
-	c.watch, c.state = nil, nil
+	c.watch = nil
+	c.state = nil
 }
 
 func (c *client) relist() {
@@ -158,7 +159,8 @@ func (c *client) relist() {
 	if err != nil {
 		c.sim.t.Fatalf("seed %d: list: %v", c.sim.seed, err)
 	}
-	c.store, c.version = map[string]string{}, version
+	c.store = map[string]string{}
+	c.version = version
 	for i := range items {
 		c.store[items[i].Name] = items[i].Labels["value"]
 	}
@@ -244,7 +246,8 @@ func (c *client) handleInitialEvent(e watch.Event, obj *testView) {
 	if e.Type != watch.Bookmark || obj.Annotations[metav1.InitialEventsAnnotationKey] != "true" {
 		c.sim.t.Errorf("seed %d: %s event before the initial-events-end bookmark", c.sim.seed, e.Type)
 	}
-	c.store, c.state = c.state, nil
+	c.store = c.state
+	c.state = nil
 	c.version = obj.ResourceVersion
 }
 

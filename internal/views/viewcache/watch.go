@@ -136,7 +136,8 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 		c := w.cache
 		c.mu.RLock()
 		steps, known := c.changesSince(w.cursor, w.generation)
-		changed, closed := c.changed, c.closed
+		changed := c.changed
+		closed := c.closed
 		c.mu.RUnlock()
 		if closed {
 			return

@@ -42,7 +42,8 @@ func planLists(stored *inventory.Namespace, files []inventory.File) []fileList {
 	for _, resource := range inventory.Resources {
 		// If all wanted files have the retained-for label, select by it. That excludes the files of
 		// ordinary outputs, which would double the size of the list.
-		wanted, onlyRetained := sets.Set[string]{}, true
+		wanted := sets.Set[string]{}
+		onlyRetained := true
 		for _, file := range files {
 			if file.Kind == resource.Kind && stored.IsListed(file) {
 				wanted.Insert(file.Name)
@@ -75,7 +76,8 @@ func planLists(stored *inventory.Namespace, files []inventory.File) []fileList {
 // sizes in place.
 func pageLimit(sizes []int) int {
 	slices.Sort(sizes)
-	count, total := 0, 0
+	count := 0
+	total := 0
 	for _, size := range slices.Backward(sizes) {
 		if total += size; total > maxPageBytes {
 			return min(max(count, 1), maxPageItems)
@@ -148,7 +150,8 @@ func (r *batchReader) readList(ctx context.Context, list fileList) error {
 		if err != nil {
 			return fmt.Errorf("reading list metadata: %w", err)
 		}
-		if list.options.Continue = pageMeta.GetContinue(); list.options.Continue == "" {
+		list.options.Continue = pageMeta.GetContinue()
+		if list.options.Continue == "" {
 			break
 		}
 	}

@@ -46,8 +46,10 @@ func (f *Feed) computeNextBatch(ctx context.Context, namespace string) {
 func (f *Feed) takeBatch(namespace string) (names []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	stored, due := f.inventories[namespace], f.dueChecksums[namespace]
-	files, size := sets.Set[inventory.File]{}, 0
+	stored := f.inventories[namespace]
+	due := f.dueChecksums[namespace]
+	files := sets.Set[inventory.File]{}
+	size := 0
 	for _, name := range sets.List(due) {
 		if request := stored.PendingChecksum(name); request != nil {
 			for _, file := range request.Files() {
@@ -79,7 +81,8 @@ func (f *Feed) computeChecksums(ctx context.Context, namespace string, names []s
 		var files []inventory.File
 		for _, name := range names {
 			if request := stored.PendingChecksum(name); request != nil {
-				requests[name], files = request, append(files, request.Files()...)
+				requests[name] = request
+				files = append(files, request.Files()...)
 			}
 		}
 		lists = planLists(stored, files)
@@ -88,7 +91,8 @@ func (f *Feed) computeChecksums(ctx context.Context, namespace string, names []s
 	// 2. Read and hash the files.
 	reader := &batchReader{feed: f, namespace: namespace, held: map[inventory.File]storedText{}}
 	reader.readLists(ctx, lists)
-	checksums, failed := map[string]string{}, map[string]error{}
+	checksums := map[string]string{}
+	failed = map[string]error{}
 	for _, name := range names {
 		if request := requests[name]; request != nil {
 			checksum, err := contentChecksum(ctx, request, reader)

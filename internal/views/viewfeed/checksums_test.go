@@ -31,7 +31,9 @@ func (p *pipeline) expectReads(want reads) {
 	if diff := cmp.Diff(want, reads{c.gets, c.pages, c.items}); diff != "" {
 		p.Errorf("reads (-want +got):\n%s", diff)
 	}
-	c.gets, c.pages, c.items = 0, 0, 0
+	c.gets = 0
+	c.pages = 0
+	c.items = 0
 }
 
 func (p *pipeline) expectVerified(want int) {
@@ -55,10 +57,12 @@ func newFleet(t *testing.T, marker string, certificates int) (*fixture, []*corev
 	f := fixtureWith(t, marker, artifacts)
 	var secrets []*corev1.Secret
 	for _, a := range artifacts[3:] {
-		secret, sum := f.certificate.DeepCopy(), checkpoint.FileChecksum(a.Content)
+		secret := f.certificate.DeepCopy()
+		sum := checkpoint.FileChecksum(a.Content)
 		secret.Name = checkpoint.SharedChildName(a.Descriptor, sum, templateName, templateUID)
 		secret.Data = map[string][]byte{v1alpha1.SecretKeyCertificate: a.Content, v1alpha1.SecretKeyPath: []byte(a.Path)}
-		secret.Annotations[v1alpha1.AnnotationChecksum], secret.Annotations[v1alpha1.AnnotationAuxiliaryPath] = sum, a.Path
+		secret.Annotations[v1alpha1.AnnotationChecksum] = sum
+		secret.Annotations[v1alpha1.AnnotationAuxiliaryPath] = a.Path
 		secrets = append(secrets, secret)
 		references := f.checkpoint.Status.AuxiliaryFiles
 		references.SSLCertificates = append(references.SSLCertificates, v1alpha1.FileReference{Kind: v1alpha1.KindSecret, Name: secret.Name, Namespace: namespace})
@@ -232,7 +236,8 @@ func TestChecksums_FailedBatchDoesNotFinishInitialVerification(t *testing.T) {
 func TestChecksums_RejectsSecretThatIsReplacedWithoutAnEvent(t *testing.T) {
 	fleet, secrets := newFleet(t, "one", 20)
 	replaced := secrets[3].DeepCopy()
-	replaced.UID, replaced.Data[v1alpha1.SecretKeyCertificate] = "replaced", []byte("another key")
+	replaced.UID = "replaced"
+	replaced.Data[v1alpha1.SecretKeyCertificate] = []byte("another key")
 	var once sync.Once
 	withFeed(t, storeFleet(fleet, secrets, func(c *fakeCluster) error {
 		once.Do(func() {
@@ -266,13 +271,16 @@ func TestChecksums_NoNamespaceWaitsForAnother(t *testing.T) {
 				c.put(obj)
 			}
 			refs := each.checkpoint.Status.AuxiliaryFiles
-			refs.MapFiles[0].Namespace, refs.GeneralFiles[0].Namespace, refs.SSLCertificates[0].Namespace = "slow", "slow", "slow"
+			refs.MapFiles[0].Namespace = "slow"
+			refs.GeneralFiles[0].Namespace = "slow"
+			refs.SSLCertificates[0].Namespace = "slow"
 			c.put(each.checkpoint)
 		}
 		for _, obj := range f.all() {
 			c.put(obj)
 		}
-		c.hold, c.holdIn = make(chan struct{}), "slow"
+		c.hold = make(chan struct{})
+		c.holdIn = "slow"
 	}, func(p *pipeline) {
 		p.expect(recoverableStatus)
 		for asked, verified := range map[string]bool{namespace: true, "empty": true, "slow": false, "": false} {

@@ -49,7 +49,11 @@ func (c *client) disconnect() {
 		for range c.watch.ResultChan() { // discard buffered events, like a broken connection
 		}
 	}
-	c.watch, c.watches, c.state, c.stateSeen, c.foreign = nil, nil, nil, nil, false
+	c.watch = nil
+	c.watches = nil
+	c.state = nil
+	c.stateSeen = nil
+	c.foreign = false
 }
 
 // positions returns the current length of each of the replica's timelines.
@@ -67,7 +71,10 @@ func (c *client) relist(r *replica) {
 		return
 	}
 	items, version := r.list(c.resource, &listOptions{FieldSelector: c.selector})
-	c.from, c.version, c.store, c.seen = r, version, map[string]object{}, c.positions(r)
+	c.seen = c.positions(r)
+	c.from = r
+	c.version = version
+	c.store = map[string]object{}
 	for _, obj := range items {
 		c.store[obj.GetName()] = obj
 	}
@@ -83,15 +90,19 @@ func (c *client) open(r *replica) {
 	opts := &listOptions{FieldSelector: c.selector, ResourceVersion: c.version, AllowWatchBookmarks: true}
 	if c.version == "" || c.sim.rand.IntN(3) == 0 {
 		yes := true
-		opts.SendInitialEvents, opts.ResourceVersionMatch = &yes, metav1.ResourceVersionMatchNotOlderThan
-		c.state, c.stateSeen = map[string]object{}, c.positions(r)
+		opts.SendInitialEvents = &yes
+		opts.ResourceVersionMatch = metav1.ResourceVersionMatchNotOlderThan
+		c.stateSeen = c.positions(r)
+		c.state = map[string]object{}
 	}
 	w, err := r.open(c.sim.t.Context(), c.resource, opts)
 	if err != nil {
 		c.sim.violation("client %d: watch: %v", c.number, err)
 		return
 	}
-	c.watch, c.watches, c.foreign = w, r, c.version != "" && r != c.from
+	c.watch = w
+	c.watches = r
+	c.foreign = c.version != "" && r != c.from
 	c.sim.counts.watches++
 }
 
@@ -161,8 +172,12 @@ func (c *client) handleBookmark(obj object) {
 		c.sim.violation("client %d: unexpected bookmark (initial-events-end: %v)", c.number, initialEventsEnd)
 	}
 	if initialEventsEnd {
-		c.from, c.store, c.seen, c.version = c.watches, c.state, c.stateSeen, ""
-		c.state, c.stateSeen = nil, nil
+		c.from = c.watches
+		c.store = c.state
+		c.seen = c.stateSeen
+		c.version = ""
+		c.state = nil
+		c.stateSeen = nil
 	}
 	c.advanceVersion(obj.GetResourceVersion(), false)
 	c.checkNoneMissed(func(m viewChange) bool { return strconv.FormatUint(m.version, 10) <= c.version })

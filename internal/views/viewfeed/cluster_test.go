@@ -87,7 +87,8 @@ func (c *fakeCluster) put(obj object) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	obj = obj.DeepCopyObject().(object)
-	kind, key := kindOf(obj), keyOf(obj)
+	kind := kindOf(obj)
+	key := keyOf(obj)
 	if c.objects[kind] == nil {
 		c.objects[kind] = map[types.NamespacedName]object{}
 	}
@@ -109,7 +110,8 @@ func (c *fakeCluster) put(obj object) {
 func (c *fakeCluster) remove(obj object) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	kind, key := kindOf(obj), keyOf(obj)
+	kind := kindOf(obj)
+	key := keyOf(obj)
 	before := c.objects[kind][key]
 	delete(c.objects[kind], key)
 	c.version++
@@ -121,7 +123,8 @@ func (c *fakeCluster) send(kind string, before, after object) {
 		if w.kind != kind {
 			continue
 		}
-		had, has := w.selects(before), w.selects(after)
+		had := w.selects(before)
+		has := w.selects(after)
 		switch {
 		case has && had:
 			w.Modify(after.DeepCopyObject())
@@ -178,7 +181,8 @@ func (c *fakeCluster) selected(kind, namespace string, opts metav1.ListOptions) 
 func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts metav1.ListOptions) (runtime.Object, error) {
 	readsContent := opts.Limit > 1 && opts.ResourceVersion == ""
 	c.mu.Lock()
-	before, hang := c.beforePage, c.hangPages
+	before := c.beforePage
+	hang := c.hangPages
 	c.mu.Unlock()
 	if readsContent && hang {
 		<-ctx.Done()
@@ -205,7 +209,8 @@ func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts met
 		list.Continue = key(found[len(found)-1])
 	}
 	if readsContent {
-		c.pages, c.items = c.pages+1, c.items+len(found)
+		c.pages = c.pages + 1
+		c.items = c.items + len(found)
 	}
 	return list, meta.SetList(list, found)
 }

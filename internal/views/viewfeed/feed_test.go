@@ -151,7 +151,8 @@ func TestFeed_ReadsNewCheckpointOnce(t *testing.T) {
 // checkpoint object is unchanged.
 func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
-		before, version := p.cluster.gets, p.checkpoint().ResourceVersion
+		before := p.cluster.gets
+		version := p.checkpoint().ResourceVersion
 		p.put(p.fixture.tampered())
 		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
 		v := p.checkpoint()
@@ -390,7 +391,8 @@ func TestFeed_ViewsContainNoContentOrSecrets(t *testing.T) {
 func TestFeed_UnpromotedCheckpointCannotReplaceViewWithSameName(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		forged := p.fixture.checkpoint.DeepCopy()
-		forged.Name, forged.UID = "forged", "forged"
+		forged.Name = "forged"
+		forged.UID = "forged"
 		// Simulate a hash collision by storing the real view under the forged object's view name.
 		genuine := p.checkpoint()
 		genuine.Name = checkpoint.ViewName(forged.Name)

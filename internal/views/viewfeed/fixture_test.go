@@ -145,7 +145,8 @@ func newStored(output *checkpoint.Output, payload string) *fixture {
 }
 
 func (f *fixture) newLeases() {
-	holder, transitions := "controller-1", int32(3)
+	holder := "controller-1"
+	transitions := int32(3)
 	f.election = &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: templateName + "-leader", UID: "l", Annotations: map[string]string{
 			v1alpha1.AnnotationLeaderEpoch: "7", "haproxy-haptic.org/leader-template": templateUID + "/" + templateName,

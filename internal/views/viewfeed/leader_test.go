@@ -22,7 +22,8 @@ func TestFeed_ExpiredLeaseIsNotRecoverable(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		renew := func(clock time.Duration) {
 			renewed := p.fixture.election.DeepCopy()
-			renewed.Spec.RenewTime, renewed.Spec.LeaseDurationSeconds = &metav1.MicroTime{Time: time.Now().Add(clock)}, ptr.To[int32](20)
+			renewed.Spec.RenewTime = &metav1.MicroTime{Time: time.Now().Add(clock)}
+			renewed.Spec.LeaseDurationSeconds = ptr.To[int32](20)
 			p.put(renewed)
 		}
 		for range 10 {

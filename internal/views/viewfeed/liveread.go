@@ -90,7 +90,8 @@ func (f *Feed) recordOutcome(label string, err error) error {
 	case err == nil:
 	case apierrors.IsNotFound(err):
 		// Do not retry. The stream will report the deletion as well.
-		outcome, err = "absent", nil
+		outcome = "absent"
+		err = nil
 	case errors.Is(err, inventory.ErrChanged):
 		outcome = "changed"
 	default:

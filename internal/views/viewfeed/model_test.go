@@ -35,12 +35,15 @@ type catalog struct {
 // third has a different map.
 func newCatalog(t *testing.T) *catalog {
 	t.Helper()
-	first, second := newFixture(t, "one"), newFixture(t, "two")
+	first := newFixture(t, "one")
+	second := newFixture(t, "two")
 	third := newFixture(t, "three")
 	third = otherMap(t, third)
 	c := &catalog{files: map[string][]string{}}
 	for _, f := range []*fixture{first, second, third} {
-		f.hosts.UID, f.page.UID, f.certificate.UID = types.UID("m"+f.hosts.Name), types.UID("g"+f.page.Name), types.UID("s"+f.certificate.Name)
+		f.hosts.UID = types.UID("m" + f.hosts.Name)
+		f.page.UID = types.UID("g" + f.page.Name)
+		f.certificate.UID = types.UID("s" + f.certificate.Name)
 		c.files[f.checkpoint.Name] = []string{f.hosts.Name, f.page.Name, f.certificate.Name}
 		c.add(v1alpha1.KindCfg, f.checkpoint, altered(f.checkpoint, func(o *v1alpha1.HAProxyCfg) { o.Spec.Content += "# tampered\n" }),
 			altered(f.checkpoint, func(o *v1alpha1.HAProxyCfg) { o.Status = v1alpha1.HAProxyCfgStatus{} }),
@@ -140,7 +143,8 @@ func (tr *clusterModel) change(r *rand.Rand) string {
 
 func (tr *clusterModel) put(e *entity, variant int) {
 	tr.version++
-	version, at := strconv.FormatInt(tr.version, 10), time.Unix(1_770_000_000+tr.version, 0).UTC()
+	version := strconv.FormatInt(tr.version, 10)
+	at := time.Unix(1_770_000_000+tr.version, 0).UTC()
 	obj := withVersion(e.variants[variant], version, at)
 	fact, err := ingest(obj)
 	if err != nil {

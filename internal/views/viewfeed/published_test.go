@@ -58,7 +58,8 @@ func newOrdinarySet(f *fixture, setID, hosts string) *ordinarySet {
 	secret := func(family checkpoint.Family, role, key, file, seal, checksum string) *corev1.Secret {
 		m := child(family, file, seal, checksum)
 		m.Labels[v1alpha1.LabelType] = role
-		m.Annotations[v1alpha1.AnnotationAuxiliaryPath], m.Annotations[v1alpha1.AnnotationChecksum] = file, checksum
+		m.Annotations[v1alpha1.AnnotationAuxiliaryPath] = file
+		m.Annotations[v1alpha1.AnnotationChecksum] = checksum
 		return &corev1.Secret{ObjectMeta: m, Data: map[string][]byte{key: []byte(keyBytes), v1alpha1.SecretKeyPath: []byte(file)}}
 	}
 	const page, list = "HTTP/1.0 503\r\n\r\n", "ssl/web.pem\n"
@@ -108,7 +109,8 @@ func (p *pipeline) publish(setID, hosts string) *ordinarySet {
 // status.published, which is "none" if that field is absent.
 func (p *pipeline) expectPublished(want, wantSetID string) {
 	p.Helper()
-	status, setID := p.intent().Status, "none"
+	status := p.intent().Status
+	setID := "none"
 	if status.Published != nil {
 		setID = status.Published.SetID
 	}
@@ -137,7 +139,8 @@ func runPublishedCases(t *testing.T, tests []publishedCase) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			withFeed(t, nil, func(p *pipeline) {
-				gets, s := p.cluster.gets, newOrdinarySet(p.fixture, tc.setID, "a web\n")
+				gets := p.cluster.gets
+				s := newOrdinarySet(p.fixture, tc.setID, "a web\n")
 				tc.change(s)
 				for _, o := range s.all() {
 					p.put(o)
@@ -167,7 +170,8 @@ func TestPublished_VerifiesEveryChild(t *testing.T) {
 		{"general file modified", contentID, func(s *ordinarySet) { s.page.Spec.Content = "x" }, "False ChecksumMismatch"},
 		{"crt-list modified", contentID, func(s *ordinarySet) { s.list.Spec.Entries = "x" }, "False ChecksumMismatch"},
 		{"content and checksum modified", contentID, func(s *ordinarySet) {
-			s.hosts.Spec.Entries, s.hosts.Spec.Checksum = "x", checkpoint.FileChecksum([]byte("x"))
+			s.hosts.Spec.Entries = "x"
+			s.hosts.Spec.Checksum = checkpoint.FileChecksum([]byte("x"))
 		}, "False ChildNameMismatch"},
 		{"directory modified", contentID, func(s *ordinarySet) { s.hosts.Spec.Path = "other/hosts.map" }, "False ChildNameMismatch"},
 		{"CA role modified", contentID, func(s *ordinarySet) { s.page.Spec.CAFile = true }, "False ChildNameMismatch"},
@@ -186,7 +190,8 @@ func TestPublished_DecompressesBeforeHashing(t *testing.T) {
 	text, compressed := checkpoint.EncodeContent([]byte(long), 1)
 	withFeed(t, nil, func(p *pipeline) {
 		s := p.publish(contentID, long)
-		s.hosts.Spec.Entries, s.hosts.Spec.Compressed = text, compressed
+		s.hosts.Spec.Entries = text
+		s.hosts.Spec.Compressed = compressed
 		p.put(s.hosts)
 		p.expectPublished(publishedTrue, contentID)
 		s.hosts.Spec.Compressed = false
@@ -201,7 +206,10 @@ func TestPublished_RejectsMissingMalformedAndAliasedChildren(t *testing.T) {
 		for _, tc := range []publishedCase{
 			{"map missing", id, func(s *ordinarySet) { s.hosts.Name = "other" }, "False ChildMissing"},
 			{"Secret missing", id, func(s *ordinarySet) { s.ca.Name = "other" }, "False ChildMissing"},
-			{"two missing", id, func(s *ordinarySet) { s.hosts.Name, s.ca.Name = "other", "other" }, "False ChildMissing"},
+			{"two missing", id, func(s *ordinarySet) {
+				s.hosts.Name = "other"
+				s.ca.Name = "other"
+			}, "False ChildMissing"},
 			{"invalid compression", id, func(s *ordinarySet) { s.list.Spec.Compressed = true }, "False ContentUnreadable"},
 			{"empty with content", id, func(s *ordinarySet) { s.page.Spec.Empty = true }, "False EmptyMismatch"},
 			{"certificate as CA", id, func(s *ordinarySet) { s.refs().SSLCaFiles = s.refs().SSLCertificates }, "False DuplicateReference"},
@@ -218,8 +226,15 @@ func TestPublished_RejectsMissingMalformedAndAliasedChildren(t *testing.T) {
 
 func TestPublished_BindsSecretsByMetadataOnly(t *testing.T) {
 	runPublishedCases(t, []publishedCase{
-		{"data removed", contentID, func(s *ordinarySet) { s.certificate.Data, s.ca.Data, s.sealed.Data = nil, nil, nil }, publishedTrue},
-		{"data of another role", contentID, func(s *ordinarySet) { s.certificate.Data, s.sealed.Data = s.sealed.Data, s.ca.Data }, publishedTrue},
+		{"data removed", contentID, func(s *ordinarySet) {
+			s.certificate.Data = nil
+			s.ca.Data = nil
+			s.sealed.Data = nil
+		}, publishedTrue},
+		{"data of another role", contentID, func(s *ordinarySet) {
+			s.certificate.Data = s.sealed.Data
+			s.sealed.Data = s.ca.Data
+		}, publishedTrue},
 		{"checksum modified", contentID, func(s *ordinarySet) { s.certificate.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ChildNameMismatch"},
 		{"seal modified", contentID, func(s *ordinarySet) { s.sealed.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ChildNameMismatch"},
 		{"path modified", contentID, func(s *ordinarySet) { s.ca.Annotations[v1alpha1.AnnotationAuxiliaryPath] = "x" }, "False ChildNameMismatch"},
@@ -318,7 +333,8 @@ func TestPublished_StreamLagIsNotDamage(t *testing.T) {
 	for _, order := range []string{"new commit delete", "commit new delete", "commit delete new", "new delete commit", "delete commit new"} {
 		t.Run(order, func(t *testing.T) {
 			withFeed(t, nil, func(p *pipeline) {
-				old, gets := p.publish(contentID, "a web\n"), p.cluster.gets
+				old := p.publish(contentID, "a web\n")
+				gets := p.cluster.gets
 				for i := range 4 {
 					next := newOrdinarySet(p.fixture, fmt.Sprint(contentID, i), fmt.Sprint("a web", i))
 					events := map[string]func(){
@@ -375,7 +391,8 @@ func TestPublished_ConfigurationChangeKeepsView(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		s := p.publish(contentID, "a web\n")
 		before := p.intent().ResourceVersion
-		s.cfg.Spec.Content, s.cfg.Spec.Checksum = "global\n", "other"
+		s.cfg.Spec.Content = "global\n"
+		s.cfg.Spec.Checksum = "other"
 		s.cfg.Annotations[v1alpha1.AnnotationAuxiliarySetID] = contentID + "2" // not committed yet
 		p.put(s.cfg)
 		if after := p.intent().ResourceVersion; after != before {

@@ -46,7 +46,8 @@ func (q *roundRobin) Pop() task {
 	if len(tasks) == 1 {
 		delete(q.tasks, namespace)
 	} else {
-		q.turns, q.tasks[namespace] = append(q.turns, namespace), tasks[1:]
+		q.turns = append(q.turns, namespace)
+		q.tasks[namespace] = tasks[1:]
 	}
 	q.length--
 	return tasks[0]

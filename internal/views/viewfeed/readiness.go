@@ -36,7 +36,8 @@ func (f *Feed) markFailing(src *source) {
 // markHealthy records that a source is no longer failing. The caller must hold f.mu.
 func (f *Feed) markHealthy(src *source) {
 	if !src.failingSince.IsZero() {
-		src.failingSince, src.recoveredAt = time.Time{}, time.Now()
+		src.failingSince = time.Time{}
+		src.recoveredAt = time.Now()
 	}
 	f.config.Metrics.Failing.DeleteLabelValues(src.Kind, src.namespace)
 }

@@ -78,7 +78,8 @@ func (w *simulation) newReplica(versions *viewcache.Versions) *replica {
 		r.streams = append(r.streams, &stream{source: src})
 	}
 	for i := range r.timelines {
-		r.timelines[i], r.present[i] = map[string][]viewChange{}, map[string]object{}
+		r.timelines[i] = map[string][]viewChange{}
+		r.present[i] = map[string]object{}
 	}
 	r.record()
 	return r
@@ -110,7 +111,8 @@ func (r *replica) deliver(s *stream) bool {
 	var err error
 	switch {
 	case !s.synced:
-		s.synced, s.at = true, len(events)
+		s.synced = true
+		s.at = len(events)
 		err = s.source.Replace(r.sim.model.all(kind), "")
 	case s.at == len(events):
 		return false
@@ -227,7 +229,8 @@ func (r *replica) record() {
 				r.note(resource, name, viewChange{after: was, version: version, before: before})
 			}
 		}
-		r.present[resource], r.version[resource] = now, version
+		r.present[resource] = now
+		r.version[resource] = version
 	}
 }
 
@@ -241,7 +244,8 @@ func (r *replica) note(resource int, name string, m viewChange) {
 // converge delivers events and runs live reads until none are left.
 func (r *replica) converge() {
 	for range 50 {
-		before, busy := r.version, false
+		before := r.version
+		busy := false
 		for _, s := range r.streams {
 			for r.deliver(s) {
 				busy = true

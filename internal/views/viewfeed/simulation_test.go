@@ -42,8 +42,14 @@ type counts struct {
 }
 
 func (c *counts) add(o counts) {
-	c.steps, c.changes, c.lists, c.watches = c.steps+o.steps, c.changes+o.changes, c.lists+o.lists, c.watches+o.watches
-	c.events, c.expired, c.restarts, c.reads = c.events+o.events, c.expired+o.expired, c.restarts+o.restarts, c.reads+o.reads
+	c.steps = c.steps + o.steps
+	c.changes = c.changes + o.changes
+	c.lists = c.lists + o.lists
+	c.watches = c.watches + o.watches
+	c.events = c.events + o.events
+	c.expired = c.expired + o.expired
+	c.restarts = c.restarts + o.restarts
+	c.reads = c.reads + o.reads
 }
 
 // simulation is one random run. It has a model of the cluster, replicas that receive its changes
@@ -66,10 +72,14 @@ type simulation struct {
 // The simulation randomly interleaves stream events, live reads, permission errors, restarts and
 // client requests. In the end, all replicas and clients must agree with the cluster.
 func TestSimulation_ReplicasAndClientsConverge(t *testing.T) {
-	c, metrics, began := newCatalog(t), NewMetrics(prometheus.NewRegistry()), time.Now()
-	first, last := uint64(1), uint64(*propertySeeds)
+	c := newCatalog(t)
+	metrics := NewMetrics(prometheus.NewRegistry())
+	began := time.Now()
+	first := uint64(1)
+	last := uint64(*propertySeeds)
 	if *propertySeed != 0 {
-		first, last = *propertySeed, *propertySeed
+		first = *propertySeed
+		last = *propertySeed
 	}
 	var mu sync.Mutex
 	var sum counts
@@ -100,7 +110,8 @@ func TestSimulation_ReplicasAndClientsConverge(t *testing.T) {
 func runSimulation(t *testing.T, seed uint64, c *catalog, metrics *Metrics) counts {
 	w := &simulation{rand: rand.New(rand.NewPCG(seed, 1)), metrics: metrics, model: newClusterModel(c)}
 	synctest.Test(t, func(t *testing.T) {
-		w.t, w.starts = t, time.Now()
+		w.t = t
+		w.starts = time.Now()
 		w.run()
 		for _, r := range w.replicas {
 			r.close()
@@ -163,7 +174,8 @@ func (w *simulation) start() *replica {
 }
 
 func (w *simulation) step() {
-	c, at := w.clients[w.rand.IntN(len(w.clients))], w.rand.IntN(len(w.replicas))
+	c := w.clients[w.rand.IntN(len(w.clients))]
+	at := w.rand.IntN(len(w.replicas))
 	r := w.replicas[at]
 	switch n := w.rand.IntN(100); {
 	case n < 57:
@@ -259,7 +271,8 @@ func (w *simulation) verifyFinalState() {
 			w.violation("replica %d (-fresh replica +got):\n%s", i+1, cmp.Diff(want, got))
 		}
 	}
-	got, reasons := map[string]bool{}, ""
+	got := map[string]bool{}
+	reasons := ""
 	for name, obj := range fresh.present[checkpoints] {
 		verdict := meta.FindStatusCondition(obj.(*views.RetainedCheckpoint).Status.Conditions, views.ConditionVerified)
 		got[obj.(*views.RetainedCheckpoint).Status.StoredName] = verdict.Status == metav1.ConditionTrue

@@ -166,7 +166,8 @@ func (f *Feed) flush(namespace string) {
 // setCheckpoint stores a view in the cache and enqueues the live reads that are needed to complete
 // its verification.
 func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *views.RetainedCheckpoint {
-	served, counts := f.config.Views.Checkpoints, f.config.Metrics.Checkpoints
+	served := f.config.Views.Checkpoints
+	counts := f.config.Metrics.Checkpoints
 	name := checkpoint.ViewName(result.Name)
 	if before := served.Peek(namespace, name); before != nil {
 		// Two stored names can hash to the same view name. An attacker cannot match an existing

@@ -43,7 +43,9 @@ func (l Limit) FitServers(current Size, render func(maxServers int) Size) Size {
 	fits := func(s Size) bool { return s.Bytes > 0 && s.Bytes <= l.Bytes() }
 
 	// 1. Find one budget that fits and one that does not.
-	low, high, highServers := current, current, current.Servers
+	low := current
+	high := current
+	highServers := current.Servers
 	if !fits(current) {
 		if low = render(1); !fits(low) {
 			return current
@@ -72,7 +74,8 @@ func (l Limit) FitServers(current Size, render func(maxServers int) Size) Size {
 		}
 		next := render(servers)
 		if !fits(next) || next.Bytes > (target+l.Bytes())/2 {
-			high, highServers = next, servers
+			high = next
+			highServers = servers
 		} else if low = next; low.Bytes >= target-l.fraction(tolerance) {
 			break
 		}

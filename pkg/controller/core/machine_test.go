@@ -299,7 +299,8 @@ func TestMachine_SearchIsBounded(t *testing.T) {
 	for name, hint := range hints {
 		for _, bad := range []int{1, 20} {
 			t.Run(fmt.Sprintf("%s, %d invalid", name, bad), func(t *testing.T) {
-				valid, invalid := routes("ok", 300, "1"), routes("x", bad, "bad")
+				valid := routes("ok", 300, "1")
+				invalid := routes("x", bad, "bad")
 				h := newHarness(t, slices.Concat(valid[:290], invalid, valid[290:])...)
 				h.hint = hint
 				for h.deploys == 0 && h.step() {

@@ -102,7 +102,8 @@ func (c *candidate) write(send func() (*coordinationv1.Lease, error)) error {
 	if err == nil {
 		c.observe(lease)
 		c.failingSince = time.Time{}
-		if c.writes++; c.writes == 2 {
+		c.writes++
+		if c.writes == 2 {
 			close(c.renewed)
 		}
 	}
@@ -227,7 +228,10 @@ type otherHolder struct {
 // kept the Lease for longer than a crashed process or a failed term start would. problem is nil if
 // it is a healthy leader for this template. Otherwise it explains why this controller cannot lead.
 func (c *candidate) checkOtherHolder() (settled bool, problem error) {
-	lease, l, now, settings := c.lease, convert.ElectionLease(c.lease), time.Now(), c.settings
+	lease := c.lease
+	l := convert.ElectionLease(c.lease)
+	now := time.Now()
+	settings := c.settings
 	if !l.Exists || l.Holder == "" || l.Holder == settings.Identity {
 		c.other = otherHolder{}
 		return false, nil
@@ -239,7 +243,8 @@ func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 		if now.Sub(c.other.renewed) > settings.LeaseDuration {
 			c.other.resumed = now
 		}
-		c.other.renewTime, c.other.renewed = lease.Spec.RenewTime, now
+		c.other.renewTime = lease.Spec.RenewTime
+		c.other.renewed = now
 	}
 	declaredDuration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
 	sinceRenewal := now.Sub(c.other.renewed)

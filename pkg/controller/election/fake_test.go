@@ -79,7 +79,8 @@ func (s *leaseStore) remove(name string) {
 func (s *leaseStore) restore(version int, leases map[string]*coordinationv1.Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.version, s.leases = version, maps.Clone(leases)
+	s.version = version
+	s.leases = maps.Clone(leases)
 }
 
 func (s *leaseStore) read(name string) *coordinationv1.Lease {
@@ -91,7 +92,8 @@ func (s *leaseStore) read(name string) *coordinationv1.Lease {
 func (s *leaseStore) setHooks(before, after func(call) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.before, s.after = before, after
+	s.before = before
+	s.after = after
 }
 
 // takeCalls returns and clears the recorded calls.
@@ -124,9 +126,11 @@ type leaseClient struct {
 }
 
 func (c leaseClient) do(ctx context.Context, verb, name string, act func(s *leaseStore) (*coordinationv1.Lease, error)) (*coordinationv1.Lease, error) {
-	s, this := c.store, call{Process: c.process, Verb: verb, Name: name}
+	s := c.store
+	this := call{Process: c.process, Verb: verb, Name: name}
 	s.mu.Lock()
-	before, after := s.before, s.after
+	before := s.before
+	after := s.after
 	s.mu.Unlock()
 	if before != nil {
 		if err := before(this); err != nil {
@@ -206,7 +210,8 @@ func (t templates) List(context.Context, metav1.ListOptions) (*v1alpha1.HAProxyT
 	list := &v1alpha1.HAProxyTemplateConfigList{}
 	for _, uid := range slices.Sorted(maps.Keys(t)) {
 		item := v1alpha1.HAProxyTemplateConfig{}
-		item.UID, item.Name = types.UID(uid), t[uid]
+		item.UID = types.UID(uid)
+		item.Name = t[uid]
 		list.Items = append(list.Items, item)
 	}
 	return list, nil

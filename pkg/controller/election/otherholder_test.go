@@ -52,9 +52,12 @@ func TestStartFailure_ReportsForeignHolder(t *testing.T) {
 		},
 	} {
 		runSynctest(t, name, func(t *testing.T) {
-			holder, seconds := "operator-7d9f_1f0c3a52-3a1e-4a57-9a53-0a3a4f8f6d11", int32(15)
+			holder := "operator-7d9f_1f0c3a52-3a1e-4a57-9a53-0a3a4f8f6d11"
+			seconds := int32(15)
 			held := &coordinationv1.Lease{}
-			held.Name, held.Spec.HolderIdentity, held.Spec.LeaseDurationSeconds = electionLeaseName, &holder, &seconds
+			held.Name = electionLeaseName
+			held.Spec.HolderIdentity = &holder
+			held.Spec.LeaseDurationSeconds = &seconds
 			store := newLeaseStore(edit(held))
 			s, c := withFailureRecorder(settings("pod-1_a"))
 			p := startProcess(t, s, store, &fakeLeader{}, templates{"other": "shop"})

@@ -28,7 +28,9 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 	}
 	takeRetainedLease := func(s *leaseStore) {
 		next := storedRetained(s).Intent.Intent
-		next.Epoch, next.Claim, next.Holder = 2, "claim-b", holder
+		next.Epoch = 2
+		next.Claim = "claim-b"
+		next.Holder = holder
 		s.edit(retainedLeaseName, func(lease *coordinationv1.Lease) { *lease = *convert.WithIntent(lease, next) })
 	}
 	tests := []struct {
@@ -100,7 +102,8 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		late := convert.RetainedLease(held).Intent.Intent
-		late.PlanID, late.Checksum = "p2", "s2"
+		late.PlanID = "p2"
+		late.Checksum = "s2"
 		_, err := store.clientOf("pod-1_a").Update(t.Context(), convert.WithIntent(held, late), metav1.UpdateOptions{})
 		if !apierrors.IsConflict(err) {
 			t.Errorf("error of the delayed write = %v, want a conflict", err)
@@ -153,7 +156,8 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		store.mu.Lock()
-		version, leases := store.version, maps.Clone(store.leases)
+		version := store.version
+		leases := maps.Clone(store.leases)
 		store.mu.Unlock()
 		time.Sleep(time.Minute)
 		store.restore(version, leases)

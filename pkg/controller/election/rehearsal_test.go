@@ -58,7 +58,8 @@ func TestRecordRehearsal_WritesOnChangeOrWithNextIntent(t *testing.T) {
 		term = second.waitForTerm(t, 1, time.Minute)
 		expect("the next leader's claim", 1, &want)
 		rehearse(fencing.RehearsalFalse, "four", "a")
-		want.Message, want.Epoch = "four", 2
+		want.Message = "four"
+		want.Epoch = 2
 		expect("same result from the next leader", 1, &want)
 	})
 }

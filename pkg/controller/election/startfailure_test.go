@@ -48,7 +48,8 @@ func TestStartFailure_ReportedUntilATermStarts(t *testing.T) {
 		})
 		one, first := withFailureRecorder(settings(NewIdentity("pod-1")))
 		two, second := withFailureRecorder(settings(NewIdentity("pod-2")))
-		a, b := startProcess(t, one, store, &fakeLeader{}, nil), startProcess(t, two, store, &fakeLeader{}, nil)
+		a := startProcess(t, one, store, &fakeLeader{}, nil)
+		b := startProcess(t, two, store, &fakeLeader{}, nil)
 		time.Sleep(5 * time.Minute)
 		for name, c := range map[string]*failureRecorder{"first": first, "second": second} {
 			all := c.all()

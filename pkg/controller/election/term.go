@@ -76,7 +76,8 @@ func (t *Term) commitEpoch(epoch uint64) {
 func (t *Term) markStarted() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.state.FirstEpoch, t.committedEpoch = t.state.Epoch, t.state.Epoch
+	t.state.FirstEpoch = t.state.Epoch
+	t.committedEpoch = t.state.Epoch
 }
 
 func (t *Term) setEpoch(epoch uint64) {
@@ -211,7 +212,8 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 			return err
 		}
 		t.mu.Lock()
-		rehearsal, unconfirmed := t.rehearsal, t.writeUnconfirmed
+		rehearsal := t.rehearsal
+		unconfirmed := t.writeUnconfirmed
 		t.mu.Unlock()
 		retained := convert.RetainedLease(lease)
 		intent, write, err := fencing.Amend(election, retained, t.snapshot(), change)

@@ -49,7 +49,8 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 		}
 		return o.unreachableRefusal()
 	}
-	st, replace := o.state, fmt.Sprintf("Delete pod %s once the other pods can handle its traffic", o.pod.Name)
+	st := o.state
+	replace := fmt.Sprintf("Delete pod %s once the other pods can handle its traffic", o.pod.Name)
 	switch {
 	case st.TemplateUID != "" && st.TemplateUID != templateUID:
 		refusal := o.foreignRefusal(templateUID, st.TemplateUID)
@@ -102,12 +103,16 @@ func (o observation) unreachableRefusal() *selection.Refusal {
 	case o.starting:
 		// The agent responds once the apply has finished. Do not advise deleting the pod, because
 		// that would undo the recovery.
-		refusal.Reason, refusal.Remedy = checkpoint.ReasonPodStarting, "Wait for the pod to load the checkpoint"
+		refusal.Reason = checkpoint.ReasonPodStarting
+		refusal.Remedy = "Wait for the pod to load the checkpoint"
 	case o.age < startGrace:
-		refusal.Reason, refusal.Transient, refusal.Remedy = checkpoint.ReasonPodStarting, true, "Wait for the pod's agent to start"
+		refusal.Reason = checkpoint.ReasonPodStarting
+		refusal.Transient = true
+		refusal.Remedy = "Wait for the pod's agent to start"
 	case !o.strict && o.pod.Status.NotReady:
 		// Transient refusals are retried often, so recovery continues as soon as the pod is ignored.
-		refusal.Transient, refusal.Remedy = true, fmt.Sprintf("Wait until the pod has been not Ready for %s", notReadyGrace)
+		refusal.Transient = true
+		refusal.Remedy = fmt.Sprintf("Wait until the pod has been not Ready for %s", notReadyGrace)
 	}
 	return refusal
 }
@@ -175,7 +180,8 @@ func checkAgreement(fleet []observation, templateUID string, target *Prepared) (
 			if target != nil {
 				refusal.Checksum = target.Checksum()
 			}
-			refusal.Transient, refusal.Pods = refusal.Transient || o.starting, []string{o.pod.Name}
+			refusal.Transient = refusal.Transient || o.starting
+			refusal.Pods = []string{o.pod.Name}
 			refusals = append(refusals, refusal)
 		}
 	}

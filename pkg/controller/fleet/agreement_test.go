@@ -19,7 +19,8 @@ import (
 )
 
 func TestCheckAgreement_SinglePod(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	target := prepared(t, one, 0)
 	configured := configuredState(t, one)
 	soon := time.Now()
@@ -38,8 +39,10 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 	}{
 		{name: "a pod that runs exactly the checkpoint agrees", state: configured},
 		{name: "a pod updated by runtime operations agrees", state: modifiedState(configured, func(s *api.State) {
-			s.WorkerOpsPlanID, s.WorkerOpsPlanProof = s.RunningPlanID, s.RunningPlanProof
-			s.RunningPlanID, s.RunningPlanProof = two.Plan.ID, "sha256:00"
+			s.WorkerOpsPlanID = s.RunningPlanID
+			s.WorkerOpsPlanProof = s.RunningPlanProof
+			s.RunningPlanID = two.Plan.ID
+			s.RunningPlanProof = "sha256:00"
 		})},
 		{name: "a bootstrap pod does not block recovery", state: bootstrapState()},
 		{name: "another plan", state: configuredState(t, two), want: checkpoint.ReasonPodOnAnotherPlan, mentions: two.Plan.ID},
@@ -47,7 +50,8 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 			s.AppliedPlanProof = "sha256:00"
 		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "proof"},
 		{name: "a worker that still runs another plan", state: modifiedState(configured, func(s *api.State) {
-			s.RunningPlanID, s.RunningPlanProof = two.Plan.ID, "sha256:00"
+			s.RunningPlanID = two.Plan.ID
+			s.RunningPlanProof = "sha256:00"
 		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "running plan"},
 		{name: "a worker whose plan has another proof", state: modifiedState(configured, func(s *api.State) {
 			s.RunningPlanProof = "sha256:00"
@@ -76,7 +80,8 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 			s.InvariantViolation = "x"
 		}), want: checkpoint.ReasonPodViolating},
 		{name: "a disowned pod", state: modifiedState(configured, func(s *api.State) {
-			s.Phase, s.Plans = api.PhaseDisowned, api.Plans{}
+			s.Phase = api.PhaseDisowned
+			s.Plans = api.Plans{}
 		}), want: checkpoint.ReasonPodDisowned},
 		{name: "a foreign worker", state: modifiedState(configured, func(s *api.State) {
 			s.WorkerStatus = api.WorkerForeign
@@ -149,7 +154,8 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 }
 
 func TestCheckAgreement_MultiplePods(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	target := prepared(t, one, 0)
 	at := func(name string, s *api.State) observation {
 		return observation{pod: Pod{Name: name, UID: name}, state: s, age: time.Minute}

@@ -147,7 +147,8 @@ func TestEpoch_RaisedAboveHigherFloor(t *testing.T) {
 // A pod that was unreachable when the term started has the same epoch from another term.
 func TestEpoch_RaisedAboveEqualFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").Fence, f.agent("a").Term = api.Token{LeaderEpoch: f.epoch}, "another claim"
+	f.agent("a").Fence = api.Token{LeaderEpoch: f.epoch}
+	f.agent("a").Term = "another claim"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -161,7 +162,8 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b", "c")
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
-		b, c := f.agent("b"), f.agent("c")
+		b := f.agent("b")
+		c := f.agent("c")
 		b.With(func() { b.AnnounceDelay = 2 * time.Second })
 		f.add("d", bootstrapState()).Fence = api.Token{LeaderEpoch: 20}
 		d.Wake()
@@ -301,7 +303,10 @@ func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
 		f.with(func() { f.epoch = 8 })
-		a.With(func() { a.Fence, a.Term = api.Token{LeaderEpoch: 8}, ownClaim })
+		a.With(func() {
+			a.Fence = api.Token{LeaderEpoch: 8}
+			a.Term = ownClaim
+		})
 		advanceTime(5 * time.Second)
 		a.Before = func() {
 			f.with(func() { f.epoch = 9 })
@@ -321,7 +326,8 @@ func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
 func TestApply_RetriesReloadCanceledByNewerEpoch(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.Schedule, a.CancelReload = time.Second, true
+	a.Schedule = time.Second
+	a.CancelReload = true
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -335,7 +341,8 @@ func TestApply_RetriesReloadCanceledByNewerEpoch(t *testing.T) {
 
 // Reusing digests from the previous output must give the same result as computing them.
 func TestPrepare_ReusesDigestsOfUnchangedFiles(t *testing.T) {
-	before, next := rendered(t, 1, "one"), rendered(t, 2, "two")
+	before := rendered(t, 1, "one")
+	next := rendered(t, 2, "two")
 	again, err := Prepare(next.Output, 2, before, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -74,9 +74,16 @@ func (o *Prepared) parseResponse(pod Pod, response *api.Result) (applyResult, er
 // stateAfter predicts the state of a pod that was in state s and then loaded this output.
 func (o *Prepared) stateAfter(s *api.State, result *api.Result) *api.State {
 	next := *s
-	next.Phase, next.WorkerStatus, next.HAProxy = api.PhaseConfigured, api.WorkerOwned, result.HAProxy
-	next.Plans, next.AppliedToken, next.AppliedPlanStored = result.Plans, result.AppliedToken, true
-	next.Files, next.LastApply, next.ReloadPendingAt, next.InvariantViolation = o.states, result, nil, ""
+	next.Phase = api.PhaseConfigured
+	next.WorkerStatus = api.WorkerOwned
+	next.HAProxy = result.HAProxy
+	next.Plans = result.Plans
+	next.AppliedToken = result.AppliedToken
+	next.AppliedPlanStored = true
+	next.Files = o.states
+	next.LastApply = result
+	next.ReloadPendingAt = nil
+	next.InvariantViolation = ""
 	return &next
 }
 

@@ -206,7 +206,10 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 	if o := f.deployed; o != nil && o != m.output && o.Sequence < run.Output.Sequence {
 		return nil
 	}
-	m.pendingCanary, m.output, m.confirmed, m.scheduled = nil, nil, false, false
+	m.pendingCanary = nil
+	m.output = nil
+	m.confirmed = false
+	m.scheduled = false
 	return run
 }
 
@@ -233,7 +236,8 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) f
 	if err != nil {
 		return notStarted(err)
 	}
-	o, target := c.Output, f.target(pod)
+	o := c.Output
+	target := f.target(pod)
 	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	if err := f.verifyTakeover(applyCtx, state, target); err != nil {

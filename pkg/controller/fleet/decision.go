@@ -226,7 +226,8 @@ func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet 
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, o.stateTimeout())
 			defer cancel()
-			if o.state, o.err = f.deps.Agents.State(ctx, f.target(o.pod), verifiedState); o.err != nil {
+			o.state, o.err = f.deps.Agents.State(ctx, f.target(o.pod), verifiedState)
+			if o.err != nil {
 				o.state = nil
 			} else {
 				// Look the plan up now, because frequent deployments evict it quickly.
@@ -249,7 +250,8 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent) (s sele
 	ordinary := checkpoint.OrdinaryName(f.settings.Template.Name)
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
-	if s.Before, err = f.getHAProxyCfg(ctx, ordinary); err != nil || selection.ValidateOrdinaryOutput(f.settings.Template, s.Before) != nil {
+	s.Before, err = f.getHAProxyCfg(ctx, ordinary)
+	if err != nil || selection.ValidateOrdinaryOutput(f.settings.Template, s.Before) != nil {
 		return s, err
 	}
 	pointers, _ := convert.PointersAndPods(s.Before)
@@ -259,12 +261,14 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent) (s sele
 		if i >= maxCheckpoints && pointer.Checksum != intent.Checksum && (intent.Delta == nil || pointer.Checksum != intent.Delta.Base.Checksum) {
 			continue
 		}
-		if s.Checkpoints[pointer.Name], err = f.getHAProxyCfg(ctx, pointer.Name); err != nil {
+		s.Checkpoints[pointer.Name], err = f.getHAProxyCfg(ctx, pointer.Name)
+		if err != nil {
 			return s, err
 		}
 	}
 	if len(pointers) > 0 {
-		if s.Children, err = f.listChildren(ctx); err != nil {
+		s.Children, err = f.listChildren(ctx)
+		if err != nil {
 			return s, err
 		}
 	}
@@ -317,7 +321,8 @@ func (f *Fleet) getHAProxyCfg(ctx context.Context, name string) (*v1alpha1.HAPro
 // and no label is common to all releases. Secrets are selected by their type label, which every
 // release sets.
 func (f *Fleet) listChildren(ctx context.Context) ([]*checkpoint.StoredChild, error) {
-	stored, namespace := f.deps.Haptic.HapticV1alpha1(), f.settings.Template.Namespace
+	stored := f.deps.Haptic.HapticV1alpha1()
+	namespace := f.settings.Template.Namespace
 	maps, err := stored.HAProxyMapFiles(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindMapFile, err)

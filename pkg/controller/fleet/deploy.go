@@ -66,18 +66,23 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	// 1. Announce the epoch before any apply, so that the pod rejects requests from earlier terms.
 	//    This is best effort, because an apply carries the epoch too.
 	f.mu.Lock()
-	pod, changed := m.pod, m.changed
+	pod := m.pod
+	changed := m.changed
 	m.changed = false
 	f.mu.Unlock()
 	if changed {
-		m.announcement, m.lastState = announcement{}, nil
+		m.announcement = announcement{}
+		m.lastState = nil
 	}
 	delay := f.ensureAnnounced(ctx, m, pod)
 
 	// 2. Run a canary that is due. Otherwise use the latest deployed output and skip any earlier ones.
 	f.mu.Lock()
-	o, wait := f.deployed, time.Until(m.nextSync)
-	outdated, run, held := changed || m.output != o, f.takeCanary(m), f.holdsCanary(pod)
+	o := f.deployed
+	wait := time.Until(m.nextSync)
+	outdated := changed || m.output != o
+	run := f.takeCanary(m)
+	held := f.holdsCanary(pod)
 	f.mu.Unlock()
 	if run != nil {
 		f.runCanary(ctx, m, pod, run)
@@ -126,7 +131,8 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Du
 		}
 		floor, err := announce(ctx, f.deps.Agents, f.target(pod), epoch)
 		if err == nil {
-			a.acceptedEpoch, a.failures = epoch, 0
+			a.acceptedEpoch = epoch
+			a.failures = 0
 			continue
 		}
 		// The reported floor may be this term's own epoch, if another pod caused a raise in the meantime. The epoch
@@ -150,7 +156,8 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 	// When moving to a new output, reuse the state predicted by the last apply to save a request.
 	// Drift checks and retries of the same output always read the state.
 	state := m.lastState
-	if m.lastState = nil; m.output == o || time.Since(m.verifiedAt) > f.settings.DriftInterval {
+	m.lastState = nil
+	if m.output == o || time.Since(m.verifiedAt) > f.settings.DriftInterval {
 		state = nil
 	}
 	var lastErr error
@@ -211,7 +218,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			return applyResult{}, err
 		}
 		klog.FromContext(ctx).V(2).Info("Pod state changed before the apply, retrying", "pod", pod.Name, "err", err)
-		lastErr, before, state = err, state.LastApply, nil
+		lastErr = err
+		before = state.LastApply
+		state = nil
 	}
 	return applyResult{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, lastErr)
 }
@@ -283,8 +292,11 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 func (f *Fleet) recordResult(m *member, report Report, result applyResult, err error) (Report, time.Duration) {
 	isRetry := m.output == report.Output
 	m.output = report.Output
-	m.confirmed, m.scheduled = err == nil && !result.isScheduled(), err == nil && result.isScheduled()
-	report.Entry, report.Receipt, report.Scheduled = result.entry, m.confirmed, m.scheduled
+	m.confirmed = err == nil && !result.isScheduled()
+	m.scheduled = err == nil && result.isScheduled()
+	report.Entry = result.entry
+	report.Receipt = m.confirmed
+	report.Scheduled = m.scheduled
 	_, report.Rejected = errors.AsType[*rejectedError](err)
 	m.responded = err == nil || report.Rejected || errors.Is(err, errInvariantViolated)
 	if !m.scheduled {
@@ -293,7 +305,8 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	delay := f.settings.DriftInterval
 	switch {
 	case m.confirmed:
-		m.failures, m.lastGood = 0, &report.Entry
+		m.failures = 0
+		m.lastGood = &report.Entry
 		if report.Entry.Mode == string(api.OutcomeRuntime) {
 			delay -= time.Since(m.verifiedAt)
 		}
@@ -303,7 +316,8 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 		// Every new output causes an immediate attempt. A burst of them counts once, so that a
 		// pod that is just starting does not look broken.
 		if isRetry || m.failures == 0 || time.Since(m.failedAt) >= initialRetryDelay {
-			m.failures, m.failedAt = m.failures+1, time.Now()
+			m.failures = m.failures + 1
+			m.failedAt = time.Now()
 		}
 		// Do not retry a rejection or an invariant violation before the next drift check. The same
 		// output would fail again and might cost a reload.

@@ -43,7 +43,8 @@ func TestDeploy_SkipsUpToDatePod(t *testing.T) {
 		d.Deploy(c)
 		synctest.Wait()
 	})
-	f.epoch, f.reports = 8, nil // the next term, with the same output
+	f.epoch = 8
+	f.reports = nil // the next term, with the same output
 	// Without this result, the state does not show how the pod loaded the output.
 	f.agent("a").State.LastApply = nil
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
@@ -76,7 +77,11 @@ func TestDeploy_RepairsDrift(t *testing.T) {
 		{"a foreign worker", func(s *api.State) { s.WorkerStatus = api.WorkerForeign }},
 		{"a worker that runs something else", func(s *api.State) { s.RunningPlanID = "" }},
 		{"a plan of the same ID with another proof", func(s *api.State) { s.AppliedPlanProof = api.PlanProof(nil) }},
-		{"an agent that lost its state", func(s *api.State) { s.Phase, s.Plans, s.AppliedToken = api.PhaseDisowned, api.Plans{}, api.Token{} }},
+		{"an agent that lost its state", func(s *api.State) {
+			s.Phase = api.PhaseDisowned
+			s.Plans = api.Plans{}
+			s.AppliedToken = api.Token{}
+		}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -167,7 +172,8 @@ func TestDeploy_SlowPodSkipsToLatestOutput(t *testing.T) {
 	f := newEnvWithPods(t, "a", "slow")
 	f.agent("slow").Delay = 5 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		first, last := rendered(t, 1, "one"), rendered(t, 4, "four")
+		first := rendered(t, 1, "one")
+		last := rendered(t, 4, "four")
 		d.Deploy(first)
 		synctest.Wait()
 		d.Deploy(rendered(t, 2, "two"))

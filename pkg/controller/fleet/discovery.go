@@ -131,7 +131,8 @@ var imageErrors = []string{
 func statusOf(pod *corev1.Pod) (s PodStatus) {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
-			s.NotReady, s.NotReadySince = true, c.LastTransitionTime.UTC()
+			s.NotReady = true
+			s.NotReadySince = c.LastTransitionTime.UTC()
 		}
 	}
 	containers := pod.Status.ContainerStatuses
@@ -164,7 +165,9 @@ func incarnation(pod *corev1.Pod) string {
 // discovery does not use.
 func TrimPod(object any) (any, error) {
 	if pod, ok := object.(*corev1.Pod); ok {
-		pod.Spec, pod.Annotations, pod.ManagedFields = corev1.PodSpec{}, nil, nil
+		pod.Spec = corev1.PodSpec{}
+		pod.Annotations = nil
+		pod.ManagedFields = nil
 	}
 	return object, nil
 }

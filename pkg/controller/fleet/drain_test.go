@@ -71,7 +71,8 @@ func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *test
 		if diff := cmp.Diff(map[string]string{"a": "scheduled", "b": "reload receipt"}, f.entries()); diff != "" {
 			t.Errorf("reports before the drain (-want +got):\n%s", diff)
 		}
-		started, newer := time.Now(), rendered(t, 2, "two")
+		started := time.Now()
+		newer := rendered(t, 2, "two")
 		time.AfterFunc(time.Second, func() { d.Deploy(newer) })
 		if err := d.Drain(t.Context()); err != nil {
 			t.Fatal(err)
@@ -91,7 +92,8 @@ func TestSchedulerDrainFollowsUpThePendingReloadAndDispatchesNoNewerPlan(t *test
 // The reload time comes from the pod's clock, which may be wrong.
 func TestDrain_ToleratesClockSkew(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").Schedule, f.agent("a").ClockSkew = 5*time.Second, 40*time.Second
+	f.agent("a").Schedule = 5 * time.Second
+	f.agent("a").ClockSkew = 40 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -128,7 +130,8 @@ func TestNextFollowUp(t *testing.T) {
 
 func TestDrain_ReportsFailedScheduledReload(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").Schedule, f.agent("a").RejectLater = 5*time.Second, "cannot bind socket"
+	f.agent("a").Schedule = 5 * time.Second
+	f.agent("a").RejectLater = "cannot bind socket"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -147,7 +150,8 @@ func TestDrain_NoApplyStartsAfterwards(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newEnvWithPods(t, "slow", "down")
 			down := f.agent("down")
-			f.agent("slow").Delay, down.Down = 3*time.Second, errors.New("connection refused")
+			f.agent("slow").Delay = 3 * time.Second
+			down.Down = errors.New("connection refused")
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
 				d.Deploy(rendered(t, 1, "one"))
 				synctest.Wait()

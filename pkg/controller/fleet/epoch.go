@@ -83,7 +83,8 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 		return false
 	}
 	defer f.epochLock.Release(1)
-	term, floors := f.deps.Term, []uint64{floor}
+	term := f.deps.Term
+	floors := []uint64{floor}
 	for range maxRaises {
 		epoch := term.Epoch()
 		floors = slices.DeleteFunc(floors, func(reported uint64) bool { return reported < epoch })
@@ -112,7 +113,8 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 // counter was reset, because a term never sends tokens out of order. If this term raised its epoch
 // after sending the apply, it is not outranked and the apply only needs to be retried.
 func (f *Fleet) floorFromError(err error, sent uint64) (floor uint64, outranked bool) {
-	c, epoch := conflictFromError(err), f.deps.Term.Epoch()
+	c := conflictFromError(err)
+	epoch := f.deps.Term.Epoch()
 	return c.EpochFloor, (c.Reason == api.ReasonStaleEpoch || c.Reason == api.ReasonTokenReused) && c.EpochFloor >= epoch && sent >= epoch
 }
 

@@ -172,7 +172,9 @@ func configuredState(t testing.TB, o *checkpoint.Output) *api.State {
 	}
 	proof := api.PlanProof(blob)
 	s := bootstrapState()
-	s.Phase, s.TemplateUID, s.AppliedPlanStored = api.PhaseConfigured, web.UID, true
+	s.Phase = api.PhaseConfigured
+	s.TemplateUID = web.UID
+	s.AppliedPlanStored = true
 	s.AppliedToken = api.Token{LeaderEpoch: 3, RenderSeq: 1}
 	s.Plans = api.Plans{
 		AppliedPlanID: o.Plan.ID, AppliedPlanProof: proof, RunningPlanID: o.Plan.ID, RunningPlanProof: proof,

@@ -257,7 +257,8 @@ func (f *Fleet) Deploy(o *Prepared) {
 	if f.draining {
 		return
 	}
-	f.deployed, f.deployedAt = o, time.Now()
+	f.deployed = o
+	f.deployedAt = time.Now()
 	for _, m := range f.members {
 		m.wake.Raise()
 	}
@@ -300,7 +301,8 @@ func (f *Fleet) Drain(ctx context.Context) error {
 // discovery excluded.
 func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 	pods, excluded := f.deps.Pods()
-	present, changed := make(map[string]bool, len(pods)), false
+	present := make(map[string]bool, len(pods))
+	changed := false
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if strict := f.deps.Strict(); strict != f.strict {
@@ -314,11 +316,13 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 		case !known:
 			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: NewSignal()}
 			m.ctx, m.cancel = context.WithCancel(ctx)
-			f.members[pod.UID], changed = m, true
+			f.members[pod.UID] = m
+			changed = true
 			f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
 		case m.pod != pod:
 			if !m.pod.sameAgent(pod) {
-				m.changed, m.start.retryAfter = true, time.Time{}
+				m.changed = true
+				m.start.retryAfter = time.Time{}
 				m.wake.Raise()
 			}
 			if m.pod.Status != pod.Status {

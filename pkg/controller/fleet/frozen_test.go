@@ -45,7 +45,8 @@ func TestAddresses_Compare(t *testing.T) {
 }
 
 func TestStaleEndpointsMetric_ExistsOnlyWhileFrozenAndKnown(t *testing.T) {
-	env, current := newTestEnv(t), &Addresses{}
+	env := newTestEnv(t)
+	current := &Addresses{}
 	state := &api.State{Phase: api.PhaseConfigured, Plans: api.Plans{AppliedPlanID: "plan", AppliedPlanProof: "proof"}}
 	env.add("a", state)
 	pods, _ := env.discovered()

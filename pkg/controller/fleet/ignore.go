@@ -106,7 +106,8 @@ func (f *Fleet) ignoreLaggingPods(ctx context.Context, fleet []observation, targ
 		group.Go(func() error {
 			if o.plan == nil {
 				var err error
-				if o.plan, err = f.fetchPlan(ctx, f.target(o.pod), o.state); err != nil {
+				o.plan, err = f.fetchPlan(ctx, f.target(o.pod), o.state)
+				if err != nil {
 					klog.FromContext(ctx).V(2).Info("Could not fetch the pod's plan to compare it with the checkpoint", "pod", o.pod.Name, "err", err)
 					return nil
 				}

@@ -26,13 +26,18 @@ func outputWithServer(t *testing.T, version, address string) *checkpoint.Output 
 		BodyDigest: plan.LinesDigest(nil), CommentsDigest: plan.LinesDigest(nil), TextDigest: plan.DigestString(text),
 	}
 	var err error
-	if backend.RecordDigest, err = backend.ComputeRecordDigest(); err != nil {
+	backend.RecordDigest, err = backend.ComputeRecordDigest()
+	if err != nil {
 		t.Fatal(err)
 	}
-	o.Configuration, o.Backends["app"], o.Plan.Backends["app"] = append(o.Configuration, text...), checkpoint.BackendText{}, backend
+	o.Configuration = append(o.Configuration, text...)
+	o.Backends["app"] = checkpoint.BackendText{}
+	o.Plan.Backends["app"] = backend
 	o.Plan.Sections = append(o.Plan.Sections, plan.Section{Kind: plan.SectionBackend, Name: "app", TextDigest: backend.TextDigest, Length: int64(len(text))})
-	o.Plan.Files[0].Digest, o.Plan.Files[0].Size = plan.Digest(o.Configuration), int64(len(o.Configuration))
-	if o.Plan.ID, err = o.Plan.ComputeID(); err != nil {
+	o.Plan.Files[0].Digest = plan.Digest(o.Configuration)
+	o.Plan.Files[0].Size = int64(len(o.Configuration))
+	o.Plan.ID, err = o.Plan.ComputeID()
+	if err != nil {
 		t.Fatal(err)
 	}
 	return o
@@ -41,14 +46,16 @@ func outputWithServer(t *testing.T, version, address string) *checkpoint.Output 
 // addRunning adds a pod that received the output with the given token.
 func (e *testEnv) addRunning(name string, o *checkpoint.Output, epoch, sequence uint64) *fakeAgent {
 	state := configuredState(e.t, o)
-	state.AppliedToken, state.AppliedPlan = api.Token{LeaderEpoch: epoch, RenderSeq: sequence}, prepared(e.t, o, 0).blob
+	state.AppliedToken = api.Token{LeaderEpoch: epoch, RenderSeq: sequence}
+	state.AppliedPlan = prepared(e.t, o, 0).blob
 	return e.add(name, state)
 }
 
 // addSilent adds a pod whose agent never responds.
 func (e *testEnv) addSilent(name string, status PodStatus) *fakeAgent {
 	a := e.add(name, bootstrapState())
-	a.Hang, a.pod.Status = true, status
+	a.Hang = true
+	a.pod.Status = status
 	return a
 }
 
@@ -56,7 +63,8 @@ func notReadyNow() PodStatus { return PodStatus{NotReady: true, NotReadySince: t
 
 func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 	const image = "example.com/haproxy:typo"
-	intended, earlier := outputWithServer(t, "one", "10.0.0.2"), outputWithServer(t, "one", "10.0.0.1")
+	intended := outputWithServer(t, "one", "10.0.0.2")
+	earlier := outputWithServer(t, "one", "10.0.0.1")
 	stuck := PodStatus{NotReady: true, NeverStarted: true, MissingImage: image}
 	tests := []struct {
 		name string
@@ -72,7 +80,10 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodUnreachable,
 			mentions: "cannot pull image " + image + ". Correct the image or its pull secret. For details, run: kubectl describe pod -n ns odd"},
 		{name: "only the agent runs", add: func(env *testEnv) {
-			env.add("odd", modifiedState(bootstrapState(), func(s *api.State) { s.WorkerStatus, s.HAProxy = api.WorkerAbsent, api.HAProxy{} })).pod.Status = stuck
+			env.add("odd", modifiedState(bootstrapState(), func(s *api.State) {
+				s.WorkerStatus = api.WorkerAbsent
+				s.HAProxy = api.HAProxy{}
+			})).pod.Status = stuck
 		}, ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodWorkerUnknown, mentions: image},
 		{name: "HAProxy runs although the status says that it never started", add: func(env *testEnv) {
 			env.addRunning("odd", earlier, 3, 11).pod.Status = PodStatus{NotReady: true, NeverStarted: true}
@@ -89,7 +100,8 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "not Ready and foreign", add: func(env *testEnv) {
 			a := env.addRunning("odd", intended, 3, 10)
-			a.pod.Status, a.State.TemplateUID = notReadyNow(), "other"
+			a.pod.Status = notReadyNow()
+			a.State.TemplateUID = "other"
 		}, refusal: checkpoint.ReasonPodForeign},
 		{name: "earlier sequence", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) },
 			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
@@ -130,11 +142,15 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 					env.runBlocked(t, func(running *runningFleet) {
 						env.advanceTime(time.Minute)
 						running.rehearseOnce(t.Context())
-						event, answer, applies := string(tc.refusal)+": pod odd", fencing.RehearsalFalse, 0
+						event := string(tc.refusal) + ": pod odd"
+						answer := fencing.RehearsalFalse
+						applies := 0
 						var ignored []string
 						if tc.ignored != "" && !strict {
 							ignored = []string{"odd (" + tc.ignored + ")"}
-							event, answer, applies = "Ignored pods: "+ignored[0], fencing.RehearsalTrue, 1
+							event = "Ignored pods: " + ignored[0]
+							answer = fencing.RehearsalTrue
+							applies = 1
 						}
 						if got, odd := fresh.applyCount(), env.agent("odd").applyCount(); got != applies || odd != 0 {
 							t.Errorf("%d applies to the new pod and %d to the other, want %d and 0", got, odd, applies)
@@ -157,8 +173,10 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 		for marked := range 15 {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-				fresh, lost := env.add("new", bootstrapState()), env.addSilent("lost", PodStatus{})
-				lost.Hang, lost.Down = hang, errors.New("no route to host")
+				fresh := env.add("new", bootstrapState())
+				lost := env.addSilent("lost", PodStatus{})
+				lost.Hang = hang
+				lost.Down = errors.New("no route to host")
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Minute + time.Duration(marked)*time.Second)
 					env.with(func() { lost.pod.Status = notReadyNow() })
@@ -222,7 +240,8 @@ func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		late := env.add("late", bootstrapState())
-		late.Down, late.pod.Status = errors.New("connection refused"), PodStatus{NotReady: true, NeverStarted: true}
+		late.Down = errors.New("connection refused")
+		late.pod.Status = PodStatus{NotReady: true, NeverStarted: true}
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(3 * time.Second)
 			late.With(func() { late.Down = nil })
@@ -239,7 +258,8 @@ func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 		one := siteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		lost := env.addSilent("lost", PodStatus{})
-		refused, accepted := "False PodUnreachable "+one.Checksum()+" [lost]", "True Recoverable "+one.Checksum()+" []"
+		refused := "False PodUnreachable " + one.Checksum() + " [lost]"
+		accepted := "True Recoverable " + one.Checksum() + " []"
 		env.runRehearsing(t, func(running *runningFleet) {
 			env.advanceTime(40 * time.Second)
 			env.with(func() { lost.pod.Status = notReadyNow() })

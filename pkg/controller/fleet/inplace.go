@@ -59,7 +59,8 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 		return
 	}
 	extended := *m
-	extended.InPlaceOps, extended.Ops = true, ops
+	extended.InPlaceOps = true
+	extended.Ops = ops
 	if err := extended.ValidateOps(); err != nil { // Prepare has validated the files.
 		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.Plan.ID, "err", err)
 		return

@@ -20,9 +20,11 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 	p.Sections = []plan.Section{{Kind: plan.SectionCore, TextDigest: plan.DigestString(config), Length: int64(len(config))}}
 	p.Maps = map[string]plan.Map{"maps/a.map": {Path: "maps/a.map", Ordered: true, Entries: plan.MapEntries([]byte(rows))}}
 	output.Artifacts[0].Content = []byte(rows)
-	p.Files[1].Digest, p.Files[1].Size = plan.DigestString(rows), int64(len(rows))
+	p.Files[1].Digest = plan.DigestString(rows)
+	p.Files[1].Size = int64(len(rows))
 	var err error
-	if p.ID, err = p.ComputeID(); err != nil {
+	p.ID, err = p.ComputeID()
+	if err != nil {
 		t.Fatal(err)
 	}
 	return prepared(t, output, sequence)
@@ -164,7 +166,8 @@ func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
 			a.supportOps(plan.OperationKinds()...)
 			a.Delay = applyTime
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
-				sequence, began := uint64(0), time.Now()
+				sequence := uint64(0)
+				began := time.Now()
 				// reloadsBy deploys outputs until the given time, and counts the applies without operations.
 				// It leaves the pod with drift that only a state request reveals.
 				reloadsBy := func(end time.Duration) (reloads int) {

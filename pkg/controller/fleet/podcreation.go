@@ -187,7 +187,8 @@ func quotaShortage(quota *corev1.ResourceQuota, pod *corev1.Pod) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(quota.Status.Hard)) {
 		need, unset := podUsage(pod, name)
-		hard, used := quota.Status.Hard[name], quota.Status.Used[name]
+		hard := quota.Status.Hard[name]
+		used := quota.Status.Used[name]
 		total := used.DeepCopy()
 		total.Add(need)
 		switch {

@@ -16,7 +16,8 @@ import (
 )
 
 func meta(name, ownerKind, owner string) metav1.ObjectMeta {
-	m, yes := metav1.ObjectMeta{Namespace: web.Namespace, Name: name}, true
+	m := metav1.ObjectMeta{Namespace: web.Namespace, Name: name}
+	yes := true
 	if owner != "" {
 		m.OwnerReferences = []metav1.OwnerReference{{Kind: ownerKind, Name: owner, Controller: &yes}}
 	}
@@ -117,7 +118,8 @@ func TestPodUsage_MatchesQuotaAdmission(t *testing.T) {
 	requesting := func(memory string) corev1.Container {
 		return corev1.Container{Name: "c", Resources: corev1.ResourceRequirements{Requests: amounts("memory", memory)}}
 	}
-	plain, sidecar := requesting("1Gi"), requesting("1Gi")
+	plain := requesting("1Gi")
+	sidecar := requesting("1Gi")
 	sidecar.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
 	one := []corev1.Container{plain}
 	tests := []struct {

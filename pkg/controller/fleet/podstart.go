@@ -183,7 +183,8 @@ func (f *Fleet) handleStartResult(ctx context.Context, pod Pod, d *decision, err
 	floor, outranked := f.floorFromError(err, d.epoch)
 	switch {
 	case errors.As(err, &rejected):
-		outcome, refusal = "rejected", d.rejectionRefusal(pod, rejected)
+		outcome = "rejected"
+		refusal = d.rejectionRefusal(pod, rejected)
 	case outranked:
 		refusal = pod.newRefusal(checkpoint.ReasonEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
 			"expected an epoch of at most %d, found %d", f.deps.Term.Epoch(), floor)
@@ -209,6 +210,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, pod Pod, d *decision, err
 func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection.Refusal {
 	r := pod.newRefusal(checkpoint.ReasonPodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
 		"HAProxy rejected the checkpoint: %s", Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), maxVerdictBytes))
-	r.Checksum, r.Pods = o.Checksum(), []string{pod.Name}
+	r.Checksum = o.Checksum()
+	r.Pods = []string{pod.Name}
 	return r
 }

@@ -38,11 +38,17 @@ func TestStartPod(t *testing.T) {
 		{name: "a lost response is resolved by reading the state", sent: 1, landed: 1,
 			setup: func(env *testEnv, a *fakeAgent) { a.DropResponse = true }},
 		{name: "a lost response is resolved once the pod responds again", sent: 1, landed: 1,
-			setup: func(env *testEnv, a *fakeAgent) { a.DropResponse, a.FailReads = true, 5 }},
+			setup: func(env *testEnv, a *fakeAgent) {
+				a.DropResponse = true
+				a.FailReads = 5
+			}},
 		{name: "a scheduled reload is awaited", sent: 1, landed: 1,
 			setup: func(env *testEnv, a *fakeAgent) { a.Schedule = 3 * time.Second }},
 		{name: "a rejected scheduled reload is reported", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: unknown keyword",
-			setup: func(env *testEnv, a *fakeAgent) { a.Schedule, a.RejectLater = 3*time.Second, "unknown keyword" }},
+			setup: func(env *testEnv, a *fakeAgent) {
+				a.Schedule = 3 * time.Second
+				a.RejectLater = "unknown keyword"
+			}},
 		{name: "a rejection is not retried immediately", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: cannot bind socket",
 			setup: func(env *testEnv, a *fakeAgent) { a.Rejects = fakeagent.RejectAll("cannot bind socket") }},
 	}

@@ -63,7 +63,8 @@ func (f *Fleet) SetRenderError(reason, message string) {
 // due. ctx lasts for the term. recoveryCtx is also canceled by StopRecovery.
 func (f *Fleet) syncRecovery(ctx, recoveryCtx context.Context) time.Duration {
 	f.mu.Lock()
-	renderErr, converged := f.renderErr, f.converged != nil
+	renderErr := f.renderErr
+	converged := f.converged != nil
 	f.mu.Unlock()
 	switch wait := time.Until(f.recovery.lastAttempt.Add(minAttemptInterval)); {
 	case converged:
@@ -85,7 +86,8 @@ func (f *Fleet) syncRecovery(ctx, recoveryCtx context.Context) time.Duration {
 func (f *Fleet) attemptRecovery(ctx, recoveryCtx context.Context, renderErr renderError) (outcome string, delay time.Duration) {
 	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
 	//    objects.
-	excluded, fleet := f.syncMembers(ctx), f.observePods(recoveryCtx)
+	excluded := f.syncMembers(ctx)
+	fleet := f.observePods(recoveryCtx)
 	refuse := func(refusal *selection.Refusal) (string, time.Duration) {
 		f.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(fleet), excluded...))
 		return "refused", retryDelayFor(refusal)
@@ -127,7 +129,8 @@ func (f *Fleet) attemptRecovery(ctx, recoveryCtx context.Context, renderErr rend
 	// 3. Immediately before the applies, recheck everything that may have changed: the set of
 	//    pods, their states and the intent.
 	d.epoch = f.currentEpoch(recoveryCtx)
-	excluded, fleet = f.syncMembers(ctx), f.observePods(recoveryCtx, fleet...)
+	excluded = f.syncMembers(ctx)
+	fleet = f.observePods(recoveryCtx, fleet...)
 	bootstrap, err = f.confirmDecision(recoveryCtx, fleet, d)
 	switch {
 	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):
@@ -256,14 +259,16 @@ type checkpointInUse struct {
 // reportRecoveryActive publishes that a verified checkpoint is now in use, through the metric, the
 // Lease, an event and the health message.
 func (f *Fleet) reportRecoveryActive(ctx context.Context, c checkpointInUse, fleet []observation, renderErr renderError, excluded []string) {
-	r, checksum := &f.recovery, c.checksum
+	r := &f.recovery
+	checksum := c.checksum
 	f.mu.Lock()
 	if f.converged == nil {
 		f.metrics.Active.Set(1)
 	}
 	f.mu.Unlock()
 	if r.active == nil || r.active.Checksum != checksum {
-		r.activeDirty, r.active = true, &fencing.ActiveRecovery{
+		r.activeDirty = true
+		r.active = &fencing.ActiveRecovery{
 			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
 		}
 	}
@@ -287,7 +292,8 @@ const eventRepeatInterval = 5 * time.Minute
 // emitEvent sends an event unless this term sent one with the same reason and dedupKey within
 // eventRepeatInterval or, in strict mode, at any time. It reports whether the event was sent.
 func (f *Fleet) emitEvent(reason, dedupKey, note string) bool {
-	r, key := &f.recovery, [2]string{reason, dedupKey}
+	r := &f.recovery
+	key := [2]string{reason, dedupKey}
 	if last, known := r.reported[key]; known && (time.Since(last) < eventRepeatInterval || f.deps.Strict()) {
 		return false
 	}
@@ -321,7 +327,8 @@ func (f *Fleet) syncActiveRecovery(ctx context.Context) bool {
 func (f *Fleet) finishRecovery(ctx context.Context) time.Duration {
 	if f.recovery.active != nil {
 		klog.FromContext(ctx).Info("Recovery ended because all pods run a newly rendered output")
-		f.recovery.active, f.recovery.activeDirty = nil, true
+		f.recovery.active = nil
+		f.recovery.activeDirty = true
 	}
 	if !f.syncActiveRecovery(ctx) {
 		return recoveryRetryDelay

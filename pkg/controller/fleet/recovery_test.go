@@ -21,10 +21,13 @@ import (
 // haproxytech/kubernetes-ingress#443 and #722.
 func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := siteOutput(t, "one"), siteOutput(t, "two")
+		one := siteOutput(t, "one")
+		two := siteOutput(t, "two")
 		env := newTestEnv(t, publish(t, two), publish(t, one))
 		env.excluded = []string{"job (has ended)"}
-		a, b, c := env.add("a", configuredState(t, two)), env.add("b", configuredState(t, two)), env.add("c", bootstrapState())
+		a := env.add("a", configuredState(t, two))
+		b := env.add("b", configuredState(t, two))
+		c := env.add("c", bootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			if diff := cmp.Diff([]int{0, 0, 1}, []int{a.Applies, b.Applies, c.Applies}); diff != "" {
@@ -110,7 +113,8 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := siteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		bad, good := env.add("bad", bootstrapState()), env.add("good", bootstrapState())
+		bad := env.add("bad", bootstrapState())
+		good := env.add("good", bootstrapState())
 		bad.Rejects = fakeagent.RejectAll("cannot bind socket, password hunter22")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(rejectedRetryDelay - time.Second)
@@ -147,7 +151,8 @@ func TestRecovery_ReportsUnresolvedApplyWithoutRepeatingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		fresh := env.add("new", bootstrapState())
-		fresh.DropResponse, fresh.FailReads = true, 1<<20
+		fresh.DropResponse = true
+		fresh.FailReads = 1 << 20
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(resolveTimeout + time.Second)
 			if !strings.Contains(strings.Join(env.recordedEvents(), "\n"), "PodNotStarted: pod new: no response to the request to apply the checkpoint: connection reset") {
@@ -246,7 +251,8 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 func TestRecovery_WaitsForStartingAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		fresh, late := env.add("fresh", bootstrapState()), env.add("late", bootstrapState())
+		fresh := env.add("fresh", bootstrapState())
+		late := env.add("late", bootstrapState())
 		late.Down = errors.New("connection refused")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(3 * time.Second)
@@ -269,8 +275,10 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 			one := siteOutput(t, "one")
 			env := newTestEnv(t, publish(t, one))
 			a := env.add("a", configuredState(t, one))
-			b, c := env.add("b", bootstrapState()), env.add("c", bootstrapState())
-			b.Delay, c.Delay = 50*time.Millisecond, 150*time.Millisecond
+			b := env.add("b", bootstrapState())
+			c := env.add("c", bootstrapState())
+			b.Delay = 50 * time.Millisecond
+			c.Delay = 150 * time.Millisecond
 			first := env.startFleet()
 			first.SetRenderError("RenderFailed", "x")
 			env.advanceTime(time.Duration(at) * 10 * time.Millisecond)
@@ -346,7 +354,8 @@ func TestRecovery_ReportsActiveOnceForMultiplePods(t *testing.T) {
 // checkpoint with this checksum, or none if it is empty.
 func (e *testEnv) wantActive(t *testing.T, running *runningFleet, checksum string) {
 	t.Helper()
-	onLease, want := "", checksum != ""
+	onLease := ""
+	want := checksum != ""
 	e.with(func() {
 		if e.intent.Active != nil {
 			onLease = e.intent.Active.Checksum
@@ -359,7 +368,8 @@ func (e *testEnv) wantActive(t *testing.T, running *runningFleet, checksum strin
 }
 
 func TestRecovery_IsNotActiveIfRecheckStartsNoPod(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	changes := map[string]func(env *testEnv){
 		"another pod disagrees": func(env *testEnv) { env.add("a", configuredState(t, two)) },
 		"the pod is gone":       func(env *testEnv) { env.remove("new") },
@@ -380,7 +390,8 @@ func TestRecovery_IsNotActiveIfRecheckStartsNoPod(t *testing.T) {
 }
 
 func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	tests := []struct {
 		name string
 		// between runs after the first term, which has epoch 5, has started a pod from one.
@@ -404,7 +415,10 @@ func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
 				env.add("new", bootstrapState())
 				env.runBlocked(t, func(*runningFleet) { env.advanceTime(time.Second) })
 				tc.between(env)
-				env.epoch, env.intent.Active, env.events, env.leaseErr = 6, nil, nil, errors.New("etcd is down")
+				env.epoch = 6
+				env.intent.Active = nil
+				env.events = nil
+				env.leaseErr = errors.New("etcd is down")
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Second)
 					env.with(func() { env.leaseErr = nil })

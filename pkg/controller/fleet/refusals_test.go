@@ -20,7 +20,8 @@ import (
 )
 
 func TestRecovery_StartsNoPod(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	tests := []struct {
 		name  string
 		setup func(env *testEnv)
@@ -46,7 +47,10 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 		{name: "when a configured pod runs something else", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod b",
 			setup: func(env *testEnv) { env.add("b", configuredState(env.t, two)) }},
 		{name: "when a pod is disowned", want: checkpoint.ReasonPodDisowned, mentions: "pod b", setup: func(env *testEnv) {
-			env.add("b", modifiedState(configuredState(env.t, one), func(s *api.State) { s.Phase, s.Plans = api.PhaseDisowned, api.Plans{} }))
+			env.add("b", modifiedState(configuredState(env.t, one), func(s *api.State) {
+				s.Phase = api.PhaseDisowned
+				s.Plans = api.Plans{}
+			}))
 		}},
 		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
 			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
@@ -100,7 +104,8 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 						if len(unavailable) > 0 {
 							t.Errorf("RetainedConfigUnavailable events: %q, want none", unavailable)
 						}
-						want, refused := cmp.Or(tc.outcome, "refused"), running.metrics.Refusals
+						want := cmp.Or(tc.outcome, "refused")
+						refused := running.metrics.Refusals
 						if testutil.ToFloat64(running.metrics.Attempts.WithLabelValues(want)) == 0 {
 							t.Errorf("no attempt had the outcome %q", want)
 						}
@@ -129,9 +134,11 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 					// A rehearsal reports the same reason, provided that it can write to the
 					// Lease.
 					running.rehearseOnce(t.Context())
-					result, metric := fencing.RehearsalFalse, "0"
+					result := fencing.RehearsalFalse
+					metric := "0"
 					if tc.unknown {
-						result, metric = fencing.RehearsalUnknown, ""
+						result = fencing.RehearsalUnknown
+						metric = ""
 					}
 					if got := readyMetric(running.metrics); got != metric {
 						t.Errorf("holdfast_recovery_ready = %q, want %q", got, metric)
@@ -151,7 +158,8 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 
 func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := siteOutput(t, "one"), siteOutput(t, "two")
+		one := siteOutput(t, "one")
+		two := siteOutput(t, "two")
 		env := newTestEnv(t, publish(t, one))
 		fresh := env.add("new", bootstrapState())
 		moved := ordinary(publish(t, two), publish(t, one))
@@ -193,7 +201,8 @@ func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 
 func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two := siteOutput(t, "one"), siteOutput(t, "two")
+		one := siteOutput(t, "one")
+		two := siteOutput(t, "two")
 		env := newTestEnv(t, publish(t, one))
 		fresh := env.add("new", bootstrapState())
 		fresh.Conflicts = 1

@@ -73,11 +73,15 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	// 3. Record the result. A read error or an incomplete check makes it Unknown, because another
 	//    leader might succeed.
 	result.Ignored = describeIgnored(fleet)
-	result.Since, result.Frozen = time.Now().UTC().Truncate(time.Second), frozen
+	result.Since = time.Now().UTC().Truncate(time.Second)
+	result.Frozen = frozen
 	if refused {
 		refusal.Remedy = f.rehearsalRemedy(refusal)
-		result.Answer, result.Reason, result.Pods = fencing.RehearsalFalse, string(refusal.Reason), refusal.Pods
-		result.Checksum, result.Message = refusal.Checksum, Truncate(refusal.Text()+formatOtherRefusals(refusal), MaxNoteBytes)
+		result.Answer = fencing.RehearsalFalse
+		result.Reason = string(refusal.Reason)
+		result.Pods = refusal.Pods
+		result.Checksum = refusal.Checksum
+		result.Message = Truncate(refusal.Text()+formatOtherRefusals(refusal), MaxNoteBytes)
 		switch refusal.Reason {
 		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonGateUnknown:
 			result.Answer = fencing.RehearsalUnknown
@@ -153,7 +157,8 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 		refusal.Checksum = d.Checksum()
 		return fencing.Rehearsal{}, refusal
 	case pending != nil:
-		result.Pods, caveat = pending.Pods, "; but "+pending.Message
+		result.Pods = pending.Pods
+		caveat = "; but " + pending.Message
 	case readErr != nil:
 		caveat = "; but checking whether they can be created failed: " + truncateDetail(readErr.Error())
 	case samplePod == "":
@@ -165,7 +170,9 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 	}
 	result.Message += caveat
 	if pods, text := d.findVersionMismatch(fleet); len(pods) > 0 {
-		result.Reason, result.Pods, result.Message = string(checkpoint.ReasonHAProxyDiffers), pods, text+caveat
+		result.Reason = string(checkpoint.ReasonHAProxyDiffers)
+		result.Pods = pods
+		result.Message = text + caveat
 	}
 	return result, nil
 }

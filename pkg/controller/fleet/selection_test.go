@@ -50,7 +50,8 @@ func secretOf(s *storedCheckpoint) *corev1.Secret {
 }
 
 func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	now := metav1.NewTime(time.Unix(1, 0))
 	tests := []struct {
 		name   string
@@ -125,7 +126,8 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 		{name: "refuses when the pointer has another UID", want: checkpoint.ReasonCheckpointDamaged, text: "PointerMismatch",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
-				snap.Before.Status.RetainedConfigs[0].UID, snap.After.Status.RetainedConfigs[0].UID = "x", "x"
+				snap.Before.Status.RetainedConfigs[0].UID = "x"
+				snap.After.Status.RetainedConfigs[0].UID = "x"
 				return snap, intentFor(one)
 			}},
 		{name: "refuses when the plan is of another format", want: checkpoint.ReasonCheckpointUnknown, text: "UnsupportedSchema",
@@ -208,7 +210,8 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 }
 
 func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	old := publish(t, one)
 	old.checkpoint.Spec.Content += "# more"
 	choice, refusal := selection.Choose(web, snapshot(t, publish(t, two), old), intentFor(two))
@@ -221,7 +224,8 @@ func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
 }
 
 func TestChoose_IgnoresUnreadCheckpoint(t *testing.T) {
-	one, two := siteOutput(t, "one"), siteOutput(t, "two")
+	one := siteOutput(t, "one")
+	two := siteOutput(t, "two")
 	old := publish(t, one)
 	snap := snapshot(t, publish(t, two), old)
 	delete(snap.Checkpoints, old.checkpoint.Name)

@@ -106,7 +106,8 @@ func (f *Fleet) readPods(ctx context.Context) []*podReading {
 func (f *Fleet) readPod(ctx context.Context, pod Pod) *podReading {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	r, options := &podReading{pod: pod, target: f.target(pod)}, client.StateOptions{WithoutPlan: true}
+	r := &podReading{pod: pod, target: f.target(pod)}
+	options := client.StateOptions{WithoutPlan: true}
 	state, err := f.deps.Agents.State(ctx, r.target, options)
 	if c := conflictFromError(err); c.Reason == api.ReasonWrongTemplate && c.TemplateUID != "" {
 		if c.TemplateName != "" {
@@ -128,7 +129,8 @@ func (f *Fleet) readPod(ctx context.Context, pod Pod) *podReading {
 // errors in the readings.
 func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *plan.Plan {
 	slices.SortStableFunc(pods, func(a, b *podReading) int {
-		x, y := a.state.AppliedToken, b.state.AppliedToken
+		x := a.state.AppliedToken
+		y := b.state.AppliedToken
 		return cmp.Or(cmp.Compare(y.LeaderEpoch, x.LeaderEpoch), cmp.Compare(y.RenderSeq, x.RenderSeq))
 	})
 	for _, r := range pods {

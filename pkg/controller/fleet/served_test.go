@@ -13,7 +13,8 @@ import (
 
 func TestServed(t *testing.T) {
 	// Version N of the site has the map row "host-N".
-	first, second := publish(t, siteOutput(t, "1")), publish(t, siteOutput(t, "2"))
+	first := publish(t, siteOutput(t, "1"))
+	second := publish(t, siteOutput(t, "2"))
 	damaged := &storedCheckpoint{output: first.output, checkpoint: first.checkpoint} // its files are missing
 	running := func(version string, sequence uint64) *api.State {
 		output := siteOutput(t, version)
@@ -65,7 +66,8 @@ func TestServed(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env, template := newTestEnv(t, tc.checkpoints...), web
+				env := newTestEnv(t, tc.checkpoints...)
+				template := web
 				var canary *fencing.Canary
 				for i, state := range tc.pods {
 					if a := env.add(strings.Repeat("a", i+1), state); i == 0 && tc.canary {

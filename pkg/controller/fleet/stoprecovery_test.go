@@ -42,7 +42,8 @@ func TestStopRecovery_DoesNotWaitForRemovedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
 		lost := env.add("lost", bootstrapState())
-		lost.DropResponse, lost.FailReads = true, 1<<20
+		lost.DropResponse = true
+		lost.FailReads = 1 << 20
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			ended := make(chan error)

@@ -25,7 +25,8 @@ func newReadOnlyFleet(haptic *hapticfake.Clientset, core *corefake.Clientset) *F
 
 func TestListChildren_ListsEachKindOnce(t *testing.T) {
 	one := publish(t, siteOutput(t, "one"))
-	haptic, core := hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset(
+	haptic := hapticfake.NewSimpleClientset()
+	core := corefake.NewSimpleClientset(
 		secretOf(one), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: web.Namespace, Name: "another-owners"}})
 	for _, child := range one.children {
 		if _, isSecret := child.(*corev1.Secret); !isSecret {
@@ -64,7 +65,8 @@ func TestListChildren_ListsEachKindOnce(t *testing.T) {
 func TestListChildren_ErrorNamesKind(t *testing.T) {
 	for _, resource := range []string{"haproxymapfiles", "haproxygeneralfiles", "haproxycrtlistfiles", "secrets"} {
 		t.Run(resource, func(t *testing.T) {
-			haptic, core := hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset()
+			haptic := hapticfake.NewSimpleClientset()
+			core := corefake.NewSimpleClientset()
 			forbid := func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("forbidden") }
 			haptic.PrependReactor("list", resource, forbid)
 			core.PrependReactor("list", resource, forbid)

@@ -15,7 +15,8 @@ import (
 func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			old, newest := publish(t, siteOutput(t, "one")), siteOutput(t, "two")
+			old := publish(t, siteOutput(t, "one"))
+			newest := siteOutput(t, "two")
 			old.checkpoint.Spec.Content += "# more"
 			env := newTestEnv(t, publish(t, newest), old)
 			env.intent = intentFor(newest)

@@ -13,9 +13,11 @@ import (
 // addForeign adds a pod that runs the output for a template with another UID.
 func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor uint64) *fakeAgent {
 	state := configuredState(e.t, o)
-	state.TemplateUID, state.TemplateName = "other-uid", templateName
+	state.TemplateUID = "other-uid"
+	state.TemplateName = templateName
 	a := e.add("a", state)
-	a.Fence, a.Term = api.Token{LeaderEpoch: floor}, "other-claim"
+	a.Fence = api.Token{LeaderEpoch: floor}
+	a.Term = "other-claim"
 	a.Applied.Files = map[string][]byte{api.ConfigPath: o.Configuration}
 	for _, artifact := range o.Artifacts {
 		a.Applied.Files[artifact.RuntimePath] = artifact.Content
@@ -46,9 +48,13 @@ func TestTakeover_Deploy(t *testing.T) {
 			inTerm(t, env, func(t *testing.T, f *Fleet) {
 				f.Deploy(prepared(t, siteOutput(t, tc.version), 1))
 				env.advanceTime(2 * DefaultDriftInterval)
-				wantUID, wantEpoch, wantApplies := "other-uid", uint64(1), 0
+				wantUID := "other-uid"
+				wantEpoch := uint64(1)
+				wantApplies := 0
 				if tc.wantTakeover {
-					wantUID, wantEpoch, wantApplies = web.UID, 41, 1
+					wantUID = web.UID
+					wantEpoch = 41
+					wantApplies = 1
 				}
 				var uid string
 				a.With(func() { uid = a.State.TemplateUID })
@@ -65,7 +71,8 @@ func TestTakeover_Deploy(t *testing.T) {
 // deleted template's paused leader.
 func TestTakeover_PausedLeaderTakesNothing(t *testing.T) {
 	env := newTestEnv(t)
-	env.epoch, env.fenced = 40, true
+	env.epoch = 40
+	env.fenced = true
 	a := env.addForeign(web.Name, siteOutput(t, "2"), 3)
 	inTerm(t, env, func(t *testing.T, f *Fleet) {
 		f.Deploy(prepared(t, siteOutput(t, "1"), 1))
@@ -80,7 +87,8 @@ func TestTakeover_NeverByRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		output := siteOutput(t, "1")
 		env := newTestEnv(t, publish(t, output))
-		a, b := env.addForeign(web.Name, output, 3), env.add("b", bootstrapState())
+		a := env.addForeign(web.Name, output, 3)
+		b := env.add("b", bootstrapState())
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Minute)
 			events := strings.Join(env.recordedEvents(), "\n")

@@ -58,7 +58,8 @@ func newAPI(t testing.TB) *testServer {
 	var err error
 	a.admin, err = dynamic.NewForConfig(a.Config(fakeapi.Admin))
 	must(t, err)
-	a.web, a.other = a.makeTemplate("web"), a.makeTemplate("other")
+	a.web = a.makeTemplate("web")
+	a.other = a.makeTemplate("other")
 	return a
 }
 
@@ -70,7 +71,8 @@ func (a *testServer) makeTemplate(name string) checkpoint.Template {
 			HAProxyConfig: v1alpha1.Template{Template: "global\n"},
 		},
 	}
-	template.APIVersion, template.Kind = v1alpha1.SchemeGroupVersion.String(), v1alpha1.KindTemplateConfig
+	template.APIVersion = v1alpha1.SchemeGroupVersion.String()
+	template.Kind = v1alpha1.KindTemplateConfig
 	a.create(template)
 	stored := read[v1alpha1.HAProxyTemplateConfig](a, objectKey{v1alpha1.KindTemplateConfig, name})
 	return checkpoint.Template{Namespace: namespace, Name: name, UID: string(stored.UID)}

@@ -44,7 +44,8 @@ func (b *baseState) deferUntil(changedAt time.Time, interval time.Duration) time
 	if b.delta == nil || b.newest == nil || b.delta.Base != b.newest.ID || len(b.delta.Servers) >= rebaseBytes {
 		return time.Time{}
 	}
-	paused, expired := changedAt.Add(interval), b.promotedAt.Add(maxBaseAge)
+	paused := changedAt.Add(interval)
+	expired := b.promotedAt.Add(maxBaseAge)
 	if expired.Before(paused) {
 		return expired
 	}
@@ -70,7 +71,8 @@ func (p *Publisher) ConfirmBase(base *checkpoint.Base, delta *checkpoint.ServerD
 		if base != nil {
 			p.bases.pinned[base.ID.Checksum] = true
 		}
-		p.bases.base, p.bases.delta = base, delta
+		p.bases.base = base
+		p.bases.delta = delta
 	})
 }
 
@@ -80,7 +82,8 @@ func (p *Publisher) setNewestBase(r receipt) {
 	if newest := p.bases.newest; newest != nil && newest.ID == r.key {
 		return
 	}
-	p.bases.newest, p.bases.promotedAt = checkpoint.NewBase(r.output, r.key), time.Now()
+	p.bases.newest = checkpoint.NewBase(r.output, r.key)
+	p.bases.promotedAt = time.Now()
 	select {
 	case p.BaseChanged <- struct{}{}:
 	default:

@@ -10,7 +10,8 @@ import (
 )
 
 func TestBaseState_DefersCheckpoint(t *testing.T) {
-	promotedAt, id := time.Unix(1000, 0), checkpoint.OutputID{PlanID: "plan", Checksum: "checksum"}
+	promotedAt := time.Unix(1000, 0)
+	id := checkpoint.OutputID{PlanID: "plan", Checksum: "checksum"}
 	for name, tc := range map[string]struct {
 		delta           *checkpoint.ServerDelta
 		changedAt, want time.Duration // since promotedAt; want is 0 if the checkpoint is not deferred

@@ -52,7 +52,8 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 	}
 	r.pointers, _ = convert.PointersAndPods(r.ordinary)
 	want := buildCheckpoint(e, p.settings.Template, checkpoint.CheckpointName(p.settings.Template.Name, e.checksum, e.payload))
-	if r.checkpoint, err = p.findCheckpoint(ctx, r.pointers, want); err != nil {
+	r.checkpoint, err = p.findCheckpoint(ctx, r.pointers, want)
+	if err != nil {
 		return false, err
 	}
 	if r.checkpoint != nil && isPromoted(r.pointers, r.checkpoint) {
@@ -69,7 +70,8 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if r.detectLostPromotion(want.Name) {
 			p.reportDamage(ctx, r)
 		}
-		if r.files, err = p.listSharedFiles(ctx, e); err != nil {
+		r.files, err = p.listSharedFiles(ctx, e)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -77,7 +79,8 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		return true, err
 	}
 	// Read the checkpoint back, because the stored object may differ from the one that was sent.
-	if r.checkpoint, err = p.getOutput(ctx, want.Name); err != nil {
+	r.checkpoint, err = p.getOutput(ctx, want.Name)
+	if err != nil {
 		return true, err
 	}
 	if r.checkpoint == nil {
@@ -121,7 +124,8 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 		// An unreadable payload does not compare equal, so that checkpoint is not reused and is left to garbage
 		// collection.
 		if checkpoint.EqualPayload(cfg.Spec.RetainedPlan, want.Spec.RetainedPlan) {
-			want.Name, want.Spec.RetainedPlan = cfg.Name, cfg.Spec.RetainedPlan
+			want.Name = cfg.Name
+			want.Spec.RetainedPlan = cfg.Spec.RetainedPlan
 			return cfg, nil
 		}
 	}
@@ -131,7 +135,8 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 // storeCheckpoint writes the checkpoint and its files, then commits the references and the receipt
 // in one status update.
 func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublication, want *v1alpha1.HAProxyCfg) error {
-	template, claim := p.settings.Template, rand.Text()
+	template := p.settings.Template
+	claim := rand.Text()
 	// Files of promoted checkpoints keep their claim token, because garbage collection never deletes them.
 	committed := map[objectKey]bool{}
 	if len(r.pointers) > 0 {
@@ -207,7 +212,8 @@ func (p *Publisher) listSharedFiles(ctx context.Context, e *encodedOutput) ([]*s
 // verify lists the files from the API server and checks the checkpoint as a reader would after its
 // promotion. It returns errNotVerified unless the checkpoint is complete, intact and acknowledged.
 func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err error) {
-	if r.files, err = p.listSharedFiles(ctx, r.encoded); err != nil {
+	r.files, err = p.listSharedFiles(ctx, r.encoded)
+	if err != nil {
 		return err
 	}
 	var files []*checkpoint.StoredChild
@@ -236,7 +242,8 @@ func (p *Publisher) syncCheckpoints(ctx context.Context) error {
 		again = false
 		for _, r := range wanted {
 			if err := p.syncCheckpoint(ctx, r); errors.Is(err, errRejected) {
-				rejected, again = err, true
+				rejected = err
+				again = true
 			} else if err != nil {
 				return err
 			}

@@ -68,7 +68,8 @@ func TestCheckpoint_PointersSurviveInterruptionAtAnyWrite(t *testing.T) {
 		for n := 1; ; n += step {
 			f := &fakeFence{}
 			api, p := publishVersions(t, f, "z", "a")
-			writes, failed := 0, false
+			writes := 0
+			failed := false
 			interrupt := func(r request) error {
 				if !r.writes() {
 					return nil
@@ -227,7 +228,8 @@ func TestGC_KeepsObjectsOfOtherTemplates(t *testing.T) {
 		mustConvert(api.stored(key), &copied)
 		old := copied["metadata"].(object)
 		owners := old["ownerReferences"].([]any)
-		owners[0].(object)["name"], owners[0].(object)["uid"] = api.other.Name, api.other.UID
+		owners[0].(object)["name"] = api.other.Name
+		owners[0].(object)["uid"] = api.other.UID
 		copied["metadata"] = object{"name": "foreign", "labels": old["labels"], "annotations": old["annotations"], "ownerReferences": owners}
 		api.create(copied)
 	}

@@ -133,7 +133,8 @@ func (p *Publisher) writeObject(ctx context.Context, c *desiredObject) error {
 	}
 	if apierrors.IsAlreadyExists(err) {
 		// The object exists but was not listed, because it lost the label that the list selects.
-		if c.stored, err = p.clients.forKey(c.key).get(ctx, c.key.name); err != nil {
+		c.stored, err = p.clients.forKey(c.key).get(ctx, c.key.name)
+		if err != nil {
 			return err
 		}
 		if write, err := c.needsWrite(); err != nil || !write {
@@ -157,7 +158,8 @@ func (p *Publisher) writeObject(ctx context.Context, c *desiredObject) error {
 // It returns errTerminating if the object is being deleted, and errForeignOwner if another
 // controller owns it. A missing owner reference is restored like any other difference.
 func (c *desiredObject) needsWrite() (write bool, err error) {
-	current, ours := c.stored, c.stored != nil && isControlledBy(c.stored, metav1.GetControllerOf(c.want))
+	current := c.stored
+	ours := c.stored != nil && isControlledBy(c.stored, metav1.GetControllerOf(c.want))
 	switch {
 	case current == nil:
 		return true, nil

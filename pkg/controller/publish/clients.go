@@ -33,7 +33,8 @@ type Clients struct {
 
 // NewClients returns the Clients for a namespace.
 func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace string) Clients {
-	client, secrets := haptic.HapticV1alpha1().RESTClient(), core.CoreV1().RESTClient()
+	client := haptic.HapticV1alpha1().RESTClient()
+	secrets := core.CoreV1().RESTClient()
 	return Clients{
 		outputs: &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}},
 		files: []*kindClient{
@@ -75,7 +76,8 @@ func (k *kindClient) doObject(ctx context.Context, request *rest.Request) (*stor
 }
 
 func (k *kindClient) list(ctx context.Context, selector string) (found []*storedObject, err error) {
-	list, options := k.emptyList.DeepCopyObject(), metav1.ListOptions{LabelSelector: selector}
+	list := k.emptyList.DeepCopyObject()
+	options := metav1.ListOptions{LabelSelector: selector}
 	if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
 		return nil, err
 	}
@@ -135,11 +137,14 @@ func (k *kindClient) wrap(object runtime.Object) *storedObject {
 	case *v1alpha1.HAProxyCfg:
 		c.entries = &o.Status.DeployedToPods
 	case *v1alpha1.HAProxyMapFile:
-		c.file, c.entries = convert.MapFile(o), &o.Status.DeployedToPods
+		c.file = convert.MapFile(o)
+		c.entries = &o.Status.DeployedToPods
 	case *v1alpha1.HAProxyGeneralFile:
-		c.file, c.entries = convert.GeneralFile(o), &o.Status.DeployedToPods
+		c.file = convert.GeneralFile(o)
+		c.entries = &o.Status.DeployedToPods
 	case *v1alpha1.HAProxyCRTListFile:
-		c.file, c.entries = convert.CRTListFile(o), &o.Status.DeployedToPods
+		c.file = convert.CRTListFile(o)
+		c.entries = &o.Status.DeployedToPods
 	case *corev1.Secret:
 		c.file = convert.Secret(o)
 	}

@@ -52,7 +52,8 @@ func (r *checkpointPublication) detectLostPromotion(name string) bool {
 	named := slices.ContainsFunc(r.pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
 	switch {
 	case named && r.checkpoint == nil:
-		r.cause, r.damagedObject = fmt.Sprintf("HAProxyCfg/%s was deleted, but status.retainedConfigs still points to it", name), nil
+		r.cause = fmt.Sprintf("HAProxyCfg/%s was deleted, but status.retainedConfigs still points to it", name)
+		r.damagedObject = nil
 	case named:
 		r.cause = fmt.Sprintf("the UID of HAProxyCfg/%s does not match its pointer in status.retainedConfigs", name)
 	case r.receipt.stored:
@@ -65,7 +66,8 @@ func (r *checkpointPublication) detectLostPromotion(name string) bool {
 
 // recordVerifyFailure records in r why verification failed and which object is at fault.
 func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verdict) {
-	r.cause, r.damagedObject = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message), r.checkpoint
+	r.cause = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message)
+	r.damagedObject = r.checkpoint
 	if verdict.State == checkpoint.Verified {
 		r.cause = fmt.Sprintf("%s: HAProxyCfg/%s has no receipt", checkpoint.ReasonReceiptMissing, r.checkpoint.Name)
 		return
@@ -75,7 +77,8 @@ func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verdict)
 		return
 	}
 	a := &verdict.Artifacts[i]
-	r.cause, r.damagedObject = fmt.Sprintf("file %s: %s", a.Path, r.cause), nil
+	r.cause = fmt.Sprintf("file %s: %s", a.Path, r.cause)
+	r.damagedObject = nil
 	if at := slices.IndexFunc(r.files, func(c *storedObject) bool { return c.key() == objectKey{a.Kind, a.Object} }); at >= 0 {
 		r.damagedObject = r.files[at]
 	}

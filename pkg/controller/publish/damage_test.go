@@ -65,7 +65,8 @@ var damages = map[string]func(t *testing.T, api *testServer){
 	},
 	"empty general file given content": func(t *testing.T, api *testServer) {
 		edit(api, sharedFiles(t, api, v1alpha1.KindGeneralFile)[0], func(o *v1alpha1.HAProxyGeneralFile) {
-			o.Spec.Content, o.Spec.Empty = "not any more", false
+			o.Spec.Content = "not any more"
+			o.Spec.Empty = false
 		})
 	},
 	"general file name modified": func(t *testing.T, api *testServer) {
@@ -212,7 +213,8 @@ func checkpointSums(api *testServer) []string {
 func TestCheckpoint_ForgedOwnershipIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	forge := func(api *testServer, owners []metav1.OwnerReference) {
-		owners[0].Name, owners[0].UID = api.other.Name, types.UID(api.other.UID)
+		owners[0].Name = api.other.Name
+		owners[0].UID = types.UID(api.other.UID)
 	}
 	tests := map[string]func(t *testing.T, api *testServer) objectKey{
 		"shared file": func(t *testing.T, api *testServer) objectKey {

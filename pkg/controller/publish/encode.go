@@ -67,7 +67,8 @@ func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encoded
 		} else {
 			e.files[i] = encodeFile(a, s)
 		}
-		checksums[i], e.fileIndex[a.Descriptor] = e.files[i].checksum, i
+		checksums[i] = e.files[i].checksum
+		e.fileIndex[a.Descriptor] = i
 	}
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
 	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxPlainBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
@@ -183,12 +184,14 @@ func estimateGrowth(from, to []byte) int {
 // linePairs yields each line of text twice: together with the preceding line, and alone.
 func linePairs(text string) iter.Seq2[string, string] {
 	return func(yield func(pair, line string) bool) {
-		previous, start := 0, 0
+		previous := 0
+		start := 0
 		for line := range strings.Lines(text) {
 			if !yield(text[previous:start+len(line)], line) {
 				return
 			}
-			previous, start = start, start+len(line)
+			previous = start
+			start = start + len(line)
 		}
 	}
 }
@@ -200,7 +203,8 @@ func trimCommonLines(a, b []byte) (restA, restB []byte) {
 		same++
 	}
 	same = bytes.LastIndexByte(a[:same], '\n') + 1
-	a, b = a[same:], b[same:]
+	a = a[same:]
+	b = b[same:]
 	same = 0
 	for same < min(len(a), len(b)) && a[len(a)-1-same] == b[len(b)-1-same] {
 		same++
@@ -229,14 +233,19 @@ func (e *encodedOutput) measure(namespace string) error {
 	fullest := 0
 	for i := range e.files {
 		f := &e.files[i]
-		what, size, limit := "object", jsonSize(f.text)+2*jsonSize(f.Path)+objectOverhead, maxObjectBytes
+		what := "object"
+		size := jsonSize(f.text) + 2*jsonSize(f.Path) + objectOverhead
+		limit := maxObjectBytes
 		if f.Family.IsSecret() {
 			// A Secret is stored as protobuf, so its data is not escaped. It has no pod entries.
-			what, size, limit = "secret data", len(f.text)+len(f.Path), maxSecretBytes
+			what = "secret data"
+			size = len(f.text) + len(f.Path)
+			limit = maxSecretBytes
 		} else {
 			fullest = max(fullest, size)
 		}
-		if e.largestObjectBytes = max(e.largestObjectBytes, size); size > limit {
+		e.largestObjectBytes = max(e.largestObjectBytes, size)
+		if size > limit {
 			return &SizeError{File: f.Path, Subject: what, Bytes: size, Limit: limit}
 		}
 	}
@@ -246,7 +255,8 @@ func (e *encodedOutput) measure(namespace string) error {
 	e.podEntryBudget = maxStoredBytes - max(fullest, size)
 	size += len(e.payload)
 	e.checkpointBytes = size
-	if e.largestObjectBytes = max(e.largestObjectBytes, size); size > maxObjectBytes {
+	e.largestObjectBytes = max(e.largestObjectBytes, size)
+	if size > maxObjectBytes {
 		return &SizeError{File: e.largestContributor(), Subject: SubjectCheckpoint, Bytes: size, Limit: maxObjectBytes}
 	}
 	return nil
@@ -256,11 +266,13 @@ func (e *encodedOutput) measure(namespace string) error {
 // HAProxyCfg. That object contains the main configuration and the plan, which repeats the entries
 // of maps and crt-lists.
 func (e *encodedOutput) largestContributor() string {
-	path, size := e.output.ConfigurationPath, len(e.text)
+	path := e.output.ConfigurationPath
+	size := len(e.text)
 	for i := range e.files {
 		f := &e.files[i]
 		if listed := f.Family == checkpoint.Map || f.Family == checkpoint.CRTList; listed && len(e.payload) > size && len(f.content) > size {
-			path, size = f.Path, len(f.content)
+			path = f.Path
+			size = len(f.content)
 		}
 	}
 	return path

@@ -42,7 +42,8 @@ type fakeFence struct {
 func (f *fakeFence) Check(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.checks++; f.endAt > 0 && f.checks >= f.endAt {
+	f.checks++
+	if f.endAt > 0 && f.checks >= f.endAt {
 		return fencing.ErrFenced
 	}
 	return nil

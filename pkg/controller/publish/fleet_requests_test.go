@@ -99,7 +99,9 @@ func TestPodStatus_WritesPerReloadDoNotScaleWithFiles(t *testing.T) {
 			if got := r.ordinary(); got != o.Checksum() {
 				t.Fatalf("change %d: ordinary output %s, want %s", sequence, got, o.Checksum())
 			}
-			files, writes, reads := 0, 0, 0
+			files := 0
+			writes := 0
+			reads := 0
 			for _, q := range api.takeRequests() {
 				switch {
 				case q.writes() && q.Kind == v1alpha1.KindMapFile:

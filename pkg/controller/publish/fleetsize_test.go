@@ -30,7 +30,9 @@ func manyPods(n int) (names []string, living map[string]string) {
 
 func fullStatus(o *checkpoint.Output, pod, uid string) v1alpha1.PodDeploymentStatus {
 	entry := statusFor(o, pod)
-	entry.PodUID, entry.PodRuntimeID, entry.WorkerOpsPlanID = uid, "1767225600000000-42", entry.RunningPlanID
+	entry.PodUID = uid
+	entry.PodRuntimeID = "1767225600000000-42"
+	entry.WorkerOpsPlanID = entry.RunningPlanID
 	return entry
 }
 

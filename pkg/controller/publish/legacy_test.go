@@ -48,7 +48,8 @@ func promoteLegacyCheckpoint(api *testServer, e *encodedOutput, childName func(*
 	cfg := buildCheckpoint(e, api.web, checkpoint.CheckpointName(api.web.Name, e.checksum, e.payload))
 	cfg.Status.AuxiliaryFiles = e.references(namespace, childName)
 	setReceipt(cfg, receiptFor(e.output, "pod-0", 1), e)
-	cfg.APIVersion, cfg.Kind = v1alpha1.SchemeGroupVersion.String(), v1alpha1.KindCfg
+	cfg.APIVersion = v1alpha1.SchemeGroupVersion.String()
+	cfg.Kind = v1alpha1.KindCfg
 	api.create(cfg)
 	stored := read[v1alpha1.HAProxyCfg](api, objectKey{v1alpha1.KindCfg, cfg.Name})
 	edit(api, ordinaryKey, func(o *v1alpha1.HAProxyCfg) {
@@ -133,7 +134,8 @@ func TestLegacyOutput_IsMigratedAndCleanedUp(t *testing.T) {
 	old.Status.AuxiliaryFiles = e.references(namespace, childName)
 	old.Status.AuxiliaryFiles.SetID = "sha256:" + digest
 	old.Status.DeployedToPods = []v1alpha1.PodDeploymentStatus{{PodName: "pod-1", Checksum: e.checksum}}
-	old.APIVersion, old.Kind = v1alpha1.SchemeGroupVersion.String(), v1alpha1.KindCfg
+	old.APIVersion = v1alpha1.SchemeGroupVersion.String()
+	old.Kind = v1alpha1.KindCfg
 	api.create(old)
 	stored := read[v1alpha1.HAProxyCfg](api, ordinaryKey)
 	createLegacyFiles(api, e, outputOwner(stored), ordinaryLabels(old.Name), childName)

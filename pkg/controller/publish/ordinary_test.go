@@ -21,7 +21,8 @@ func TestOrdinary_UnchangedFilesAreNotRewritten(t *testing.T) {
 	api := newAPI(t)
 	p := newPublisher(api, &fakeFence{})
 	must(t, p.outputNow(t, sampleOutput(t, "a")))
-	secrets, maps := api.names(v1alpha1.KindSecret), api.names(v1alpha1.KindMapFile)
+	secrets := api.names(v1alpha1.KindSecret)
+	maps := api.names(v1alpha1.KindMapFile)
 	before := read[corev1.Secret](api, objectKey{v1alpha1.KindSecret, secrets[0]})
 	must(t, p.outputNow(t, sampleOutput(t, "b")))
 	if diff := cmp.Diff(secrets, api.names(v1alpha1.KindSecret)); diff != "" {
@@ -170,11 +171,13 @@ func TestOrdinary_ReusedFileSurvivesConcurrentDeletion(t *testing.T) {
 	for name, stopAt := range points {
 		t.Run(name, func(t *testing.T) {
 			api := newAPI(t)
-			collector, other := newPublisher(api, &fakeFence{}), newPublisher(api, &fakeFence{})
+			collector := newPublisher(api, &fakeFence{})
+			other := newPublisher(api, &fakeFence{})
 			a := sampleOutput(t, "a")
 			must(t, collector.outputNow(t, a))
 			mapOfA := api.names(v1alpha1.KindMapFile)[0]
-			deletes, stopped := 0, false
+			deletes := 0
+			stopped := false
 			api.setHooks(func(r request) error {
 				if r.Verb == "delete" && name != "just before the delete" && deletes == 0 {
 					// A status update makes the first delete conflict without changing the claim.
@@ -230,7 +233,10 @@ func TestPublisher_StopsWritingWhenFenced(t *testing.T) {
 		p := newPublisher(api, f)
 		must(t, p.outputNow(t, sampleOutput(t, "a")))
 		must(t, p.checkpointNow(t, sampleOutput(t, "a")))
-		f.set(func(f *fakeFence) { f.checks, f.endAt = 0, endAt })
+		f.set(func(f *fakeFence) {
+			f.checks = 0
+			f.endAt = endAt
+		})
 		api.takeRequests()
 		err := errors.Join(p.outputNow(t, sampleOutput(t, "b")), p.checkpointNow(t, sampleOutput(t, "b")))
 		writes := 0

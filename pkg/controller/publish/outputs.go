@@ -102,7 +102,8 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	query := fileQuery{selector: ordinaryLabels(want.Name).String(), versions: &p.ordinarySecrets}
 	before := map[objectKey]bool{}
 	if current != nil {
-		before, query.secrets = referencedObjects(current), e.secretsByName(ordinaryNames(current))
+		before = referencedObjects(current)
+		query.secrets = e.secretsByName(ordinaryNames(current))
 	}
 	found, err := p.listFiles(ctx, query)
 	if err != nil {
@@ -135,7 +136,8 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	// Delete the files that this HAProxyCfg owns but no longer references, including files in
 	// older formats. Only files that were listed before the first write are candidates.
 	want.Status.AuxiliaryFiles = refs // cfg may lack lists that an outdated CRD pruned.
-	named, self := referencedObjects(want), outputOwner(cfg)
+	named := referencedObjects(want)
+	self := outputOwner(cfg)
 	if err := p.deleteChildren(ctx, found, func(c *storedObject) bool {
 		return !named[c.key()] && isControlledBy(c, self)
 	}); err != nil {

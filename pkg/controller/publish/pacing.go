@@ -41,7 +41,8 @@ func (s *serverSeries) add(sequence uint64, key checkpoint.OutputID, bases *base
 	if !continues {
 		s.first = sequence
 	}
-	s.base, s.pausesAt = base, pausesAt
+	s.base = base
+	s.pausesAt = pausesAt
 }
 
 func (s *serverSeries) contains(sequence uint64) bool { return s.first > 0 && sequence >= s.first }

@@ -10,7 +10,9 @@ import (
 
 func TestServerSeries_ContinuesOnlyWhileServersChange(t *testing.T) {
 	id := func(name string) checkpoint.OutputID { return checkpoint.OutputID{PlanID: name, Checksum: name} }
-	a, b, delta := checkpoint.NewBase(nil, id("a")), checkpoint.NewBase(nil, id("b")), &checkpoint.ServerDelta{}
+	a := checkpoint.NewBase(nil, id("a"))
+	b := checkpoint.NewBase(nil, id("b"))
+	delta := &checkpoint.ServerDelta{}
 	for name, tc := range map[string]struct {
 		output    string
 		bases     baseState
@@ -50,7 +52,8 @@ func TestServerSeries_DefersOnlyReceiptsOfSameWorker(t *testing.T) {
 		"a recreated pod":     {5, entry(6, "other", "w"), 1, time.Hour, 0},
 		"an earlier series":   {4, entry(6, "u", "w"), 1, time.Hour, 0},
 	} {
-		series, want := serverSeries{first: 5, pausesAt: start.Add(tc.pausesAt)}, time.Time{}
+		series := serverSeries{first: 5, pausesAt: start.Add(tc.pausesAt)}
+		want := time.Time{}
 		if tc.want != 0 {
 			want = start.Add(tc.want)
 		}

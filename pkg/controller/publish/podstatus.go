@@ -56,9 +56,11 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 func (p *Publisher) writePodStatuses(ctx context.Context, entries map[string]v1alpha1.PodDeploymentStatus) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s, now := p.statuses, time.Now()
+	s := p.statuses
+	now := time.Now()
 	p.mu.Lock()
-	flushing, wasPending := p.flushing, s.pending()
+	flushing := p.flushing
+	wasPending := s.pending()
 	p.cancelEntryWrites = cancel
 	s.update(entries, p.pods)
 	p.mu.Unlock()
@@ -90,7 +92,8 @@ func (p *Publisher) writePodStatuses(ctx context.Context, entries map[string]v1a
 	}
 	p.statusThrottle.record(time.Now(), nil, 0)
 	if resync {
-		s.lastResync, s.fleetChanged = time.Now(), false
+		s.lastResync = time.Now()
+		s.fleetChanged = false
 		s.resyncs++
 	}
 	return s.untilResync(time.Now())
@@ -142,7 +145,8 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 // readEntryOutput returns the ordinary output. If the read fails, it returns an unread placeholder
 // for the output that this term last published, so that entries are still applied (ADR-0031).
 func (p *Publisher) readEntryOutput(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
-	name, published := checkpoint.OrdinaryName(p.settings.Template.Name), p.statuses.output
+	name := checkpoint.OrdinaryName(p.settings.Template.Name)
+	published := p.statuses.output
 	ordinary, err := p.getOutput(ctx, name)
 	switch {
 	case err != nil && published.uid != "":
@@ -220,8 +224,11 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()
 		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
 		known.rejected = true
-	} else if known.managed = managedBy(updated, manager); !target.isUnread() {
-		target.Object = updated.Object
+	} else {
+		known.managed = managedBy(updated, manager)
+		if !target.isUnread() {
+			target.Object = updated.Object
+		}
 	}
 	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = known
 	return nil

@@ -39,7 +39,8 @@ func podUIDs(pods ...string) map[string]string {
 // startWithPods starts a publisher whose pods have all reported output "a".
 func startWithPods(t *testing.T, pods ...string) (*runningPublisher, *checkpoint.Output) {
 	t.Helper()
-	r, a := startPublisher(t, newAPI(t), &fakeFence{}), sampleOutput(t, "a")
+	r := startPublisher(t, newAPI(t), &fakeFence{})
+	a := sampleOutput(t, "a")
 	r.SetPods(podUIDs(pods...))
 	r.deploy(a, 1)
 	for _, pod := range pods {

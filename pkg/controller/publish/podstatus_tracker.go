@@ -65,7 +65,8 @@ type appliedEntry struct {
 // setPublished records the objects and the entry budget of the output that was just published.
 func (s *podStatusTracker) setPublished(e *encodedOutput, uid types.UID, files []desiredObject) {
 	s.output = publishedObject{uid: uid, checksum: e.checksum}
-	s.budget, s.files = e.podEntryBudget, make(map[objectKey]publishedObject, len(files))
+	s.budget = e.podEntryBudget
+	s.files = make(map[objectKey]publishedObject, len(files))
 	for _, f := range files {
 		s.files[f.key] = publishedObject{uid: f.stored.GetUID(), checksum: f.file.checksum}
 	}
@@ -85,14 +86,16 @@ func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject)
 // takeDue removes the entries that must be written from the queue and returns them. delay is the
 // time until the first of the remaining entries is due, at most verifyInterval.
 func (s *podStatusTracker) takeDue(queue map[string]queuedEntry, series *serverSeries, now time.Time) (due map[string]v1alpha1.PodDeploymentStatus, delay time.Duration) {
-	due, delay = map[string]v1alpha1.PodDeploymentStatus{}, verifyInterval
+	due = map[string]v1alpha1.PodDeploymentStatus{}
+	delay = verifyInterval
 	for pod, next := range queue {
 		shown := s.taken[pod]
 		if until := series.deferEntryUntil(&shown, &next, len(s.entries)); until.After(now) {
 			delay = min(delay, until.Sub(now))
 			continue
 		}
-		due[pod], s.taken[pod] = next.status, takenEntry{queuedEntry: next, at: now}
+		due[pod] = next.status
+		s.taken[pod] = takenEntry{queuedEntry: next, at: now}
 		delete(queue, pod)
 	}
 	return due, delay
@@ -103,17 +106,22 @@ func (s *podStatusTracker) takeDue(queue map[string]queuedEntry, series *serverS
 func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatus, pods map[string]string) {
 	for pod, entry := range entries {
 		// Ignore a no-op deployment that changes only the mode and the reasons.
-		was, same := s.entries[pod], entry
-		if same.Mode, same.Reasons = was.Mode, was.Reasons; entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(was, same) {
+		was := s.entries[pod]
+		same := entry
+		same.Mode = was.Mode
+		same.Reasons = was.Reasons
+		if entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(was, same) {
 			continue
 		}
-		s.entries[pod], s.dirty[pod] = entry, true
+		s.entries[pod] = entry
+		s.dirty[pod] = true
 	}
 	if pods == nil {
 		return
 	}
 	if s.pods == nil || !maps.Equal(s.pods, pods) {
-		s.pods, s.fleetChanged = pods, true
+		s.pods = pods
+		s.fleetChanged = true
 	}
 	maps.DeleteFunc(s.entries, func(_ string, entry v1alpha1.PodDeploymentStatus) bool { return isGone(entry, pods) })
 	maps.DeleteFunc(s.taken, func(_ string, entry takenEntry) bool { return isGone(entry.status, pods) })
@@ -148,7 +156,8 @@ func (s *podStatusTracker) pruneApplied(targets []*storedObject) {
 // A file gets entries only for pods that run the output with outputChecksum. These entries omit
 // the fields that a reload changes, so an unchanged file needs no write.
 func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksum string, resync bool) (entry v1alpha1.PodDeploymentStatus, wanted bool) {
-	entry, key := s.entries[pod], target.key()
+	entry = s.entries[pod]
+	key := target.key()
 	due := key.kind == v1alpha1.KindCfg && s.dirty[pod]
 	if key.kind != v1alpha1.KindCfg {
 		file := s.files[key]

@@ -141,7 +141,8 @@ func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID,
 			}
 			p.accepted = &acceptedOutput{output: o, key: key, sequence: sequence, since: since}
 			if until := p.bases.deferUntil(time.Now(), p.settings.Interval); !until.IsZero() {
-				p.bases.deferredSequence, p.bases.deferredUntil = sequence, until
+				p.bases.deferredSequence = sequence
+				p.bases.deferredUntil = until
 			}
 			p.series.add(sequence, key, &p.bases, time.Now().Add(p.settings.Interval))
 			p.receipts.intended = key

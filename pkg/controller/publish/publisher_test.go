@@ -239,7 +239,8 @@ func TestFlush_StopsAtDeadline(t *testing.T) {
 func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		api, f := newAPI(t), &fakeFence{}
+		api := newAPI(t)
+		f := &fakeFence{}
 		r := startPublisher(t, api, f)
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)

@@ -50,7 +50,8 @@ func (q *receiptQueue) add(r receipt) (dropped int) {
 	if i := q.index(r.key); i >= 0 {
 		existing := &q.queue[i]
 		if r.sequence > existing.sequence {
-			existing.sequence, existing.entry = r.sequence, r.entry
+			existing.sequence = r.sequence
+			existing.entry = r.entry
 			if existing.stored {
 				q.order[existing.name] = r.sequence
 			}
@@ -149,7 +150,8 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 		case existing.key == r.key:
 			// If a later render was acknowledged in the meantime, the pointer may still have to
 			// move.
-			existing.stored, existing.name = existing.sequence == r.sequence || q.newest == r.key, name
+			existing.stored = existing.sequence == r.sequence || q.newest == r.key
+			existing.name = name
 		case q.newest == r.key && existing.sequence > r.sequence:
 			existing.stored = false
 		}

@@ -164,7 +164,8 @@ func TestReceipts_LateIntendedReceiptIsStoredAfterNewest(t *testing.T) {
 func TestReceipts_SurviveBlockButNotEndOfTerm(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, intended := &fakeFence{}, sampleOutput(t, "intended")
+		f := &fakeFence{}
+		intended := sampleOutput(t, "intended")
 		r := startPublisher(t, newAPI(t), f)
 		f.set(setIntent(intended))
 		r.Block()

@@ -121,7 +121,8 @@ func TestCheckpoint_StaysWithinRequestBudget(t *testing.T) {
 		must(t, p.checkpointNow(t, step.output))
 		requests := api.takeRequests()
 		wantLeaseChecks(t, step.name, requests)
-		counts, lists := countByVerb(requests), map[string]int{}
+		counts := countByVerb(requests)
+		lists := map[string]int{}
 		for _, r := range requests {
 			if r.Failed && r.writes() {
 				t.Errorf("%s: failed: %+v", step.name, r)
@@ -169,7 +170,8 @@ func TestWriteInBatches_LimitsConcurrency(t *testing.T) {
 		o := outputWithManyFiles(t, "a", 3)
 		must(t, p.outputNow(t, o))
 		var mu sync.Mutex
-		under, most := 0, 0
+		under := 0
+		most := 0
 		count := func(by int) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -91,7 +91,8 @@ func TestGC_ReusedObjectsSurvivePausedCollector(t *testing.T) {
 			}
 			whose := map[bool]string{false: ", both leading", true: ", collector fenced"}[fenced]
 			t.Run(name+whose, func(t *testing.T) {
-				api, e := newAPI(t), &fakeElection{}
+				api := newAPI(t)
+				e := &fakeElection{}
 				collector := publisherOf(api, e, "collector")
 				for _, version := range []string{"a", "b"} {
 					must(t, collector.publishNow(t, sampleOutput(t, version)))
@@ -235,7 +236,8 @@ func TestGC_RandomInterleavingKeepsCheckpointsComplete(t *testing.T) {
 func randomHistory(t *testing.T, steps int, seed uint64) {
 	versions := []*checkpoint.Output{sampleOutput(t, "a"), sampleOutput(t, "b"), sampleOutput(t, "c")}
 	synctest.Test(t, func(t *testing.T) {
-		api, e := newAPI(t), &fakeElection{holder: "one"}
+		api := newAPI(t)
+		e := &fakeElection{holder: "one"}
 		s := &requestScheduler{t: t, api: api, random: rand.New(rand.NewPCG(seed, seed))}
 		api.Observe(func(fakeapi.Change) { s.changed.Store(true) })
 		lose := rand.New(rand.NewPCG(seed, 0))

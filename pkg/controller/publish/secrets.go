@@ -49,7 +49,8 @@ func (v *secretVersions) list(ctx context.Context, k *kindClient, selector strin
 	if err != nil {
 		return nil, err
 	}
-	v.readAt, v.verified = now, make(map[string]objectVersion, len(needed))
+	v.readAt = now
+	v.verified = make(map[string]objectVersion, len(needed))
 	for _, c := range found {
 		if f := needed[c.GetName()]; f != nil && storesFile(c.file, f) {
 			v.verified[c.GetName()] = versionOf(c)

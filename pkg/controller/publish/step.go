@@ -76,8 +76,11 @@ func (s *throttle) record(now time.Time, err error, interval time.Duration) {
 func (p *Publisher) step(ctx context.Context) time.Duration {
 	now := time.Now()
 	p.mu.Lock()
-	accepted, blocked, series := p.accepted, p.blocked, p.series
-	receipts, fresh := p.receipts.latest() != nil, p.receipts.hasUnstored()
+	accepted := p.accepted
+	blocked := p.blocked
+	series := p.series
+	receipts := p.receipts.latest() != nil
+	fresh := p.receipts.hasUnstored()
 	wait := time.Duration(0)
 	if accepted != nil && p.receipts.index(accepted.key) < 0 {
 		wait = accepted.since.Add(receiptWait).Sub(now)
@@ -97,7 +100,8 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 			shown := accepted
 			if published := p.publishedOutput; published != nil && published != accepted {
 				if until := series.deferUntil(published.sequence, p.publishedAt, maxPacedAge); until.After(now) {
-					shown, delay = published, min(delay, until.Sub(now))
+					shown = published
+					delay = min(delay, until.Sub(now))
 				}
 			}
 			delay = min(delay, p.runIfDue(now, &p.outputThrottle, shown != p.publishedOutput, p.settings.refreshInterval(), func() error {
@@ -233,7 +237,8 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 }
 
 func (p *Publisher) recordResult(ctx context.Context, what string, changed bool, err error) {
-	logger, outcome := klog.FromContext(ctx), "unchanged"
+	logger := klog.FromContext(ctx)
+	outcome := "unchanged"
 	switch {
 	case err == nil && changed:
 		outcome = "stored"

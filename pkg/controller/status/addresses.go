@@ -74,7 +74,8 @@ func (w *addressWriter) update(r ingress.Report) {
 		}
 	}
 	moved := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
-	if w.publishing = len(r.Addresses) > 0; moved {
+	w.publishing = len(r.Addresses) > 0
+	if moved {
 		w.addresses = r.Addresses
 	}
 	for name, t := range targets {
@@ -99,7 +100,8 @@ func (w *addressWriter) resync() {
 func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	w.mu.Lock()
 	t, found := w.targets[name]
-	addresses, publishing := w.addresses, w.publishing
+	addresses := w.addresses
+	publishing := w.publishing
 	w.mu.Unlock()
 	if !found || t.state == stateServed && !publishing {
 		return nil

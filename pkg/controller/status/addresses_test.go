@@ -29,7 +29,8 @@ func (s *fakeIngressAPI) serve(address string, all ...*networkingv1.Ingress) {
 
 func TestIngressWriter_WritesOnlyChangedAddresses(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		shop, blog := s.store(served("shop", "u", "1", "")), s.store(served("blog", "v", "1", ours))
+		shop := s.store(served("shop", "u", "1", ""))
+		blog := s.store(served("blog", "v", "1", ours))
 		s.serve("", shop, blog)
 		s.expect(t, "no address is known")
 		for range 3 {
@@ -55,7 +56,8 @@ func TestIngressWriter_DeniedPatchDelaysNoOtherIngress(t *testing.T) {
 		s.set(func() {
 			s.failures = map[string]error{"shop": apierrors.NewForbidden(networkingv1.Resource("ingresses"), "shop", errors.New("denied by policy"))}
 		})
-		shop, blog := s.store(served("shop", "u", "1", "")), s.store(served("blog", "v", "1", ""))
+		shop := s.store(served("shop", "u", "1", ""))
+		blog := s.store(served("blog", "v", "1", ""))
 		s.serve(ours, shop, blog)
 		s.expect(t, "the first patch is denied", "failed shop", "blog has [192.0.2.1]")
 		for range 60 {

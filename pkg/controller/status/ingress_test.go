@@ -63,7 +63,8 @@ func (s *fakeIngressAPI) patch(_ context.Context, key cache.ObjectName, patch []
 		return apierrors.NewConflict(networkingv1.Resource("ingresses"), name, errors.New("modified"))
 	}
 	next := s.stored[name].DeepCopy()
-	next.ResourceVersion, next.Status = next.ResourceVersion+"+", sent.Status
+	next.ResourceVersion = next.ResourceVersion + "+"
+	next.Status = sent.Status
 	s.stored[name] = next
 	var ips []string
 	for _, address := range sent.Status.LoadBalancer.Ingress {
@@ -123,7 +124,10 @@ func withIngressWriter(t *testing.T, test func(t *testing.T, s *fakeIngressAPI))
 
 func served(name, uid, version, address string) *networkingv1.Ingress {
 	i := &networkingv1.Ingress{}
-	i.Namespace, i.Name, i.UID, i.ResourceVersion = "web", name, types.UID(uid), version
+	i.Namespace = "web"
+	i.Name = name
+	i.UID = types.UID(uid)
+	i.ResourceVersion = version
 	if address != "" {
 		i.Status.LoadBalancer.Ingress = []networkingv1.IngressLoadBalancerIngress{{IP: address}}
 	}

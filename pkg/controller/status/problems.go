@@ -59,13 +59,16 @@ func (o *problemReporter) update(r ingress.Report) {
 	for _, i := range r.Served {
 		served[ingress.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
 	}
-	problems, taken := make(map[problemKey]*problemState, len(r.Problems)), map[problemKey]bool{}
+	problems := make(map[problemKey]*problemState, len(r.Problems))
+	taken := map[problemKey]bool{}
 	for _, p := range r.Problems {
 		// Report a problem on its Ingress. Any other problem concerns an object that the template refers to, such as
 		// the default certificate, so report it on the template.
-		key, state := problemKey{o.template.UID, p}, &problemState{object: o.template, since: time.Now()}
+		key := problemKey{o.template.UID, p}
+		state := &problemState{object: o.template, since: time.Now()}
 		if i := served[p.Object]; i != nil {
-			key.uid, state.object = i.UID, i
+			key.uid = i.UID
+			state.object = i
 		}
 		if known := o.problems[key]; known != nil {
 			state = known
@@ -95,11 +98,13 @@ func (o *problemReporter) emitNextEvent() <-chan time.Time {
 		}
 		waiting = true
 		if time.Since(n.since) >= problemGrace && (next == nil || o.lastEvent[c.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
-			next, nextKey = n, c
+			next = n
+			nextKey = c
 		}
 	}
 	if next != nil {
-		next.sent, o.lastEvent[nextKey.Namespace] = time.Now(), time.Now()
+		next.sent = time.Now()
+		o.lastEvent[nextKey.Namespace] = time.Now()
 		o.events.Event(next.object, corev1.EventTypeWarning, string(nextKey.Reason), nextKey.Message)
 	}
 	switch {

@@ -155,7 +155,8 @@ func (w *TemplateWriter) write(ctx context.Context, next *v1alpha1.HAProxyTempla
 func (w *TemplateWriter) awaitVersion(version string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cacheBehind, w.latestVersion = true, version
+	w.cacheBehind = true
+	w.latestVersion = version
 }
 
 // withConditions returns a copy of stored that has the desired conditions.

@@ -138,7 +138,10 @@ func TestTemplateWriter_ConvergesWhileCacheIsBehind(t *testing.T) {
 			withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
 				w.Set(validated("A"))
 				s.expect(t, 0, "A", 1)
-				s.set(func() { s.stale, s.responseErr = s.stored, responseErr })
+				s.set(func() {
+					s.stale = s.stored
+					s.responseErr = responseErr
+				})
 				w.Set(validated("B"))
 				s.expect(t, 0, "B", 2)
 				w.Set(validated("A"))
@@ -151,7 +154,8 @@ func TestTemplateWriter_ConvergesWhileCacheIsBehind(t *testing.T) {
 func TestTemplateWriter_RetriesUntilFenced(t *testing.T) {
 	withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
 		s.set(func() {
-			s.stale, s.writeErr = s.stored, apierrors.NewForbidden(templates, "edge", errors.New("no permission"))
+			s.stale = s.stored
+			s.writeErr = apierrors.NewForbidden(templates, "edge", errors.New("no permission"))
 		})
 		s.edit(func(*v1alpha1.HAProxyTemplateConfig) {})
 		w.Set(validated("A"))

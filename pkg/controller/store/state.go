@@ -48,8 +48,10 @@ func (s State) sameContent(other State) bool {
 // other fields always come from the newest spec.
 func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTemplateConfigSpec, hash string) {
 	spec = spec.DeepCopy()
-	spec.PodSelector, spec.Recovery = v1alpha1.PodSelector{}, v1alpha1.RecoverySettings{}
-	spec.Controller, spec.Dataplane = v1alpha1.ControllerSettings{}, v1alpha1.DataplaneSettings{}
+	spec.PodSelector = v1alpha1.PodSelector{}
+	spec.Recovery = v1alpha1.RecoverySettings{}
+	spec.Controller = v1alpha1.ControllerSettings{}
+	spec.Dataplane = v1alpha1.DataplaneSettings{}
 	for name, resource := range spec.HTTPResources {
 		resource.Retain = nil
 		spec.HTTPResources[name] = resource
@@ -98,7 +100,8 @@ func revisionKey(key core.Key) string { return key.Resource + "/" + key.Name }
 // groupRevisions encodes the last accepted revisions by namespace. It also returns the
 // keys of those that exceed their namespace's budget.
 func groupRevisions(entries []core.Entry) (byNamespace map[string]revisions, overBudget []core.Key) {
-	byNamespace, used := map[string]revisions{}, map[string]int{}
+	byNamespace = map[string]revisions{}
+	used := map[string]int{}
 	for _, e := range entries {
 		// HTTP resources are stored separately, and only if they may be retained.
 		if e.Accepted == nil || e.Key.Resource == render.DocumentResource {
@@ -107,7 +110,8 @@ func groupRevisions(entries []core.Entry) (byNamespace map[string]revisions, ove
 		o := e.Accepted.DeepCopy()
 		unstructured.RemoveNestedField(o.Object, "metadata", "managedFields")
 		unstructured.RemoveNestedField(o.Object, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
-		raw, namespace := encode(o.Object), e.Key.Namespace
+		raw := encode(o.Object)
+		namespace := e.Key.Namespace
 		if used[namespace]+len(raw) > namespaceBudget {
 			overBudget = append(overBudget, e.Key)
 			continue

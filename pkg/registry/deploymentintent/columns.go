@@ -26,9 +26,11 @@ var columns = []metav1.TableColumnDefinition{
 
 // cells returns a table row in the order of columns.
 func cells(v *views.DeploymentIntent, age string) []any {
-	intent, epoch := views.Intent{}, any("")
+	intent := views.Intent{}
+	epoch := any("")
 	if v.Status.Intent != nil {
-		intent, epoch = *v.Status.Intent, int64(v.Status.Intent.Epoch)
+		intent = *v.Status.Intent
+		epoch = int64(v.Status.Intent.Epoch)
 	}
 	return []any{
 		v.Name, string(v.Status.State), intent.Checksum, epoch, v.Status.Reason, age,

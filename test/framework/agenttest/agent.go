@@ -46,7 +46,8 @@ func Start(t testing.TB, options Options) *Agent {
 	root, err := os.MkdirTemp("", "hfa")
 	check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	dir, certs := filepath.Join(root, "d"), filepath.Join(root, "tls")
+	dir := filepath.Join(root, "d")
+	certs := filepath.Join(root, "tls")
 	options.CA.Issue(t, certs, api.AgentName)
 	check(t, server.Initialize(t.Context(), dir, nil))
 	a := &Agent{t: t, options: options, haproxy: &fakeHAProxy{dir: dir, reject: options.Reject}, stop: func() {}}

@@ -41,7 +41,8 @@ type fakeHAProxy struct {
 // start simulates a container start. It loads the files on disk and fails if they are rejected.
 func (h *fakeHAProxy) start(ctx context.Context) error {
 	h.mu.Lock()
-	h.reloads, h.failed = 0, 0
+	h.reloads = 0
+	h.failed = 0
 	problem := h.load()
 	h.mu.Unlock()
 	if problem != "" {
@@ -105,7 +106,8 @@ func (h *fakeHAProxy) load() string {
 	}
 	_, after, _ := strings.Cut(string(nonce), "description ")
 	h.nonce, _, _ = strings.Cut(after, "\n")
-	h.config, h.began = config, time.Now()
+	h.config = config
+	h.began = time.Now()
 	h.loads++
 	return ""
 }

@@ -46,11 +46,14 @@ func (a *Authority) Renew() *Authority {
 func (a *Authority) certify(name string) {
 	a.t.Helper()
 	a.certificate = newTemplate(name)
-	a.certificate.IsCA, a.certificate.BasicConstraintsValid, a.certificate.KeyUsage = true, true, x509.KeyUsageCertSign
+	a.certificate.IsCA = true
+	a.certificate.BasicConstraintsValid = true
+	a.certificate.KeyUsage = x509.KeyUsageCertSign
 	raw := a.sign(a.certificate, &a.key.PublicKey)
 	a.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})
 	var err error
-	if a.certificate, err = x509.ParseCertificate(raw); err != nil {
+	a.certificate, err = x509.ParseCertificate(raw)
+	if err != nil {
 		a.t.Fatal(err)
 	}
 }

@@ -89,12 +89,14 @@ func customKind(crd *apiextensionsv1.CustomResourceDefinition, version *apiexten
 		},
 	}
 	k.keyPrefix = "/registry/" + crd.Spec.Group + "/" + names.Plural + "/"
-	k.empty, k.schema = emptyCustom(k.gvk), schemaOf
+	k.empty = emptyCustom(k.gvk)
+	k.schema = schemaOf
 	k.decode = func(body []byte, old *storedObject) (kuberuntime.Object, error) { return decodeCustom(k, body, old) }
 	var status *apiextensions.CustomResourceSubresourceStatus
 	var statusValidator validation.SchemaValidator
 	if version.Subresources != nil && version.Subresources.Status != nil {
-		k.hasStatus, status = true, &apiextensions.CustomResourceSubresourceStatus{}
+		k.hasStatus = true
+		status = &apiextensions.CustomResourceSubresourceStatus{}
 		if part, ok := internal.OpenAPIV3Schema.Properties["status"]; ok {
 			if statusValidator, err = newSchemaValidator(&part); err != nil {
 				return nil, err
@@ -102,8 +104,10 @@ func customKind(crd *apiextensionsv1.CustomResourceDefinition, version *apiexten
 		}
 	}
 	made := customresource.NewStrategy(typer{}, true, k.gvk, validator, statusValidator, schemaOf, status, nil, version.SelectableFields)
-	k.strategy, k.statusStrategy = made, customresource.NewStatusStrategy(made)
-	if k.openAPI, err = builder.BuildOpenAPIV3(crd, version.Name, builder.Options{}); err != nil {
+	k.strategy = made
+	k.statusStrategy = customresource.NewStatusStrategy(made)
+	k.openAPI, err = builder.BuildOpenAPIV3(crd, version.Name, builder.Options{})
+	if err != nil {
 		return nil, fmt.Errorf("building the OpenAPI schema of %s: %w", crd.Name, err)
 	}
 	// The converter learns from the OpenAPI schema which lists are maps and which fields are

@@ -101,7 +101,8 @@ func (s *Server) markDeleting(accessor metav1.Object) {
 	if generation := accessor.GetGeneration(); accessor.GetDeletionTimestamp() == nil && generation > 0 {
 		accessor.SetGeneration(generation + 1)
 	}
-	now, none := s.now(), int64(0)
+	now := s.now()
+	none := int64(0)
 	if before := accessor.GetDeletionTimestamp(); before == nil || before.After(now.Time) {
 		accessor.SetDeletionTimestamp(&now)
 	}

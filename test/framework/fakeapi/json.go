@@ -43,13 +43,15 @@ func withIntegers(value any) (converted any, ok bool) {
 			if _, isText := item.(string); isText {
 				continue
 			}
-			if v[key], ok = withIntegers(item); !ok {
+			v[key], ok = withIntegers(item)
+			if !ok {
 				return nil, false
 			}
 		}
 	case []any:
 		for i, item := range v {
-			if v[i], ok = withIntegers(item); !ok {
+			v[i], ok = withIntegers(item)
+			if !ok {
 				return nil, false
 			}
 		}

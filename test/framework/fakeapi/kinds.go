@@ -90,7 +90,8 @@ func (k *kind) fieldsOf(o *storedObject) fields.Set {
 	if k.fields != nil {
 		set = k.fields(o)
 	}
-	set["metadata.name"], set["metadata.namespace"] = o.meta.GetName(), o.meta.GetNamespace()
+	set["metadata.name"] = o.meta.GetName()
+	set["metadata.namespace"] = o.meta.GetNamespace()
 	return set
 }
 
@@ -136,7 +137,8 @@ var loadKinds = sync.OnceValue(func() *kinds {
 		k.initListHead()
 		ks.byGVR[k.gvr] = k
 	}
-	if ks.openAPIDocs, err = buildOpenAPI(custom); err != nil {
+	ks.openAPIDocs, err = buildOpenAPI(custom)
+	if err != nil {
 		panic(fmt.Errorf("building OpenAPI documents for the CRDs: %w", err))
 	}
 	return ks

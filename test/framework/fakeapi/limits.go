@@ -34,9 +34,11 @@ const (
 // without the resourceVersion. Built-in objects are really stored as protobuf, so they are
 // rejected slightly too early.
 func checkStoredSize(o *storedObject, update bool) error {
-	keys, overhead := createKeys, createOverhead
+	keys := createKeys
+	overhead := createOverhead
 	if update {
-		keys, overhead = updateKeys, updateOverhead
+		keys = updateKeys
+		overhead = updateOverhead
 	}
 	version := len(`"resourceVersion":"",`) + len(o.meta.GetResourceVersion())
 	key := o.kind.path(o.meta.GetNamespace(), o.meta.GetName())

@@ -86,7 +86,8 @@ func managerOf(r *request) string {
 		return name
 	}
 	name, _, _ := strings.Cut(r.userAgent, "/")
-	kept, length := strings.Builder{}, 0
+	kept := strings.Builder{}
+	length := 0
 	for _, char := range name {
 		if length += len(string(char)); length > metavalidation.FieldManagerMaxLength {
 			break
@@ -105,16 +106,19 @@ func checkOptions(r *request) error {
 	manager := r.query.Get("fieldManager")
 	switch r.Verb {
 	case "create":
-		kind, errs = "CreateOptions", metavalidation.ValidateCreateOptions(&metav1.CreateOptions{FieldManager: manager})
+		kind = "CreateOptions"
+		errs = metavalidation.ValidateCreateOptions(&metav1.CreateOptions{FieldManager: manager})
 	case "update":
-		kind, errs = "UpdateOptions", metavalidation.ValidateUpdateOptions(&metav1.UpdateOptions{FieldManager: manager})
+		kind = "UpdateOptions"
+		errs = metavalidation.ValidateUpdateOptions(&metav1.UpdateOptions{FieldManager: manager})
 	case "patch", "apply":
 		options := &metav1.PatchOptions{FieldManager: manager}
 		if text := r.query.Get("force"); text != "" {
 			force := text == "true" || text == "1"
 			options.Force = &force
 		}
-		kind, errs = "PatchOptions", metavalidation.ValidatePatchOptions(options, types.PatchType(r.mediaType))
+		kind = "PatchOptions"
+		errs = metavalidation.ValidatePatchOptions(options, types.PatchType(r.mediaType))
 	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(schema.GroupKind{Group: metav1.GroupName, Kind: kind}, "", errs)
@@ -125,7 +129,8 @@ func checkOptions(r *request) error {
 // track updates the managedFields of next with the request's changes relative to live.
 func (s *Server) track(r *request, live, next runtime.Object) error {
 	if s.options.TrackFromApply {
-		before, after := live.(metav1.Object), next.(metav1.Object)
+		before := live.(metav1.Object)
+		after := next.(metav1.Object)
 		if len(before.GetManagedFields()) == 0 {
 			after.SetManagedFields(nil)
 			return nil
@@ -251,7 +256,8 @@ func withoutManagedFields(object runtime.Object) runtime.Object {
 	if metadata["managedFields"] == nil {
 		return object
 	}
-	tree, metadata := maps.Clone(treeOf(object)), maps.Clone(metadata)
+	tree := maps.Clone(treeOf(object))
+	metadata = maps.Clone(metadata)
 	delete(metadata, "managedFields")
 	tree["metadata"] = metadata
 	return &unstructured.Unstructured{Object: tree}

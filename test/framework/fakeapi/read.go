@@ -63,9 +63,11 @@ func (s *Server) list(r *request) (apiResponse, error) {
 		return apiResponse{}, err
 	}
 	var body bytes.Buffer
-	head, writeItem := r.kind.listHead, r.kind.writeItem
+	head := r.kind.listHead
+	writeItem := r.kind.writeItem
 	if r.MetadataOnly {
-		head, writeItem = []byte(metadataListHead), writeMetadata
+		head = []byte(metadataListHead)
+		writeItem = writeMetadata
 	}
 	body.Write(head)
 	body.WriteString(strconv.FormatInt(s.version, 10))
@@ -101,7 +103,8 @@ func writeMetadata(body *bytes.Buffer, encoded []byte) {
 // checkListVersion rejects a resourceVersion that the current state does not satisfy. The server
 // does not keep earlier states.
 func (s *Server) checkListVersion(r *request) error {
-	text, match := r.query.Get("resourceVersion"), r.query.Get("resourceVersionMatch")
+	text := r.query.Get("resourceVersion")
+	match := r.query.Get("resourceVersionMatch")
 	if text == "" || text == "0" {
 		return nil
 	}
@@ -133,12 +136,14 @@ func selectionOf(r *request) (selection, error) {
 	match := selection{namespace: r.Namespace, labels: labels.Everything(), fields: fields.Everything()}
 	var err error
 	if text := r.query.Get("labelSelector"); text != "" {
-		if match.labels, err = labels.Parse(text); err != nil {
+		match.labels, err = labels.Parse(text)
+		if err != nil {
 			return match, apierrors.NewBadRequest(err.Error())
 		}
 	}
 	if text := r.query.Get("fieldSelector"); text != "" {
-		if match.fields, err = fields.ParseSelector(text); err != nil {
+		match.fields, err = fields.ParseSelector(text)
+		if err != nil {
 			return match, apierrors.NewBadRequest(err.Error())
 		}
 	}

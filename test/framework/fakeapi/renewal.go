@@ -24,7 +24,8 @@ func trackRenewal(r *request, live, next runtime.Object) bool {
 	if sent := renewed.ManagedFields; sent != nil && !sameEntries(sent, old.ManagedFields) {
 		return false
 	}
-	manager, owner := managerOf(r), -1
+	manager := managerOf(r)
+	owner := -1
 	for i, entry := range old.ManagedFields {
 		if entry.FieldsV1 == nil || !strings.Contains(entry.FieldsV1.GetRawString(), `"f:renewTime":{}`) {
 			continue
@@ -57,8 +58,10 @@ func renewsOnly(old, next *coordinationv1.Lease) bool {
 	if _, label := next.Labels["renewTime"]; taken || label {
 		return false
 	}
-	was, is := old.Spec, next.Spec
-	was.RenewTime, is.RenewTime = nil, nil
+	was := old.Spec
+	is := next.Spec
+	was.RenewTime = nil
+	is.RenewTime = nil
 	return maps.Equal(old.Labels, next.Labels) && maps.Equal(old.Annotations, next.Annotations) &&
 		slices.Equal(old.Finalizers, next.Finalizers) && old.GenerateName == next.GenerateName &&
 		equality.Semantic.DeepEqual(old.OwnerReferences, next.OwnerReferences) &&

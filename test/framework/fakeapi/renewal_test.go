@@ -67,7 +67,8 @@ func TestTrackRenewal_MatchesFieldManager(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			k := loadKinds().find("coordination.k8s.io", "v1", "leases")
 			stored := trackedLease(t, k, tc.before)
-			quick, slow := stored.DeepCopy(), stored.DeepCopy()
+			quick := stored.DeepCopy()
+			slow := stored.DeepCopy()
 			tc.change(quick)
 			tc.change(slow)
 			r := &request{kind: k, userAgent: tc.manager}

@@ -71,7 +71,8 @@ func (s *Server) parseRequest(client string, req *http.Request) (*request, error
 		if err := errors.Join(err, req.Body.Close()); err != nil {
 			return nil, fmt.Errorf("reading the request's body: %w", err)
 		}
-		r.Object, r.tooLarge = body, len(body) > maxRequestBytes
+		r.Object = body
+		r.tooLarge = len(body) > maxRequestBytes
 	}
 	s.route(r, req.Method, req.URL.Path)
 	r.MetadataOnly = r.Verb == "list" && strings.Contains(r.accept, jsonType+";as=PartialObjectMetadataList")
@@ -81,19 +82,25 @@ func (s *Server) parseRequest(client string, req *http.Request) (*request, error
 // route fills r from the URL path. r.kind stays nil if the resource is not served.
 func (s *Server) route(r *request, method, path string) {
 	segments := strings.Split(strings.Trim(path, "/"), "/")
-	group, version := "", ""
+	group := ""
+	version := ""
 	switch {
 	case len(segments) >= 3 && segments[0] == "api":
-		version, segments = segments[1], segments[2:]
+		version = segments[1]
+		segments = segments[2:]
 	case len(segments) >= 4 && segments[0] == "apis":
-		group, version, segments = segments[1], segments[2], segments[3:]
+		group = segments[1]
+		version = segments[2]
+		segments = segments[3:]
 	default:
-		r.Verb, r.Name = "get", path
+		r.Verb = "get"
+		r.Name = path
 		return
 	}
 	r.Group = group
 	if len(segments) >= 3 && segments[0] == "namespaces" {
-		r.Namespace, segments = segments[1], segments[2:]
+		r.Namespace = segments[1]
+		segments = segments[2:]
 	}
 	r.Resource = segments[0]
 	if len(segments) > 1 {
@@ -104,7 +111,8 @@ func (s *Server) route(r *request, method, path string) {
 	}
 	r.kind = s.kinds.find(group, version, r.Resource)
 	r.Verb = verbOf(method, r)
-	if r.named = r.Name != ""; !r.named && r.Verb == "create" {
+	r.named = r.Name != ""
+	if !r.named && r.Verb == "create" {
 		r.Name = nameIn(r.Object)
 	}
 }

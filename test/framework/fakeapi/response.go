@@ -54,7 +54,8 @@ func statusOf(err error) metav1.Status {
 		}
 	}
 	status := known.Status()
-	status.Kind, status.APIVersion = "Status", "v1"
+	status.Kind = "Status"
+	status.APIVersion = "v1"
 	if status.Code == 0 {
 		status.Code = http.StatusInternalServerError
 	}
@@ -69,9 +70,11 @@ func (a apiResponse) close() error {
 }
 
 func toHTTPResponse(req *http.Request, a apiResponse) *http.Response {
-	body, length := a.stream, int64(-1)
+	body := a.stream
+	length := int64(-1)
 	if body == nil {
-		body, length = io.NopCloser(bytes.NewReader(a.body)), int64(len(a.body))
+		body = io.NopCloser(bytes.NewReader(a.body))
+		length = int64(len(a.body))
 	}
 	header := http.Header{"Content-Type": {a.contentType}}
 	if a.retryAfter > 0 {

@@ -51,5 +51,6 @@ func (s *Server) Restore(made *Snapshot) {
 		s.tables[k] = newTable(made.version)
 		s.tables[k].objects = maps.Clone(objects)
 	}
-	s.version, s.noGarbage = made.version, false
+	s.version = made.version
+	s.noGarbage = false
 }

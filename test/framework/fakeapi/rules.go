@@ -48,7 +48,8 @@ var leaseRules = rules{
 // dropGatedFields drops the fields of coordinated leader election, whose feature gate is off by
 // default.
 func dropGatedFields(object, old runtime.Object) {
-	spec, before := &object.(*coordinationv1.Lease).Spec, old.(*coordinationv1.Lease).Spec
+	spec := &object.(*coordinationv1.Lease).Spec
+	before := old.(*coordinationv1.Lease).Spec
 	if before.Strategy == nil {
 		spec.Strategy = nil
 	}
@@ -58,7 +59,9 @@ func dropGatedFields(object, old runtime.Object) {
 }
 
 func validateLease(object runtime.Object) field.ErrorList {
-	errs, spec, path := validateMeta(object), object.(*coordinationv1.Lease).Spec, field.NewPath("spec")
+	errs := validateMeta(object)
+	spec := object.(*coordinationv1.Lease).Spec
+	path := field.NewPath("spec")
 	if d := spec.LeaseDurationSeconds; d != nil && *d <= 0 {
 		errs = append(errs, field.Invalid(path.Child("leaseDurationSeconds"), *d, "must be greater than 0"))
 	}
@@ -76,7 +79,9 @@ var secretRules = rules{
 	},
 	validate: func(object runtime.Object) field.ErrorList {
 		secret := object.(*corev1.Secret)
-		errs, path, size := validateMeta(object), field.NewPath("data"), 0
+		errs := validateMeta(object)
+		path := field.NewPath("data")
+		size := 0
 		for key, value := range secret.Data {
 			errs = append(errs, validateDataKey(path, key)...)
 			size += len(value)
@@ -87,7 +92,8 @@ var secretRules = rules{
 		return errs
 	},
 	validateUpdate: func(object, old runtime.Object) field.ErrorList {
-		secret, before := object.(*corev1.Secret), old.(*corev1.Secret)
+		secret := object.(*corev1.Secret)
+		before := old.(*corev1.Secret)
 		errs := apivalidation.ValidateImmutableField(secret.Type, before.Type, field.NewPath("type"))
 		if before.Immutable != nil && *before.Immutable {
 			if secret.Immutable == nil || !*secret.Immutable {
@@ -116,7 +122,8 @@ func secretFields(o *storedObject) fields.Set {
 var configMapRules = rules{
 	validate: func(object runtime.Object) field.ErrorList {
 		configMap := object.(*corev1.ConfigMap)
-		errs, size := validateMeta(object), 0
+		errs := validateMeta(object)
+		size := 0
 		for key, value := range configMap.Data {
 			errs = append(errs, validateDataKey(field.NewPath("data"), key)...)
 			size += len(value)
@@ -175,8 +182,10 @@ var podRules = rules{
 
 var podStatusRules = rules{
 	prepareUpdate: func(object, old runtime.Object) {
-		pod, before := object.(*corev1.Pod), old.(*corev1.Pod)
-		pod.Spec, pod.OwnerReferences = before.Spec, before.OwnerReferences
+		pod := object.(*corev1.Pod)
+		before := old.(*corev1.Pod)
+		pod.Spec = before.Spec
+		pod.OwnerReferences = before.OwnerReferences
 		pod.Status.QOSClass = before.Status.QOSClass
 	},
 	validate: validatePod,
@@ -198,7 +207,8 @@ func podFields(o *storedObject) fields.Set {
 // podGracePeriod sets the grace period for deleting a Pod. It is zero if the Pod is unscheduled or
 // has finished.
 func podGracePeriod(object runtime.Object, options *metav1.DeleteOptions) bool {
-	pod, period := object.(*corev1.Pod), int64(corev1.DefaultTerminationGracePeriodSeconds)
+	pod := object.(*corev1.Pod)
+	period := int64(corev1.DefaultTerminationGracePeriodSeconds)
 	if own := pod.Spec.TerminationGracePeriodSeconds; own != nil {
 		period = *own
 	}

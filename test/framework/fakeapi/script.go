@@ -140,7 +140,8 @@ func (r *runner) send(ctx context.Context, step Step, path, body string) (int, [
 	if err != nil {
 		return 0, nil, err
 	}
-	agent, mediaType := step.Agent, step.Type
+	agent := step.Agent
+	mediaType := step.Type
 	if agent == "" {
 		agent = "script"
 	}

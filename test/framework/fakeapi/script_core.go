@@ -11,7 +11,8 @@ func leaseBody(metadata, spec string) string {
 }
 
 func leaseSteps() []Step {
-	one, spec := leases+"/l", `"holderIdentity":"one","leaseDurationSeconds":15,"leaseTransitions":0,"renewTime":"2026-01-01T00:00:00.000001Z"`
+	one := leases + "/l"
+	spec := `"holderIdentity":"one","leaseDurationSeconds":15,"leaseTransitions":0,"renewTime":"2026-01-01T00:00:00.000001Z"`
 	renewed := strings.Replace(spec, "00:00.000001", "00:05.000000", 1)
 	return []Step{
 		post("a Lease is created, without unknown fields", leases, leaseBody(`"name":"l","annotations":{"haptic.io/leader-epoch":"1"}`, spec+`,"unknown":1`)).saved("l"),

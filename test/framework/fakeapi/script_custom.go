@@ -141,7 +141,8 @@ func createSteps() []Step {
 }
 
 func updateSteps() []Step {
-	one, two := outputs+"/a", `,"spec":{"path":"/etc/haproxy.cfg","content":"defaults","checksum":"0011"}`
+	one := outputs + "/a"
+	two := `,"spec":{"path":"/etc/haproxy.cfg","content":"defaults","checksum":"0011"}`
 	keep := `"name":"a","labels":{"tier":"one"},"annotations":{"x":"1"},"resourceVersion":`
 	return []Step{
 		put("an update without a version is rejected", one, cfgBody(`"name":"a"`, two)),

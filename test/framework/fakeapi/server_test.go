@@ -42,7 +42,9 @@ func clientsOf(t testing.TB, s *Server, client string) (*kubernetes.Clientset, *
 }
 
 func lease(name string) *coordinationv1.Lease {
-	holder, seconds, renewed := "one", int32(15), metav1.NewMicroTime(time.Unix(1700000000, 0))
+	holder := "one"
+	seconds := int32(15)
+	renewed := metav1.NewMicroTime(time.Unix(1700000000, 0))
 	return &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: ns},
 		Spec:       coordinationv1.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: &seconds, RenewTime: &renewed},

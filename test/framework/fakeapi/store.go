@@ -103,8 +103,10 @@ func (t *table) sorted(namespace string) []*storedObject {
 func (t *table) append(change *historyEntry, limit int) {
 	t.newest.next = change
 	t.newest = change
-	if t.kept++; t.kept > limit {
-		t.oldest, t.kept = t.oldest.next, t.kept-1
+	t.kept++
+	if t.kept > limit {
+		t.oldest = t.oldest.next
+		t.kept = t.kept - 1
 	}
 	for w := range t.watches {
 		w.wake()
@@ -115,7 +117,9 @@ func (t *table) append(change *historyEntry, limit int) {
 func (t *table) compact(version int64) {
 	last := &historyEntry{version: version}
 	t.newest.next = last
-	t.oldest, t.newest, t.kept = last, last, 0
+	t.oldest = last
+	t.newest = last
+	t.kept = 0
 }
 
 // commit stores an object with the next resourceVersion. It takes ownership of the object.
@@ -124,7 +128,8 @@ func (s *Server) commit(r *request, k *kind, object runtime.Object) (*storedObje
 	if err != nil {
 		return nil, err
 	}
-	t, key := s.tables[k], objectKey{o.meta.GetNamespace(), o.meta.GetName()}
+	t := s.tables[k]
+	key := objectKey{o.meta.GetNamespace(), o.meta.GetName()}
 	old := t.objects[key]
 	err = checkStoredSize(o, old != nil)
 	if err != nil && slices.Contains([]string{"create", "update", "patch"}, r.Verb) {

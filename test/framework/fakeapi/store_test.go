@@ -159,7 +159,8 @@ func TestServer_RejectsUnsupportedFeatures(t *testing.T) {
 	}
 	for name, refused := range refusals {
 		t.Run(name, func(t *testing.T) {
-			status, err := apierrors.APIStatus(nil), refused()
+			status := apierrors.APIStatus(nil)
+			err := refused()
 			if !errors.As(err, &status) {
 				t.Fatalf("got error %v, want an API status", err)
 			}

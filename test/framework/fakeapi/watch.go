@@ -84,7 +84,8 @@ func (s *Server) watch(ctx context.Context, r *request, hooks Hooks) (apiRespons
 		lasts = time.Duration(*options.TimeoutSeconds) * time.Second
 	}
 	now := time.Now()
-	w.deadline, w.nextBookmark = now.Add(lasts), now.Add(bookmarkInterval)
+	w.deadline = now.Add(lasts)
+	w.nextBookmark = now.Add(bookmarkInterval)
 	if err := w.start(options); err != nil {
 		w.cancel(err)
 		return apiResponse{}, err
@@ -120,7 +121,8 @@ func listOptions(r *request) (*internalversion.ListOptions, error) {
 // start sets the watch's starting position and initial events. The caller must hold the server's
 // lock.
 func (w *watchStream) start(options *internalversion.ListOptions) error {
-	version, now := int64(0), w.server.version
+	version := int64(0)
+	now := w.server.version
 	if options.ResourceVersion != "" {
 		var err error
 		if version, err = parseVersion(options.ResourceVersion); err != nil {
@@ -145,10 +147,12 @@ func (w *watchStream) start(options *internalversion.ListOptions) error {
 		}
 		return nil
 	}
-	w.position, w.from = w.table.oldest, version
+	w.position = w.table.oldest
+	w.from = version
 	if version < w.table.oldest.version {
 		status := statusOf(expired(version, w.table.oldest.version))
-		w.pending, w.ends = []frame{{event: watch.Error, encoded: mustEncode(status)}}, true
+		w.pending = []frame{{event: watch.Error, encoded: mustEncode(status)}}
+		w.ends = true
 	}
 	return nil
 }
@@ -160,7 +164,9 @@ func (w *watchStream) sendState() {
 			w.pending = append(w.pending, frame{event: watch.Added, name: o.meta.GetName(), encoded: o.encoded})
 		}
 	}
-	w.position, w.from, w.sent = w.table.newest, w.server.version, w.server.version
+	w.position = w.table.newest
+	w.from = w.server.version
+	w.sent = w.server.version
 }
 
 func (w *watchStream) bookmark(version int64, annotations map[string]string) frame {
@@ -249,7 +255,8 @@ func (w *watchStream) next() (*frame, error) {
 // frameFor returns the event that this watch sends for a change, or nil. An object that stops
 // matching the selectors is sent as Deleted, with its old state and the new resourceVersion.
 func (w *watchStream) frameFor(change *historyEntry) (*frame, error) {
-	was, is := w.match.matches(change.old), change.event != watch.Deleted && w.match.matches(change.new)
+	was := w.match.matches(change.old)
+	is := change.event != watch.Deleted && w.match.matches(change.new)
 	next := &frame{name: change.new.meta.GetName(), version: change.version, encoded: change.new.encoded}
 	switch {
 	case is && was:

@@ -262,7 +262,8 @@ func (s *Server) isUnchanged(old *storedObject, next runtime.Object) (bool, erro
 	if old.kind.custom() && !reflect.DeepEqual(treeOf(next)["status"], treeOf(old.object)["status"]) {
 		return false, nil // Fast path for status updates.
 	}
-	fresh, before := accessor.GetManagedFields(), old.meta.GetManagedFields()
+	fresh := accessor.GetManagedFields()
+	before := old.meta.GetManagedFields()
 	if lease, ok := next.(*coordinationv1.Lease); ok && !lease.Spec.RenewTime.Equal(old.object.(*coordinationv1.Lease).Spec.RenewTime) {
 		return false, nil // Fast path for Lease renewals, the most common write.
 	}
@@ -283,8 +284,10 @@ func sameManagers(a, b []metav1.ManagedFieldsEntry) bool {
 		return false
 	}
 	for i := range a {
-		left, right := a[i], b[i]
-		left.Time, right.Time = nil, nil
+		left := a[i]
+		right := b[i]
+		left.Time = nil
+		right.Time = nil
 		if !equality.Semantic.DeepEqual(left, right) {
 			return false
 		}

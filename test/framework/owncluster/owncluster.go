@@ -147,7 +147,8 @@ func reexecInside(ctx context.Context) (int, error) {
 	}
 	cmd := exec.CommandContext(ctx, Binary("devcluster"), append([]string{"exec", "--", self}, os.Args[1:]...)...)
 	cmd.Env = append(os.Environ(), insideVariable+"=1")
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	err = cmd.Run()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {

@@ -75,7 +75,8 @@ func (s *scenario) retain(output *checkpoint.Output) {
 		s.t.Fatal(err)
 	}
 	intent := convert.RetainedLease(lease).Intent.Intent
-	intent.PlanID, intent.Checksum = output.Plan.ID, output.Checksum()
+	intent.PlanID = output.Plan.ID
+	intent.Checksum = output.Checksum()
 	if _, err := leases.Update(s.t.Context(), convert.WithIntent(lease, intent), metav1.UpdateOptions{}); err != nil {
 		s.t.Fatal(err)
 	}

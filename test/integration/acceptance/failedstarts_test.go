@@ -85,7 +85,10 @@ func (r *refusalScenario) keepOnly(pod *corev1.Pod) {
 func (r *refusalScenario) addBootstrapPod(replicas int32) (pod *corev1.Pod, start func()) {
 	r.t.Helper()
 	before := r.pods.active(proxyName)
-	start = r.editIntent(func(i *fencing.Intent) { i.PlanID, i.Checksum = "", "" })
+	start = r.editIntent(func(i *fencing.Intent) {
+		i.PlanID = ""
+		i.Checksum = ""
+	})
 	r.scale(proxyDeployment, replicas)
 	return r.awaitBootstrap(r.awaitNewProxy(before)), start
 }

@@ -152,7 +152,8 @@ func (s *scenario) replaceCertificate(certificate []byte) (restore func()) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		before, secret.Data[corev1.TLSCertKey] = secret.Data[corev1.TLSCertKey], with
+		before = secret.Data[corev1.TLSCertKey]
+		secret.Data[corev1.TLSCertKey] = with
 		if _, err := secrets.Update(s.t.Context(), secret, metav1.UpdateOptions{}); err != nil {
 			s.t.Fatal(err)
 		}

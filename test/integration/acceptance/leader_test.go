@@ -66,7 +66,8 @@ func TestLeaderChangeReloadsNothing(t *testing.T) {
 		how   string
 		grace *int64
 	}{{"stopped", nil}, {"killed", new(int64)}} {
-		published, before := s.publication(), withoutNoop(s.snapshots(proxies))
+		published := s.publication()
+		before := withoutNoop(s.snapshots(proxies))
 		leader := s.awaitLeader(nil)
 		began := time.Now()
 		s.deletePod(leader, tc.grace)

@@ -81,7 +81,9 @@ func (s *scenario) deleteLeases() {
 // if a floor ever decreased.
 func (s *scenario) monitorEpochs() (check func()) {
 	ctx, stop := context.WithCancel(s.t.Context())
-	highest, decreases, responses := map[types.UID]uint64{}, []string{}, 0
+	highest := map[types.UID]uint64{}
+	decreases := []string{}
+	responses := 0
 	var running sync.WaitGroup
 	running.Go(func() {
 		ticker := time.NewTicker(4 * poll)

@@ -193,8 +193,10 @@ func (l *loadGenerator) awaitRequests(s *scenario, want int) {
 func (l *loadGenerator) takeResults() (results map[string]int, slowest time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	results, slowest = l.results, l.slowest
-	l.results, l.slowest = map[string]int{}, 0
+	results = l.results
+	slowest = l.slowest
+	l.results = map[string]int{}
+	l.slowest = 0
 	return results, slowest
 }
 

@@ -35,7 +35,8 @@ func TestOutage_RecoversBeforeAndAfterLeaderChange(t *testing.T) {
 
 	old := s.pods.active(proxyName)
 	leader := s.awaitLeader(nil)
-	published, untouched := s.publication(), withoutNoop(s.snapshots(old))
+	published := s.publication()
+	untouched := withoutNoop(s.snapshots(old))
 	began := time.Now()
 	restore := s.editConfig(func(text string) string { return text + "{{ .noSuchValue }}\n" })
 	s.awaitReported(renderFailure{kind: "outage", reason: "RenderFailed", names: []string{"noSuchValue"}})
@@ -122,7 +123,8 @@ func (s *scenario) awaitAllOnIntent() {
 // runtime, without a reload.
 func (s *scenario) checkEndpointChange(recovered []*corev1.Pod) {
 	s.t.Helper()
-	before, outputBefore := s.snapshots(recovered), s.intendedChecksum()
+	before := s.snapshots(recovered)
+	outputBefore := s.intendedChecksum()
 	began := time.Now()
 	s.setInput("endpoint", "192.0.2.2")
 	s.await("the intent has the new endpoint", func(ctx context.Context) error {

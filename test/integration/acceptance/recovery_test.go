@@ -63,7 +63,8 @@ func (s *scenario) takeover(grace *int64) v1alpha1.PodDeploymentStatus {
 	old := s.pods.active(proxyName)
 	s.blockSource()
 	s.restartStandby()
-	published, untouched := s.publication(), s.snapshots(old)
+	published := s.publication()
+	untouched := s.snapshots(old)
 	before := s.awaitLeader(nil)
 
 	deleted := time.Now()

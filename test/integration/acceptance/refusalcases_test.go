@@ -28,7 +28,10 @@ var refusalCases = []refusalCase{
 		return []string{"nbproc", r.checkpointRef()}, nil
 	}},
 	{reason: "NoIntent", provoke: func(r *refusalScenario) ([]string, func()) {
-		return []string{"retained-state lease"}, r.editIntent(func(i *fencing.Intent) { i.PlanID, i.Checksum = "", "" })
+		return []string{"retained-state lease"}, r.editIntent(func(i *fencing.Intent) {
+			i.PlanID = ""
+			i.Checksum = ""
+		})
 	}},
 	{reason: "IntentUnreadable", provoke: func(r *refusalScenario) ([]string, func()) {
 		return []string{"leases", "forbidden"}, r.editRole(func(rule *rbacv1.PolicyRule) {
@@ -38,7 +41,10 @@ var refusalCases = []refusalCase{
 		})
 	}},
 	{reason: "IntentOutranCheckpoint", provoke: func(r *refusalScenario) ([]string, func()) {
-		return []string{"0123456789abcdef"}, r.editIntent(func(i *fencing.Intent) { i.PlanID, i.Checksum = "0123456789abcdef", "0123456789abcdef" })
+		return []string{"0123456789abcdef"}, r.editIntent(func(i *fencing.Intent) {
+			i.PlanID = "0123456789abcdef"
+			i.Checksum = "0123456789abcdef"
+		})
 	}},
 	{reason: "StoreUnreadable", provoke: func(r *refusalScenario) ([]string, func()) {
 		return []string{"stored objects", "haproxymapfiles", "forbidden"}, r.editRole(func(rule *rbacv1.PolicyRule) {

@@ -77,7 +77,8 @@ func (r *routingScenario) createService(name, upstream string) error {
 	if _, err := r.core.CoreV1().Services(r.namespace).Create(r.t.Context(), service, metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating service %s: %w", name, err)
 	}
-	port, portName := int32(upstreamPort), "web"
+	port := int32(upstreamPort)
+	portName := "web"
 	slice := &discoveryv1.EndpointSlice{
 		ObjectMeta:  metav1.ObjectMeta{Name: name, Labels: map[string]string{discoveryv1.LabelServiceName: name}},
 		AddressType: discoveryv1.AddressTypeIPv4,
@@ -132,7 +133,8 @@ func (r *routingScenario) addRoute(host, path, service, name string) {
 }
 
 func (r *routingScenario) createRoute(host, path, service, name string) error {
-	class, prefix := "holdfast", networkingv1.PathTypePrefix
+	class := "holdfast"
+	prefix := networkingv1.PathTypePrefix
 	ingress := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: networkingv1.IngressSpec{
 		IngressClassName: &class,
 		Rules: []networkingv1.IngressRule{{Host: host, IngressRuleValue: networkingv1.IngressRuleValue{HTTP: &networkingv1.HTTPIngressRuleValue{

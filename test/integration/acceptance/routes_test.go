@@ -62,7 +62,8 @@ func TestManyRoutes(t *testing.T) {
 }
 
 func (r *routingScenario) measureAll() {
-	t, s := r.t, r.scenario
+	t := r.t
+	s := r.scenario
 	t.Helper()
 	r.createRoutes(*routeCount)
 	r.useIngressLibrary()
@@ -211,7 +212,9 @@ func (r *routingScenario) useIngressLibrary() {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	library.Spec.Controller, library.Spec.Dataplane, library.Spec.Recovery = template.Spec.Controller, template.Spec.Dataplane, template.Spec.Recovery
+	library.Spec.Controller = template.Spec.Controller
+	library.Spec.Dataplane = template.Spec.Dataplane
+	library.Spec.Recovery = template.Spec.Recovery
 	template.Spec = library.Spec
 	// Bind to the pod IP, as manifests/overlays/demo does on the development cluster.
 	values := template.Spec.TemplatingSettings.ExtraContext

@@ -119,7 +119,8 @@ func (s *scenario) createNamespace() {
 // issueCertificates creates the certificates of the controller, the agents and host X. The test
 // itself uses the controller's certificate to read the agents' state.
 func (s *scenario) issueCertificates() {
-	ca, certs := agenttest.NewCA(s.t), s.t.TempDir()
+	ca := agenttest.NewCA(s.t)
+	certs := s.t.TempDir()
 	for secret, role := range map[string]string{
 		"holdfast-controller-identity": api.ControllerName, "holdfast-agent-identity": api.AgentName, "web-tls": hostX,
 	} {

@@ -54,14 +54,16 @@ func TestSoak(t *testing.T) {
 	k := &soak{scenario: s, done: map[string]int{}}
 	k.release()
 	s.awaitRelease(k.current(), 2)
-	load, checkEpochs := s.startLoadOnReady(soakRate), s.monitorEpochs()
+	load := s.startLoadOnReady(soakRate)
+	checkEpochs := s.monitorEpochs()
 	disturbances := map[string]func(){
 		"releases": k.release, "deletions of both Leases": s.deleteLeases, "checkpoints tampered with": k.tamper,
 		"evicted proxies": func() { k.evict(proxyName) }, "evicted controllers": func() { k.evict(controllerName) },
 		"killed controllers": k.killController, "killed agents": k.killAgent,
 	}
 	names := slices.Sorted(maps.Keys(disturbances))
-	began, reported := time.Now(), time.Now()
+	began := time.Now()
+	reported := time.Now()
 	for time.Since(began) < *soakFor {
 		name := names[rand.IntN(len(names))]
 		disturbances[name]()

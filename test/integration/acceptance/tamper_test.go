@@ -41,7 +41,10 @@ func (s *scenario) editIntent(edit func(*fencing.Intent)) (undo func()) {
 	}
 	write(edit)
 	return func() {
-		write(func(i *fencing.Intent) { i.PlanID, i.Checksum = before.PlanID, before.Checksum })
+		write(func(i *fencing.Intent) {
+			i.PlanID = before.PlanID
+			i.Checksum = before.Checksum
+		})
 	}
 }
 
@@ -75,7 +78,9 @@ func (s *scenario) editCfg(name string, edit func(*v1alpha1.HAProxyCfg)) (undo f
 	before := s.changeCfg(name, edit)
 	return func() {
 		s.changeCfg(name, func(cfg *v1alpha1.HAProxyCfg) {
-			cfg.Spec, cfg.Annotations, cfg.OwnerReferences = before.Spec, before.Annotations, before.OwnerReferences
+			cfg.Spec = before.Spec
+			cfg.Annotations = before.Annotations
+			cfg.OwnerReferences = before.OwnerReferences
 		})
 	}
 }

@@ -25,7 +25,8 @@ func TestRetainedConfigurationFreshness(t *testing.T) {
 	if len(pointers) != 2 {
 		t.Fatalf("%d pointers, want the newest and its predecessor", len(pointers))
 	}
-	newer, older := pointers[0], pointers[1]
+	newer := pointers[0]
+	older := pointers[1]
 	proxies := s.pods.active(proxyName)
 	untouched := s.snapshots(proxies)
 

@@ -46,7 +46,10 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 	}
 	applyForTest(t, string(roles))
 	o := retain(t)
-	admin, viewer, reader, auditor := os.Getenv("KUBECONFIG"), serviceAccountKubeconfig(t, "retained-viewer"), serviceAccountKubeconfig(t, "retained-config-reader"), serviceAccountKubeconfig(t, "retained-auditor")
+	admin := os.Getenv("KUBECONFIG")
+	viewer := serviceAccountKubeconfig(t, "retained-viewer")
+	reader := serviceAccountKubeconfig(t, "retained-config-reader")
+	auditor := serviceAccountKubeconfig(t, "retained-auditor")
 	eventually(t, "the checkpoint is recoverable", settleTimeout, func(ctx context.Context) error {
 		_, err := tryKube(ctx, "wait", "-n", edge, "--for=condition=Recoverable", "--timeout=1s", "dintent/"+template)
 		return err
@@ -156,7 +159,8 @@ func runPlugin(t *testing.T, kubeconfig string, args ...string) (printed string,
 	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), append([]string{"retained", "-n", edge}, args...)...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH"))
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -178,7 +182,8 @@ func (uncontestedTerm) OnCheckpointResult(error)                          {}
 // with the real publisher.
 func retain(t *testing.T) *checkpoint.Output {
 	t.Helper()
-	o, uid := newOutput(t, "audited"), string(templateUID(t))
+	o := newOutput(t, "audited")
+	uid := string(templateUID(t))
 	content := []byte("-----BEGIN CERTIFICATE-----\n")
 	o.Artifacts = append(o.Artifacts, checkpoint.Artifact{
 		Descriptor: checkpoint.Descriptor{Family: checkpoint.Certificate, Name: "site.pem", Path: certificate, RuntimePath: certificate}, Content: content,

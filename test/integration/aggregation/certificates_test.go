@@ -164,7 +164,8 @@ func openWatch(t *testing.T) <-chan error {
 // bundle contains both CAs before the server presents a certificate from the new one.
 func TestCARotation_FailsNoRequest(t *testing.T) {
 	s := serve(t, "")
-	old, next := s.ca, certificates.NewAuthority(t, "second")
+	old := s.ca
+	next := certificates.NewAuthority(t, "second")
 	poll := s.startPoller(t)
 	const each = 10
 	poll.awaitRequests(t, each)

@@ -157,7 +157,8 @@ func checkResponse(ctx context.Context, namespace, host, want string) error {
 	if err != nil {
 		return err
 	}
-	request.Host, request.Close = host, true
+	request.Host = host
+	request.Close = true
 	response, err := new(http.Transport).RoundTrip(request)
 	if err != nil {
 		return err

@@ -29,7 +29,8 @@ func storeCheckpoint(t *testing.T, marker string) (name, file string) {
 
 func storeOutput(t *testing.T, output *checkpoint.Output) (name, file string) {
 	t.Helper()
-	haptic, uid := hapticClient(t), templateUID(t)
+	haptic := hapticClient(t)
+	uid := templateUID(t)
 	payload, err := checkpoint.EncodePayload(output)
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,8 @@ func TestDiscovery_NamesDoNotCollide(t *testing.T) {
 		lists = found
 		return err
 	})
-	ours, others := map[string]bool{}, map[string]string{}
+	ours := map[string]bool{}
+	others := map[string]string{}
 	for _, list := range lists {
 		for i := range list.APIResources {
 			r := &list.APIResources[i]

@@ -36,7 +36,8 @@ func startIssuer(t *testing.T) *logBuffer {
 	output := &logBuffer{}
 	cmd := exec.Command(owncluster.Binary("holdfast-issuer"), "--kubeconfig="+os.Getenv("KUBECONFIG"), "--namespace="+system,
 		"--authority="+caSecret, "--server="+servingSecret+"="+servingName, "--api-service", "--health-address=127.0.0.1:0")
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +119,8 @@ func TestIssuer_TwoReplicasConverge(t *testing.T) {
 		}
 		return strings.Join(append(all, kube(t, "get", "apiservice", apiService, "-o", "jsonpath={.metadata.generation}")), " ")
 	}
-	before, began := versions(t.Context()), time.Now()
+	before := versions(t.Context())
+	began := time.Now()
 	eventually(t, "both issuers have synced several times", settleTimeout, func(context.Context) error {
 		if passed := time.Since(began); passed < severalSyncs {
 			return fmt.Errorf("only %s elapsed", passed)

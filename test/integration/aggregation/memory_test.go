@@ -65,7 +65,8 @@ func TestMemory_StaysWithinLimitUnderAbuse(t *testing.T) {
 		t.Cleanup(func() { response.Body.Close() })
 		statusCounts[response.StatusCode]++
 	}
-	peak, limit := s.memory("VmHWM"), memoryLimit(t)
+	peak := s.memory("VmHWM")
+	limit := memoryLimit(t)
 	fmt.Printf("memory: %d MiB before, peak %d MiB, limit %d MiB; responses by status code %v\n", before>>20, peak>>20, limit>>20, statusCounts)
 	if peak > limit*3/4 {
 		t.Errorf("peak memory is %d bytes, want at most %d (three quarters of the limit)", peak, limit*3/4)

@@ -82,7 +82,8 @@ func checkPluginFallback(t *testing.T, command, wantStdout, wantStderr string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), command, "-n", edge)
 	var out, errOut strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errOut
+	cmd.Stdout = &out
+	cmd.Stderr = &errOut
 	// Accept exit codes up to 2: the status command exits with its verdict, and no proxy runs in
 	// this test.
 	if err := cmd.Run(); err != nil && cmd.ProcessState.ExitCode() > 2 || !strings.Contains(out.String(), wantStdout) || !strings.Contains(errOut.String(), wantStderr) {
@@ -119,7 +120,8 @@ func checkOtherGroupsDiscovered(t *testing.T) time.Duration {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stalled, began := watchForStalls(t), time.Now()
+	stalled := watchForStalls(t)
+	began := time.Now()
 	lists, err := discovery.ServerPreferredResources(client)
 	took := time.Since(began)
 	took -= stalled()
@@ -173,7 +175,8 @@ func TestFrozenServer_BecomesAvailableAgain(t *testing.T) {
 func watchForStalls(t *testing.T) (stop func() time.Duration) {
 	t.Helper()
 	c := aggregator(t, owncluster.Config(t))
-	stopped, result := make(chan struct{}), make(chan time.Duration, 1)
+	stopped := make(chan struct{})
+	result := make(chan time.Duration, 1)
 	go func() {
 		var longest time.Duration
 		for done := false; !done; {

@@ -73,7 +73,8 @@ func (s *server) checkLivenessAndDiscovery(t *testing.T, span time.Duration) (sl
 	ticker := time.NewTicker(probePeriod)
 	defer ticker.Stop()
 	for i := 0; ; i++ {
-		stalled, began := watchForStalls(t), time.Now()
+		stalled := watchForStalls(t)
+		began := time.Now()
 		err := s.wantOK(t.Context(), "/livez")
 		took := time.Since(began)
 		if took -= stalled(); err != nil || took > probeTimeout {

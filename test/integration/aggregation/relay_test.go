@@ -97,7 +97,8 @@ func kubeconfigViaRelay(t *testing.T) (string, *relay) {
 	}
 	r := newRelay(t, address.String())
 	for _, c := range config.Clusters {
-		c.Server, c.TLSServerName = "https://"+r.listener.Addr().String(), address.IP.String()
+		c.Server = "https://" + r.listener.Addr().String()
+		c.TLSServerName = address.IP.String()
 	}
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	if err := clientcmd.WriteToFile(*config, path); err != nil {

@@ -133,11 +133,13 @@ func (s *server) launch() {
 		"--kubeconfig="+s.kubeconfig, "--bind-address="+s.address, "--secure-port="+serverPort, "--namespaces="+strings.Join(servedNamespaces, ","),
 		"--tls-cert-file="+s.certs.path("tls.crt"), "--tls-private-key-file="+s.certs.path("tls.key"), "--shutdown-delay-duration=0s")...)
 	cmd.Env = append(os.Environ(), "GOMEMLIMIT=440MiB") // as in the manifests
-	cmd.Stdout, cmd.Stderr = s.log, s.log
+	cmd.Stdout = s.log
+	cmd.Stderr = s.log
 	if err := cmd.Start(); err != nil {
 		s.Fatal(err)
 	}
-	s.process, s.ended = cmd.Process, make(chan struct{})
+	s.process = cmd.Process
+	s.ended = make(chan struct{})
 	go func(ended chan struct{}) {
 		defer close(ended)
 		_ = cmd.Wait() // tests kill the process, so its exit status is irrelevant

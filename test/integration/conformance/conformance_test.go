@@ -25,11 +25,13 @@ func TestConformance_MatchesBuiltInResource(t *testing.T) {
 		running.Go(func() { results[i] = run(t, subject) })
 	}
 	running.Wait()
-	want, got := results[0], results[1]
+	want := results[0]
+	got := results[1]
 	listed := differences()
 	for _, step := range script() {
 		d, isListed := listed[step.name]
-		w, g := want[step.name], got[step.name]
+		w := want[step.name]
+		g := got[step.name]
 		switch {
 		case isListed && (d.builtin != w || d.ours != g):
 			t.Errorf("%s: the responses do not match the listed difference\nbuilt-in: %s\n  listed: %s\nours:     %s\n  listed: %s", step.name, w, d.builtin, g, d.ours)

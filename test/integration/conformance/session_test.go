@@ -171,7 +171,8 @@ func (s *session) events(stream []byte) string {
 		}
 		var o object
 		var l responseBody
-		_, _ = json.Unmarshal(e.Object, &o), json.Unmarshal(e.Object, &l)
+		_ = json.Unmarshal(e.Object, &o)
+		_ = json.Unmarshal(e.Object, &l)
 		text := e.Type
 		switch {
 		case e.Type == "ERROR":

@@ -116,7 +116,9 @@ func holdfastSubject(t *testing.T, config *rest.Config) *subject {
 	startServer(t)
 	direct := rest.CopyConfig(config)
 	direct.Host = "https://" + address + ":" + port
-	direct.Insecure, direct.CAData, direct.CAFile = true, nil, ""
+	direct.Insecure = true
+	direct.CAData = nil
+	direct.CAFile = ""
 	s := &subject{
 		name: "ours", group: "retained.haproxy-haptic.org/v1alpha1", resource: "retainedcheckpoints", kind: "RetainedCheckpoint",
 		host: direct.Host, client: httpClient(t, direct), hashesNames: true,
@@ -177,7 +179,8 @@ func startServer(t *testing.T) {
 		"--kubeconfig="+os.Getenv("KUBECONFIG"), "--bind-address="+address, "--secure-port="+port,
 		"--namespaces="+namespace, "--shutdown-delay-duration=0s")
 	var log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &log, &log
+	cmd.Stdout = &log
+	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

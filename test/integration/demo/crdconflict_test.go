@@ -93,7 +93,8 @@ func checkControllersRefuse(t *testing.T) {
 		}
 		ended := 0
 		for line := range strings.Lines(out) {
-			restarts, code := 0, 0
+			restarts := 0
+			code := 0
 			if _, err := fmt.Sscan(line, &restarts, &code); err == nil && restarts >= 2 && code == 1 {
 				ended++
 			}

@@ -34,7 +34,8 @@ func verifyFile(t *testing.T, file, format string) verifyResult {
 	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), "verify", "-f", file, "-o", format)
 	cmd.Env = append(os.Environ(), "KUBECONFIG=/nonexistent")
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {

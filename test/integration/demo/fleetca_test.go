@@ -23,7 +23,8 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, began := restartCounts(t), time.Now()
+	before := restartCounts(t)
+	began := time.Now()
 	for _, c := range documentedCommands(t, docs.UnderHeading("tls.md", "Replace a CA")) {
 		runDocumented(t, "../../..", c.Line)
 	}

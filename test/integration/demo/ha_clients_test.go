@@ -139,7 +139,8 @@ func (s informerCache) wantUpToDate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	want, got := map[string]string{}, map[string]string{}
+	want := map[string]string{}
+	got := map[string]string{}
 	for i := range list.Items {
 		want[list.Items[i].Name] = list.Items[i].ResourceVersion
 	}

@@ -47,7 +47,8 @@ type hapticRelease struct {
 func (h *hapticRelease) store() (name string) {
 	h.t.Helper()
 	config := realConfig(h.t)
-	h.core, h.haptic = kubernetes.NewForConfigOrDie(config), versioned.NewForConfigOrDie(config)
+	h.core = kubernetes.NewForConfigOrDie(config)
+	h.haptic = versioned.NewForConfigOrDie(config)
 	h.output = outputWithEveryFamily(h.t)
 	template := &stored.HAProxyTemplateConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: h.template},
@@ -168,7 +169,10 @@ func (h *hapticRelease) file(
 	meta metav1.ObjectMeta, a *checkpoint.Artifact, sum string, references *stored.AuxiliaryFileReferences,
 ) *[]stored.FileReference {
 	h.t.Helper()
-	ctx, client, text, empty := h.t.Context(), h.haptic.HapticV1alpha1(), string(a.Content), len(a.Content) == 0
+	ctx := h.t.Context()
+	client := h.haptic.HapticV1alpha1()
+	text := string(a.Content)
+	empty := len(a.Content) == 0
 	var err error
 	switch a.Family {
 	case checkpoint.Map:
@@ -221,7 +225,10 @@ func (h *hapticRelease) leases() {
 	}
 	intent := fmt.Sprintf(`{"uid":%q,"epoch":4,"claim":"ZLBQ4HGXUMEY7ZJ5KNRW6CDO3A","planID":%q,"checksum":%q`,
 		h.uid, h.output.Plan.ID, h.output.Checksum())
-	holder, now, seconds, transitions := hapticHolder, metav1.NewMicroTime(time.Now()), int32(60), int32(3)
+	holder := hapticHolder
+	now := metav1.NewMicroTime(time.Now())
+	seconds := int32(60)
+	transitions := int32(3)
 	leader := &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{stored.AnnotationLeaderEpoch: "4"}},
 		Spec: coordinationv1.LeaseSpec{

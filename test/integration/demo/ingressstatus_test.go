@@ -27,7 +27,8 @@ func TestIngressStatus_OwnerSeesAddressAndProblems(t *testing.T) {
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Name: "app"},
 		Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}},
 	}
-	secret, port := ingress("app.secret", "secret.owner.example", "/"), ingress("app.port", "port.owner.example", "/")
+	secret := ingress("app.secret", "secret.owner.example", "/")
+	port := ingress("app.port", "port.owner.example", "/")
 	secret.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"secret.owner.example"}, SecretName: "absent"}}
 	port.Spec.Rules[0].HTTP.Paths[0].Backend.Service.Port.Number = 81
 	s.create(t, tenant, service, secret, port, ingress("absent", "service.owner.example", "/"), ingress("app.path", "shop.example", "/cart"))

@@ -34,7 +34,8 @@ var mayFailAtFirst = regexp.MustCompile(` (retained (status|check)|get (retained
 // documented ways.
 func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	onOwnCluster(t)
-	dir, ran := copyManifests(t), map[string]bool{}
+	dir := copyManifests(t)
+	ran := map[string]bool{}
 	examples := strings.NewReplacer()
 	run := func(commands []docs.Command) {
 		for _, c := range commands {

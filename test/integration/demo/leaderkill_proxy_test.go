@@ -44,7 +44,8 @@ func (c *controllerProcess) countWrite(r *http.Request) (countWrite int, afterWr
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.URL.Path == "/apis/coordination.k8s.io/v1/namespaces/"+leaderKillName+"/leases/"+leaderKillName+"-leader" {
-		if c.elections++; c.elections > electionWrites {
+		c.elections++
+		if c.elections > electionWrites {
 			return 0, false, false
 		}
 	}
@@ -53,7 +54,8 @@ func (c *controllerProcess) countWrite(r *http.Request) (countWrite int, afterWr
 	if c.nth == 0 || c.ownWrites < c.nth || c.dead {
 		return c.ownWrites, false, false
 	}
-	c.nth, c.dead = 0, true
+	c.nth = 0
+	c.dead = true
 	return c.ownWrites, c.afterWrite, true
 }
 

@@ -79,7 +79,8 @@ func (k *leaderKillTest) startSupervisor(ctx context.Context) *supervisorHandle 
 	h.cmd.Stderr = os.Stderr
 	h.cmd.Cancel = func() error { return h.stdin.Close() }
 	h.cmd.WaitDelay = 30 * time.Second
-	if h.stdin, err = h.cmd.StdinPipe(); err != nil {
+	h.stdin, err = h.cmd.StdinPipe()
+	if err != nil {
 		k.t.Fatal(err)
 	}
 	stdout, err := h.cmd.StdoutPipe()
@@ -163,13 +164,16 @@ func runSupervisor(dir string) error {
 		return err
 	}
 	s := &supervisor{dir: dir, kills: make(chan string, 1)}
-	if s.upstream, err = url.Parse(config.Host); err != nil {
+	s.upstream, err = url.Parse(config.Host)
+	if err != nil {
 		return err
 	}
-	if s.transport, err = rest.TransportFor(config); err != nil {
+	s.transport, err = rest.TransportFor(config)
+	if err != nil {
 		return err
 	}
-	if s.log, err = os.Create(filepath.Join(dir, "controllers.log")); err != nil {
+	s.log, err = os.Create(filepath.Join(dir, "controllers.log"))
+	if err != nil {
 		return err
 	}
 	defer s.log.Close()
@@ -208,7 +212,8 @@ func (s *supervisor) count() int {
 func (s *supervisor) killAll(over <-chan struct{}) error {
 	for n := 1; n <= killRounds; n++ {
 		s.mu.Lock()
-		s.nth, s.afterWrite = n, n%2 == 0
+		s.nth = n
+		s.afterWrite = n%2 == 0
 		s.mu.Unlock()
 		select {
 		case line := <-s.kills:
@@ -245,7 +250,8 @@ func (s *supervisor) start() error {
 	c.cmd = exec.Command(owncluster.Binary("holdfast-controller"),
 		"--kubeconfig="+kubeconfig, "--namespace="+leaderKillName, "--template="+leaderKillName, "--identity="+c.name,
 		"--agent-cert-dir="+filepath.Join(s.dir, "controller"), "--gate-dir="+s.dir, "--health-address=127.0.0.1:0")
-	c.cmd.Stdout, c.cmd.Stderr = s.log, s.log
+	c.cmd.Stdout = s.log
+	c.cmd.Stderr = s.log
 	if err := c.cmd.Start(); err != nil {
 		return err
 	}

@@ -156,8 +156,11 @@ frontend status
 `)
 	election := &spec.Controller.LeaderElection
 	// These are the shortest durations that a two-core machine can sustain.
-	election.LeaseDuration, election.RenewDeadline, election.RetryPeriod = seconds(2), seconds(1.5), seconds(0.3)
-	spec.Dataplane.MinDeploymentInterval, spec.Dataplane.ConfigPublishInterval = seconds(0.2), seconds(0.3)
+	election.LeaseDuration = seconds(2)
+	election.RenewDeadline = seconds(1.5)
+	election.RetryPeriod = seconds(0.3)
+	spec.Dataplane.MinDeploymentInterval = seconds(0.2)
+	spec.Dataplane.ConfigPublishInterval = seconds(0.3)
 	return template
 }
 

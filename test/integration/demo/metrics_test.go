@@ -114,7 +114,8 @@ func (m *podMonitor) scrape(t *testing.T) map[string]string {
 				if i < 0 {
 					continue
 				}
-				host, port := cmp.Or(endpoint.TLSConfig.ServerName, pod.Status.PodIP), fmt.Sprint(container.Ports[i].ContainerPort)
+				host := cmp.Or(endpoint.TLSConfig.ServerName, pod.Status.PodIP)
+				port := fmt.Sprint(container.Ports[i].ContainerPort)
 				target := url.URL{Scheme: cmp.Or(endpoint.Scheme, "http"), Host: net.JoinHostPort(host, port), Path: "/metrics", RawQuery: endpoint.Params.Encode()}
 				args := []string{"curl", "-sS", "--fail", "--max-time", "10", "--resolve", host + ":" + port + ":" + pod.Status.PodIP}
 				if endpoint.Scheme == "https" {

@@ -22,7 +22,8 @@ func inTutorial(c docs.Command) bool {
 // command until it succeeds, because the fleet needs a moment to act on the previous one.
 func TestTutorials_DocumentedCommandsWork(t *testing.T) {
 	defer kube(t, "-n", web, "delete", "--ignore-not-found", "ingress/hello", "ingress/secure", "secret/secure-tls")
-	dir, functions := t.TempDir(), ""
+	dir := t.TempDir()
+	functions := ""
 	for _, c := range docs.Find(t, inTutorial) {
 		switch {
 		case strings.Contains(c.Line, "make "):

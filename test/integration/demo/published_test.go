@@ -86,7 +86,8 @@ func watchIntent(t *testing.T) func() *views.DeploymentIntentStatus {
 		cancel()
 		_ = cmd.Wait() // always reports that kubectl was killed
 	})
-	decoder, last := json.NewDecoder(stdout), metav1.Condition{}
+	decoder := json.NewDecoder(stdout)
+	last := metav1.Condition{}
 	return func() *views.DeploymentIntentStatus {
 		t.Helper()
 		var intent views.DeploymentIntent

@@ -162,8 +162,10 @@ func changeLeader(t *testing.T) {
 // restarts the given control plane components.
 func snapshot(t *testing.T, command string, restarted []string) (restore func()) {
 	t.Helper()
-	state, dir := os.Getenv("HOLDFAST_DEVCLUSTER"), t.TempDir()
-	pki, data := filepath.Join(state, "pki"), filepath.Join(state, "etcd")
+	state := os.Getenv("HOLDFAST_DEVCLUSTER")
+	dir := t.TempDir()
+	pki := filepath.Join(state, "pki")
+	data := filepath.Join(state, "etcd")
 	run := func(command string) {
 		t.Helper()
 		script := `cd "$1" && PATH=$HOLDFAST_BIN:$PATH && ` + command

@@ -132,8 +132,10 @@ type roleCommand struct {
 func roleCommands(t *testing.T) []roleCommand {
 	t.Helper()
 	view := mustNewest(t)
-	rckpt, sum := "rckpt/"+view.Name, view.Status.Checksum
-	hpmap, certificate := "hpmap/"+artifactOf(t, view, "Map").Object.Name, artifactOf(t, view, "Certificate")
+	rckpt := "rckpt/" + view.Name
+	sum := view.Status.Checksum
+	hpmap := "hpmap/" + artifactOf(t, view, "Map").Object.Name
+	certificate := artifactOf(t, view, "Certificate")
 	manifest := filepath.Join(t.TempDir(), "map.yaml")
 	text := "{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyMapFile, metadata: {name: it-roles, resourceVersion: '1'}}"
 	if err := os.WriteFile(manifest, []byte(text), 0o600); err != nil {
@@ -183,7 +185,8 @@ func roleCommands(t *testing.T) []roleCommand {
 // TestRoles_AllowOnlyTheirReadsAndRevealNoKeys runs each command under each role, in the namespace
 // of the binding and in another one.
 func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
-	commands, fragments := roleCommands(t), keyFragments(t)
+	commands := roleCommands(t)
+	fragments := keyFragments(t)
 	hasKey := func(text string) bool {
 		return slices.ContainsFunc(fragments, func(f string) bool { return strings.Contains(text, f) })
 	}
@@ -252,7 +255,8 @@ func wantOnlyReads(t *testing.T, user, namespace string) {
 }
 
 func TestPlugin_UnservedNamespaceIsUnknown(t *testing.T) {
-	viewer, auditor := bindRole(t, viewerRole, web), bindRole(t, auditorRole, web)
+	viewer := bindRole(t, viewerRole, web)
+	auditor := bindRole(t, auditorRole, web)
 	for _, tc := range []struct {
 		user, command string
 		code          int
@@ -272,7 +276,8 @@ func TestPlugin_UnservedNamespaceIsUnknown(t *testing.T) {
 
 // See kubernetes-retired/service-catalog#711.
 func TestPlugin_AuditorSeesRepairedTampering(t *testing.T) {
-	auditor, file := bindRole(t, auditorRole, fleet), artifactOf(t, mustNewest(t), "Map")
+	auditor := bindRole(t, auditorRole, fleet)
+	file := artifactOf(t, mustNewest(t), "Map")
 	kube(t, "-n", fleet, "patch", "hpmap", file.Object.Name, "--field-manager=it-intruder", "--type=merge", "-p", `{"spec":{"entries":"tampered 1"}}`)
 	eventually(t, "the report shows the repair", func(context.Context) error {
 		_, events := runAs(t, auditor, fleet, "get events --field-selector reason=CheckpointRepaired")

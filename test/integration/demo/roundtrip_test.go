@@ -59,7 +59,8 @@ func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 		}
 		return fmt.Errorf("none of %d checkpoints belongs to template %s", len(items), roundTrip)
 	})
-	want, got := map[string]string{}, map[string]string{}
+	want := map[string]string{}
+	got := map[string]string{}
 	for _, a := range o.Artifacts {
 		want[a.Path] = a.Family.String() + " " + checkpoint.FileChecksum(a.Content)
 	}
@@ -194,7 +195,8 @@ func outputWithEveryFamily(t *testing.T) *checkpoint.Output {
 		}
 	}
 	var err error
-	if o.Plan.ID, err = o.Plan.ComputeID(); err != nil {
+	o.Plan.ID, err = o.Plan.ComputeID()
+	if err != nil {
 		t.Fatal(err)
 	}
 	return o

@@ -61,9 +61,12 @@ type keyPair struct{ certificate, key string }
 // certificateFaults returns TLS Secrets that Go's crypto/tls accepts but HAProxy rejects.
 func certificateFaults(t *testing.T) []fault {
 	t.Helper()
-	strong, weak := rsaKey(t, 2048), rsaKey(t, 1024)
-	good, small := certificate(t, strong, x509.SHA256WithRSA), certificate(t, weak, x509.SHA256WithRSA)
-	key, old := privateKey(t, strong), block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(strong))
+	strong := rsaKey(t, 2048)
+	weak := rsaKey(t, 1024)
+	good := certificate(t, strong, x509.SHA256WithRSA)
+	small := certificate(t, weak, x509.SHA256WithRSA)
+	key := privateKey(t, strong)
+	old := block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(strong))
 	var faults []fault
 	for what, p := range map[string]keyPair{
 		"a truncated second certificate in the chain":           {good + good[:len(good)*2/3] + "\n", key},
@@ -98,7 +101,8 @@ func withCertificate(name string, p keyPair) []any {
 // first dot.
 func ingress(name, host string, paths ...string) *networkingv1.Ingress {
 	service, _, _ := strings.Cut(name, ".")
-	class, prefix := "holdfast", networkingv1.PathTypePrefix
+	class := "holdfast"
+	prefix := networkingv1.PathTypePrefix
 	http := &networkingv1.HTTPIngressRuleValue{}
 	for _, path := range paths {
 		http.Paths = append(http.Paths, networkingv1.HTTPIngressPath{Path: path, PathType: &prefix, Backend: networkingv1.IngressBackend{

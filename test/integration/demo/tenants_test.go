@@ -108,7 +108,8 @@ func newTenants(t *testing.T, name string) *tenants {
 		s.upstreams[app] = kube(t, "-n", web, "get", "pods", "-l", "app="+app, "-o", "jsonpath={.items[0].status.podIP}")
 	}
 	var err error
-	if s.proxies, err = proxies(t.Context()); err != nil || len(s.proxies) == 0 {
+	s.proxies, err = proxies(t.Context())
+	if err != nil || len(s.proxies) == 0 {
 		t.Fatalf("proxies %v, error %v", s.proxies, err)
 	}
 	for _, namespace := range []string{s.tenant, s.team} {

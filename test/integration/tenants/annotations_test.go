@@ -65,7 +65,8 @@ func (h hostile) annotations(limit int) map[string]string {
 				`@\` + injected, "@${" + injected + "}", "@%[" + injected + "]", "@\x00" + injected,
 			}), "@", value)
 		}
-		if out[choice.key] = value; strings.Contains(choice.key, "session-cookie") {
+		out[choice.key] = value
+		if strings.Contains(choice.key, "session-cookie") {
 			out[nginxPrefix+"affinity"] = "cookie"
 		}
 	}

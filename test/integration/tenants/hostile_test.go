@@ -49,9 +49,11 @@ func (h hostile) service(name string) *corev1.Service {
 	}
 	switch h.IntN(8) {
 	case 0:
-		s.Spec.Type, s.Spec.ExternalName = corev1.ServiceTypeExternalName, "web."+victimNamespace+".svc"
+		s.Spec.Type = corev1.ServiceTypeExternalName
+		s.Spec.ExternalName = "web." + victimNamespace + ".svc"
 	case 1:
-		s.Spec.ClusterIP, s.Spec.Ports = corev1.ClusterIPNone, nil
+		s.Spec.ClusterIP = corev1.ClusterIPNone
+		s.Spec.Ports = nil
 	case 2:
 		s.Spec.Ports[0].AppProtocol = ptr.To(h.oneOf([]string{"https", "kubernetes.io/h2c", "h2c\n    server x 10.2.0.2"}))
 	case 3:
@@ -128,9 +130,11 @@ func (h hostile) backend() networkingv1.IngressBackend {
 // ingress returns a random Ingress. It is older than the victim's only if that cannot take a host
 // from the victim.
 func (h hostile) ingress(name string) *networkingv1.Ingress {
-	host, mayBeOlder := h.unrelatedHost, true
+	host := h.unrelatedHost
+	mayBeOlder := true
 	if h.IntN(3) > 0 {
-		host, mayBeOlder = func() string { return h.oneOf([]string{h.unrelatedHost(), h.contestedHost(), h.contestedHost()}) }, h.victim.pinned
+		host = func() string { return h.oneOf([]string{h.unrelatedHost(), h.contestedHost(), h.contestedHost()}) }
+		mayBeOlder = h.victim.pinned
 	}
 	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: h.namespace, Name: name, CreationTimestamp: h.created(mayBeOlder)}}
 	for range h.IntN(4) {
@@ -213,17 +217,23 @@ func (h hostile) pair() keyPair {
 	p := c.pair()
 	switch h.IntN(20) {
 	case 0:
-		p.key, p.description = c.pair().key, p.description+", with the wrong key"
+		p.key = c.pair().key
+		p.description = p.description + ", with the wrong key"
 	case 1:
-		p.certificate, p.description = append(p.key, p.certificate...), p.description+", key before certificate"
+		p.certificate = append(p.key, p.certificate...)
+		p.description = p.description + ", key before certificate"
 	case 2:
-		p.certificate, p.description = p.key, "a key in place of the certificate"
+		p.certificate = p.key
+		p.description = "a key in place of the certificate"
 	case 3:
-		p.key, p.description = []byte{}, p.description+", without a key"
+		p.key = []byte{}
+		p.description = p.description + ", without a key"
 	case 4:
-		p.certificate, p.description = p.certificate[:len(p.certificate)/2], p.description+", truncated"
+		p.certificate = p.certificate[:len(p.certificate)/2]
+		p.description = p.description + ", truncated"
 	case 5:
-		p.certificate, p.description = append([]byte(", preceded by text"), p.certificate...), p.description+" behind some text"
+		p.certificate = append([]byte(", preceded by text"), p.certificate...)
+		p.description = p.description + " behind some text"
 	}
 	return p
 }

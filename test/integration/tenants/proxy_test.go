@@ -53,7 +53,8 @@ func startProxy(t *testing.T, outputs []*checkpoint.Output) (p *proxy, rejected 
 	arguments = append(arguments, "-f", ready+".cfg")
 	logs := &bytes.Buffer{}
 	cmd := exec.CommandContext(t.Context(), requires.HAProxy(t), arguments...)
-	cmd.Stdout, cmd.Stderr = logs, logs
+	cmd.Stdout = logs
+	cmd.Stderr = logs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

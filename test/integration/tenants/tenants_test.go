@@ -20,7 +20,8 @@ const batchSize = 50
 func TestIsolation_HostileTenantsDoNotAffectVictim(t *testing.T) {
 	requires.HAProxy(t)
 	victims := newVictims(t)
-	tried, began := 0, time.Now()
+	tried := 0
+	began := time.Now()
 	for !t.Failed() && (*duration == 0 && tried < *sets || time.Since(began) < *duration) {
 		var next []*tenantSet
 		for len(next) < batchSize && (*duration > 0 || tried < *sets) {

@@ -43,7 +43,8 @@ func serve(t *testing.T, sets []*tenantSet) {
 		var outputs []*checkpoint.Output
 		for _, s := range sets {
 			if s.failure == "" {
-				served, outputs = append(served, s), append(outputs, s.output.Output)
+				served = append(served, s)
+				outputs = append(outputs, s.output.Output)
 			}
 		}
 		if len(served) == 0 {
@@ -77,7 +78,8 @@ func forEachParallel(sets []*tenantSet, do func(at int, s *tenantSet)) {
 
 func (s *tenantSet) render(t *testing.T) {
 	var err error
-	if s.output, err = s.victim.renderer.Render(t.Context(), s.inputs, render.Options{}); err != nil {
+	s.output, err = s.victim.renderer.Render(t.Context(), s.inputs, render.Options{})
+	if err != nil {
 		s.failure = "render failed: " + err.Error()
 	}
 }

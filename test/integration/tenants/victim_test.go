@@ -85,7 +85,8 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 		{"closed", "auth-type", "basic"}, {"private", "allowlist-source-range", "10.0.0.0/8"}, {"plain", "ssl-redirect", "false"},
 	} {
 		annotated := ingress.DeepCopy()
-		annotated.Name, annotated.Annotations = extra.name, map[string]string{nginxPrefix + extra.key: extra.value}
+		annotated.Name = extra.name
+		annotated.Annotations = map[string]string{nginxPrefix + extra.key: extra.value}
 		annotated.Spec = networkingv1.IngressSpec{IngressClassName: &class, Rules: []networkingv1.IngressRule{rule(victimHosts[0], path("/"+extra.name, networkingv1.PathTypePrefix, "web"))}}
 		v.objects = append(v.objects, toUnstructured(annotated))
 	}
@@ -101,14 +102,16 @@ func newVictims(t *testing.T) []*victim {
 	var alone []*tenantSet
 	for bits := range 16 {
 		v := newVictim(t, victimOptions{tls: bits&1 > 0, fallback: bits&2 > 0, pinned: bits&4 > 0, defaultCertificate: bits&8 > 0})
-		victims, alone = append(victims, v), append(alone, &tenantSet{victim: v})
+		victims = append(victims, v)
+		alone = append(alone, &tenantSet{victim: v})
 	}
 	serve(t, alone)
 	for i, s := range alone {
 		if s.failure != "" || s.responses["http://app.victim.example/app"] != "200 m-victim_web_80" {
 			t.Fatalf("the victim is not served even without other tenants: %s%v", s.failure, s.responses)
 		}
-		victims[i].responses, victims[i].backends = s.responses, s.output.Backends
+		victims[i].responses = s.responses
+		victims[i].backends = s.output.Backends
 	}
 	return victims
 }

@@ -168,7 +168,8 @@ func startSupervisor(dir state.Dir, binDir string) (*exec.Cmd, io.ReadCloser, er
 	defer write.Close()
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Args = []string{"devcluster", "supervise", string(dir), binDir}
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.ExtraFiles = []*os.File{write}
 	// Start a new session so that the supervisor survives closing the terminal.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

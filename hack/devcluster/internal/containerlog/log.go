@@ -97,7 +97,8 @@ func (l *Log) rotate() {
 	_ = os.Rename(l.path, l.path+".1")
 	_ = os.Rename(next, l.path)
 	_ = l.file.Close()
-	l.file, l.size = file, 0
+	l.file = file
+	l.size = 0
 	l.rotations++
 }
 

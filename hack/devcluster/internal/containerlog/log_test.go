@@ -89,7 +89,8 @@ func TestRead_FollowsAcrossRotation(t *testing.T) {
 		}
 		_, _ = io.WriteString(output, "last\n")
 	}()
-	count, last := 0, ""
+	count := 0
+	last := ""
 	for lines.Scan() {
 		count++
 		last = lines.Text()

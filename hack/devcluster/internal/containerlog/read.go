@@ -102,10 +102,12 @@ func (l *Log) follow(ctx context.Context, out *printer, pos *position) error {
 		}
 		if rotations != pos.rotations {
 			_ = pos.file.Close()
-			if pos.file, err = os.Open(l.path); err != nil {
+			pos.file, err = os.Open(l.path)
+			if err != nil {
 				return fmt.Errorf("opening log: %w", err)
 			}
-			pos.rotations, pos.partial = rotations, nil
+			pos.rotations = rotations
+			pos.partial = nil
 			continue
 		}
 		if ended {

@@ -75,7 +75,8 @@ func RunControllers(ctx context.Context, dir state.Dir) error {
 	if err != nil {
 		return err
 	}
-	config.QPS, config.Burst = 200, 400
+	config.QPS = 200
+	config.Burst = 400
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return err
@@ -117,7 +118,9 @@ func (c *controllers) add(loop func(context.Context)) { c.runs = append(c.runs, 
 // addWorkloadControllers adds the Deployment, ReplicaSet, Job, TTL-after-finished and
 // EndpointSlice controllers.
 func (c *controllers) addWorkloadControllers(ctx context.Context) error {
-	core, apps, batch := c.typedInformers.Core().V1(), c.typedInformers.Apps().V1(), c.typedInformers.Batch().V1()
+	core := c.typedInformers.Core().V1()
+	apps := c.typedInformers.Apps().V1()
+	batch := c.typedInformers.Batch().V1()
 	deployments, err := deployment.NewDeploymentController(ctx, apps.Deployments(), apps.ReplicaSets(), core.Pods(), c.clientBuilder.ClientOrDie("deployment-controller"))
 	if err != nil {
 		return err
@@ -177,7 +180,8 @@ func (c *controllers) addAccountControllers(ctx context.Context, files pki.Files
 
 // addQuotaControllers adds the PodDisruptionBudget and ResourceQuota controllers.
 func (c *controllers) addQuotaControllers(ctx context.Context) error {
-	core, apps := c.typedInformers.Core().V1(), c.typedInformers.Apps().V1()
+	core := c.typedInformers.Core().V1()
+	apps := c.typedInformers.Apps().V1()
 	evictions := c.clientBuilder.ClientOrDie("disruption-controller")
 	scales, err := scale.NewForConfig(c.clientBuilder.ConfigOrDie("disruption-controller"), c.mapper, dynamic.LegacyAPIPathResolverFunc,
 		scale.NewDiscoveryScaleKindResolver(evictions.Discovery()))

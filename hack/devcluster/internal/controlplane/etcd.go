@@ -34,8 +34,10 @@ func RunEtcd(ctx context.Context, dir state.Dir) error {
 	if err != nil {
 		return fmt.Errorf("parsing etcd peer URL: %w", err)
 	}
-	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{*clients}, []url.URL{*clients}
-	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{*peers}, []url.URL{*peers}
+	cfg.ListenClientUrls = []url.URL{*clients}
+	cfg.AdvertiseClientUrls = []url.URL{*clients}
+	cfg.ListenPeerUrls = []url.URL{*peers}
+	cfg.AdvertisePeerUrls = []url.URL{*peers}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.ClientTLSInfo = transport.TLSInfo{
 		CertFile:       files.Etcd.CertFile,

@@ -172,7 +172,8 @@ func (c *children) launch(comp component) (*exec.Cmd, error) {
 	defer log.Close()
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Args = []string{"devcluster", "component", comp.name, string(c.dir)}
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := c.start(cmd); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", comp.name, err)
@@ -187,7 +188,8 @@ func (c *children) launch(comp component) (*exec.Cmd, error) {
 // shutdown, because their data is about to be deleted.
 func (c *children) stopNode(limit time.Duration) {
 	c.mu.Lock()
-	node, ended := c.node, c.ended["node"]
+	node := c.node
+	ended := c.ended["node"]
 	c.mu.Unlock()
 	if node == nil {
 		return

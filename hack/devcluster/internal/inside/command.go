@@ -65,7 +65,9 @@ func (c *children) serveCommand(ctx context.Context, conn *net.UnixConn) execMes
 		return execMessage{Exited: true, Code: exitNotStarted, Error: err.Error()}
 	}
 	cmd := &exec.Cmd{Path: path, Args: req.Args, Env: req.Env, Dir: req.Dir}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = files[0], files[1], files[2]
+	cmd.Stdin = files[0]
+	cmd.Stdout = files[1]
+	cmd.Stderr = files[2]
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := c.start(cmd); err != nil {
 		return execMessage{Exited: true, Code: exitNotStarted, Error: err.Error()}

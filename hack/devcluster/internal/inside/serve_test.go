@@ -25,7 +25,8 @@ func TestAcceptAll_RetriesAfterTooManyOpenFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handled, ended := make(chan struct{}), make(chan struct{})
+	handled := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		AcceptAll(t.Context(), &exhaustedListener{listener, 2}, func(conn net.Conn) {

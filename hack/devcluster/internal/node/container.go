@@ -137,8 +137,10 @@ func (c *container) start() (*process.Process, error) {
 		if c.id != "" {
 			c.restarts++
 		}
-		c.id, c.process = id, running
-		c.previousLog, c.log = c.log, log
+		c.id = id
+		c.process = running
+		c.previousLog = c.log
+		c.log = log
 		c.state = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.NewTime(running.Started)}}
 		c.started = c.spec.StartupProbe == nil
 		c.ready = c.started && c.spec.ReadinessProbe == nil
@@ -254,7 +256,9 @@ func (c *container) recordExit(running *process.Process, result runResult) {
 		message = c.terminationMessage(exit.Code)
 	}
 	c.updateStatus(func() {
-		c.ready, c.started, c.process = false, false, nil
+		c.ready = false
+		c.started = false
+		c.process = nil
 		c.state = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
 			ExitCode: int32(exit.Code), Signal: int32(exit.Signal), Reason: reason, Message: message,
 			StartedAt: metav1.NewTime(running.Started), FinishedAt: metav1.NewTime(exit.Finished),
@@ -268,7 +272,8 @@ func (c *container) recordExit(running *process.Process, result runResult) {
 func (c *container) backOff(result runResult, delay time.Duration) {
 	waiting := &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff", Message: fmt.Sprintf("back-off %s restarting container %s", delay, c.spec.Name)}
 	if result.reason != "" {
-		waiting.Reason, waiting.Message = result.reason, result.message
+		waiting.Reason = result.reason
+		waiting.Message = result.message
 	}
 	c.updateStatus(func() {
 		if c.state.Terminated != nil {
@@ -283,7 +288,8 @@ func (c *container) backOff(result runResult, delay time.Duration) {
 func (c *container) markTerminated() {
 	c.updateStatus(func() {
 		if c.state.Waiting != nil && c.lastState.Terminated != nil {
-			c.state, c.lastState = c.lastState, corev1.ContainerState{}
+			c.state = c.lastState
+			c.lastState = corev1.ContainerState{}
 		}
 	})
 }

@@ -80,7 +80,9 @@ func TestShouldRestart(t *testing.T) {
 }
 
 func TestEffectiveIDs(t *testing.T) {
-	one, two, yes := int64(1), int64(2), true
+	one := int64(1)
+	two := int64(2)
+	yes := true
 	tests := []struct {
 		name string
 		pod  *corev1.PodSecurityContext
@@ -168,7 +170,8 @@ func TestComputeStatus(t *testing.T) {
 }
 
 func TestComputeStatus_PreservesTransitionTimesAndOtherConditions(t *testing.T) {
-	before, now := metav1.NewTime(time.Unix(1000, 0)), metav1.NewTime(time.Unix(2000, 0))
+	before := metav1.NewTime(time.Unix(1000, 0))
+	now := metav1.NewTime(time.Unix(2000, 0))
 	foreign := corev1.PodCondition{Type: "example.com/open", Status: corev1.ConditionTrue, LastTransitionTime: before}
 	old := corev1.PodStatus{Conditions: []corev1.PodCondition{
 		foreign,

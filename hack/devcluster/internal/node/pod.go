@@ -258,7 +258,8 @@ func (p *pod) cleanUp() {
 	p.reportFinalStatus()
 	p.deleteObject()
 	p.mu.Lock()
-	address, timer := p.ip, p.deadline
+	address := p.ip
+	timer := p.deadline
 	p.mu.Unlock()
 	if timer != nil {
 		timer.Stop()

@@ -39,7 +39,10 @@ func (c *container) runProbes(ctx context.Context, running *process.Process, unh
 		if !up {
 			return
 		}
-		c.updateStatus(func() { c.started, c.ready = true, c.spec.ReadinessProbe == nil })
+		c.updateStatus(func() {
+			c.started = true
+			c.ready = c.spec.ReadinessProbe == nil
+		})
 		c.signalOnce.Do(func() { close(c.startedOnce) })
 	}
 	if spec := c.spec.ReadinessProbe; spec != nil {

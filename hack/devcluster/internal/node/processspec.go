@@ -102,10 +102,14 @@ func effectiveIDs(pod *corev1.PodSecurityContext, own *corev1.SecurityContext) i
 	var uid, gid *int64
 	var nonRoot *bool
 	if pod != nil {
-		uid, gid, nonRoot = pod.RunAsUser, pod.RunAsGroup, pod.RunAsNonRoot
+		uid = pod.RunAsUser
+		gid = pod.RunAsGroup
+		nonRoot = pod.RunAsNonRoot
 	}
 	if own != nil {
-		uid, gid, nonRoot = firstNonNil(own.RunAsUser, uid), firstNonNil(own.RunAsGroup, gid), firstNonNil(own.RunAsNonRoot, nonRoot)
+		uid = firstNonNil(own.RunAsUser, uid)
+		gid = firstNonNil(own.RunAsGroup, gid)
+		nonRoot = firstNonNil(own.RunAsNonRoot, nonRoot)
 	}
 	var result ids
 	if uid == nil && nonRoot != nil && *nonRoot {

@@ -37,7 +37,8 @@ func computeStatus(s snapshot, old corev1.PodStatus) corev1.PodStatus {
 		status.PodIP = s.ip
 		status.PodIPs = []corev1.PodIP{{IP: s.ip}}
 	}
-	status.InitContainerStatuses, status.ContainerStatuses = nil, nil
+	status.InitContainerStatuses = nil
+	status.ContainerStatuses = nil
 	for _, view := range s.containers {
 		if view.role == roleMain {
 			status.ContainerStatuses = append(status.ContainerStatuses, view.status)
@@ -60,7 +61,10 @@ func phase(s snapshot) corev1.PodPhase {
 	} else if !done {
 		return corev1.PodPending
 	}
-	waiting, running, stopped, succeeded := 0, 0, 0, 0
+	waiting := 0
+	running := 0
+	stopped := 0
+	succeeded := 0
 	for _, view := range s.containers {
 		if view.role != roleMain {
 			continue
@@ -125,7 +129,8 @@ func conditions(s snapshot, status corev1.PodStatus) []corev1.PodCondition {
 	condition := func(kind corev1.PodConditionType, ok bool, reason string) corev1.PodCondition {
 		c := corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, ObservedGeneration: s.pod.Generation}
 		if !ok {
-			c.Status, c.Reason = corev1.ConditionFalse, reason
+			c.Status = corev1.ConditionFalse
+			c.Reason = reason
 		}
 		return c
 	}

@@ -134,7 +134,8 @@ func isAtLeastAsNew(a, b *corev1.Pod) bool {
 
 func (p *pod) event(kind, reason, message string) {
 	p.mu.Lock()
-	object, abandoned := p.latest, p.abandoned
+	object := p.latest
+	abandoned := p.abandoned
 	p.mu.Unlock()
 	if !abandoned {
 		p.events.Event(object, kind, reason, message)

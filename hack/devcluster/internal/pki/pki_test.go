@@ -20,7 +20,8 @@ func TestGenerate_CertificateTrust(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := FilesIn(dir)
-	server, client := x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
+	server := x509.ExtKeyUsageServerAuth
+	client := x509.ExtKeyUsageClientAuth
 	tests := []struct {
 		name      string
 		pair      Pair

@@ -26,7 +26,8 @@ func (t *Tally) Add(ok bool) (verdict, decided bool) {
 	if t.streak > 0 && t.last == ok {
 		t.streak++
 	} else {
-		t.last, t.streak = ok, 1
+		t.last = ok
+		t.streak = 1
 	}
 	threshold := t.failure
 	if ok {

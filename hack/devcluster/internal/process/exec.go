@@ -82,10 +82,14 @@ func (p *Process) startInside(ctx context.Context, args []string, streams Stream
 	if cmd.Dir == "" {
 		cmd.Dir = "/"
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.In, streams.Out, streams.Err
+	cmd.Stdin = streams.In
+	cmd.Stdout = streams.Out
+	cmd.Stderr = streams.Err
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if streams.Terminal != nil {
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.Terminal, streams.Terminal, streams.Terminal
+		cmd.Stdin = streams.Terminal
+		cmd.Stdout = streams.Terminal
+		cmd.Stderr = streams.Terminal
 		cmd.SysProcAttr.Setctty = true
 	}
 	if user := p.spec.User; user != nil {

@@ -59,7 +59,8 @@ func Start(spec entry.Spec, output *os.File) (*Process, error) {
 	cmd.Args = []string{entry.Marker}
 	cmd.Env = []string{}
 	cmd.Dir = "/"
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.ExtraFiles = []*os.File{specRead, failWrite}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: namespaces, Setsid: true, PidFD: &p.pidfd}
 	err = cmd.Start()
@@ -68,7 +69,8 @@ func Start(spec entry.Spec, output *os.File) (*Process, error) {
 		_ = os.RemoveAll(spec.Scratch)
 		return nil, fmt.Errorf("creating process: %w", err)
 	}
-	p.PID, p.Started = cmd.Process.Pid, time.Now()
+	p.PID = cmd.Process.Pid
+	p.Started = time.Now()
 	go p.wait(cmd)
 	if err := sendSpec(specWrite, failRead, spec); err != nil {
 		p.Kill()

@@ -12,7 +12,8 @@ import (
 
 func TestAuxiliaryFileReferences_RecordsUnknownLists(t *testing.T) {
 	ref := []FileReference{{Kind: "HAProxyMapFile", Name: "m", Namespace: "ns"}}
-	many, names := "{", []string{}
+	many := "{"
+	names := []string{}
 	for i := 10; i < 40; i++ {
 		many += `"l` + strconv.Itoa(i) + `":[1],`
 		if len(names) < maxUnsupportedLists {

@@ -16,7 +16,8 @@ import (
 // mountHostFilesystems makes the host's file systems visible in the container's root.
 func (b *rootBuilder) mountHostFilesystems() error {
 	var err error
-	if b.points, err = mountPoints(); err != nil {
+	b.points, err = mountPoints()
+	if err != nil {
 		return err
 	}
 	if err := b.mountHostDir("/"); err != nil {
@@ -144,7 +145,8 @@ func (b *rootBuilder) overlay(point string) bool {
 	}
 	b.layers++
 	layer := filepath.Join(b.scratch, "layer"+strconv.Itoa(b.layers))
-	upper, work := filepath.Join(layer, "upper"), filepath.Join(layer, "work")
+	upper := filepath.Join(layer, "upper")
+	work := filepath.Join(layer, "work")
 	if os.MkdirAll(upper, 0o755) != nil || os.MkdirAll(work, 0o755) != nil {
 		return false
 	}
