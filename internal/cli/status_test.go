@@ -42,11 +42,11 @@ func TestStatus_Print(t *testing.T) {
 				Type: v1alpha1.ConditionValidated, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "unexpected {{end}}",
 			}}
 		}, RecoverabilityYes, []string{"NOT RENDERING for 10m, since 2026-03-01 12:50Z", "why        unexpected {{end}}", "do         Fix the template."}},
-		{"an object is held back", func(e *fixture) {
+		{"an object is quarantined", func(e *fixture) {
 			e.template.Status.Conditions = []metav1.Condition{{
 				Type: v1alpha1.ConditionInputsAccepted, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "ingresses a/1",
 			}}
-		}, RecoverabilityYes, []string{"objects are held back for 10m, since", "why        ingresses a/1"}},
+		}, RecoverabilityYes, []string{"objects are quarantined for 10m, since", "why        ingresses a/1"}},
 		{"the fleet has room", func(e *fixture) {
 			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionTrue, "BelowHighWaterMark", "3% used; routes: 2, certificates: 1")
 		}, RecoverabilityYes, []string{"  capacity   3% used; routes: 2, certificates: 1\n"}},

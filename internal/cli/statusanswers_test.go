@@ -191,8 +191,8 @@ func TestStatus_AnswersBothQuestions(t *testing.T) {
 			for _, name := range names[:fencing.MaxFallbacks] {
 				inputs.Fallbacks = append(inputs.Fallbacks, fencing.Fallback{Input: name, Reason: "GateRefused", Since: now})
 			}
-			e.setCondition(v1alpha1.ConditionInputsAccepted, no, "HeldBack",
-				"Held back: "+strings.Join(names, "; ")+"; 1450 more. "+names[0]+": unknown keyword"+strings.Repeat(" and so on", 200))
+			e.setCondition(v1alpha1.ConditionInputsAccepted, no, "Quarantined",
+				"Quarantined: "+strings.Join(names, "; ")+"; 1450 more. "+names[0]+": unknown keyword"+strings.Repeat(" and so on", 200))
 			e.setCondition(v1alpha1.ConditionUsingLastKnownGood, yes, "UsingLastKnownGood", inputs.DescribeFallbacks())
 		}, RecoverabilityYes, []string{"configuration: PARTLY", "; 1498 more. ingresses", "unknown keyword", "Z); 1498 more.", " kubectl describe haproxytemplateconfig -n edge web\n"}},
 	}

@@ -136,7 +136,7 @@ const (
 // conditionTexts is keyed by condition type, and by the reason of a condition or Event.
 var conditionTexts = map[string]conditionText{
 	v1alpha1.ConditionValidated:           {"NOT RENDERING", renderingFailed, "Fix the template." + untilThen},
-	v1alpha1.ConditionInputsAccepted:      {"objects are held back", "Objects held back", "Fix the objects. An event on each one gives the cause:"},
+	v1alpha1.ConditionInputsAccepted:      {"objects are quarantined", "Objects quarantined", "Fix the objects. An event on each one gives the cause:"},
 	v1alpha1.ConditionRetained:            {"the running output is NOT STORED", "Checkpoint not stored", "Fix the problem described above. Then restart the leader, or wait 10 minutes for it to retry."},
 	v1alpha1.ConditionLeaderElected:       {"NO CONTROLLER CAN LEAD", "No controller can lead", "Fix the Lease, the RBAC permission or the webhook named above. Until then, nothing is rendered, deployed or recovered."},
 	v1alpha1.ConditionConflictFree:        {"HAPTIC IS ALSO INSTALLED", "HAPTIC installed", "Remove HAPTIC and apply Holdfast's CRDs again."},
@@ -302,7 +302,7 @@ func (t *TemplateStatus) addConditions(s *screen) {
 		if c.Type == v1alpha1.ConditionValidated && t.Override != "" {
 			s.run(t.Override)
 		} else if c.Type == v1alpha1.ConditionInputsAccepted {
-			s.run("kubectl get events -A --field-selector reason=InputRejected") // the objects are in their owners' namespaces
+			s.run("kubectl get events -A --field-selector reason=InputQuarantined") // the objects are in their owners' namespaces
 		}
 	}
 	if abbreviated {

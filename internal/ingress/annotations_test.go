@@ -116,13 +116,13 @@ func TestDecide_ProtectedPathsDoNotFallThrough(t *testing.T) {
 		{"unprotected regular expression", "2 a/b ~x.example/(admin|metrics)", "", nil},
 		{"another namespace", "2 b/b ~x.example/(admin|metrics) x.example/a", auth, nil},
 		{"canary for an older path", "2 a/b x.example/", "canary=true", nil},
-		{"held back", "held 2 a/b x.example/admin", allow, []string{"x.example/admin/"}},
-		{"held back and unprotected", "held 2 a/b x.example/admin", "", nil},
+		{"omitted", "held 2 a/b x.example/admin", allow, []string{"x.example/admin/"}},
+		{"omitted and unprotected", "held 2 a/b x.example/admin", "", nil},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/; "+tc.ingresses)
-			slices.Concat(in.Ingresses, in.HeldBack)[1].Annotations = annotationsOf(tc.annotations)
+			slices.Concat(in.Ingresses, in.Omitted)[1].Annotations = annotationsOf(tc.annotations)
 			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, Options{}))); diff != "" {
 				t.Errorf("closed routes (-want +got):\n%s", diff)
 			}

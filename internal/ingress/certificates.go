@@ -137,7 +137,7 @@ func ParseSecret(s *corev1.Secret) *Secret {
 	return out
 }
 
-// secretsByName returns all existing Secrets. Those that are held back have no usable content.
+// secretsByName returns all existing Secrets. Those that are omitted have no usable content.
 func (d *decision) secretsByName() map[Object]*Secret {
 	secrets := make(map[Object]*Secret, len(d.in.Secrets))
 	for _, s := range d.in.Secrets {
@@ -146,7 +146,7 @@ func (d *decision) secretsByName() map[Object]*Secret {
 	for _, s := range d.in.RejectedSecrets {
 		// An accepted revision stands in for a rejected one, unless the Secret was recreated.
 		if accepted := secrets[s.Object]; accepted == nil || accepted.id != s.id {
-			secrets[s.Object] = &Secret{Object: s.Object, id: s.id, invalidReason: cmp.Or(s.invalidReason, "was rejected; see its InputRejected event")}
+			secrets[s.Object] = &Secret{Object: s.Object, id: s.id, invalidReason: cmp.Or(s.invalidReason, "was rejected; see its InputQuarantined event")}
 		}
 	}
 	return secrets

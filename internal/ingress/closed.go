@@ -57,7 +57,7 @@ func (d *decision) applyAnnotations(c *ingressInfo) {
 	if rejected := d.rejectedIngresses[c.object()]; rejected != nil {
 		if newest := parseAnnotations(rejected.Annotations, rejected); newest.changesAccess(&c.parsed) {
 			c.closed = true
-			d.report(c.object(), ReasonAccessRuleRejected, "requests get 403 because the newest revision is quarantined and adds or changes an access rule; see the InputRejected event")
+			d.report(c.object(), ReasonAccessRuleRejected, "requests get 403 because the newest revision is quarantined and adds or changes an access rule; see the InputQuarantined event")
 		}
 	}
 }
@@ -78,11 +78,11 @@ func backendsOf(i *networkingv1.Ingress) (out []*networkingv1.IngressBackend) {
 // closeBypasses adds closed routes for requests that an Ingress restricts access to, but that its own routes do not
 // match. Otherwise a shorter prefix or a default backend would serve those requests without the restriction.
 func (d *decision) closeBypasses(c *ingressInfo) {
-	if !c.heldBack {
+	if !c.omitted {
 		d.closeRevision(c.Ingress, &c.parsed, c.closed || c.parsed.protects(), false)
 	}
 	rejected := d.rejectedIngresses[c.object()]
-	if c.heldBack {
+	if c.omitted {
 		rejected = c.Ingress
 	}
 	if rejected != nil {

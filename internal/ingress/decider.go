@@ -44,10 +44,10 @@ func (dec *Decider) Decide(in *Input) *Result {
 	if !incremental {
 		// 1. Apply the operator's options, which take precedence over Ingresses.
 		d = newDecision(in, &dec.Options)
-		created = d.selectIngresses(in.Ingresses, in.HeldBack)
+		created = d.selectIngresses(in.Ingresses, in.Omitted)
 	}
 	if !incremental || len(created) > 0 {
-		// 2. Assign each host to a namespace. Held-back Ingresses count too, unless their namespace
+		// 2. Assign each host to a namespace. Omitted Ingresses count too, unless their namespace
 		//    is being deleted.
 		d.claimHosts(created)
 		// 3. Add paths and their backends. The older Ingress wins a conflict.
@@ -100,7 +100,7 @@ func (d *decision) certificatesOutdated(in *Input) bool {
 // and Secrets, is unchanged. After a failure, d must be discarded.
 func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	if d == nil || in.Now.Sub(d.createdAt) >= maxDecisionAge || !sameElements(d.in.Classes, in.Classes) ||
-		!sameElements(d.in.HeldBack, in.HeldBack) || !sameElements(d.in.Services, in.Services) ||
+		!sameElements(d.in.Omitted, in.Omitted) || !sameElements(d.in.Services, in.Services) ||
 		!sameElements(d.in.RejectedIngresses, in.RejectedIngresses) || !sameElements(d.in.RejectedServices, in.RejectedServices) ||
 		!sameElements(d.in.Namespaces, in.Namespaces) {
 		return nil, false

@@ -84,7 +84,7 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 	case 2:
 		in.Ingresses = slices.Delete(in.Ingresses, at, at+1)
 	case 3:
-		in.HeldBack = append(slices.Clone(in.HeldBack), created)
+		in.Omitted = append(slices.Clone(in.Omitted), created)
 	case 4:
 		in.Services = in.Services[min(1, len(in.Services)):]
 	case 5:

@@ -73,7 +73,7 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 		}
 		for i := range c.Spec.Rules {
 			host, err := canonicalHost(c.Spec.Rules[i].Host)
-			if err != nil && !c.heldBack {
+			if err != nil && !c.omitted {
 				d.report(c.object(), ReasonHostInvalid, "spec.rules[%d].host: %v", i, err)
 			}
 			c.hosts = append(c.hosts, host)
@@ -83,7 +83,7 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 			if d.owners.oldest[host] == nil {
 				d.owners.oldest[host] = c
 			}
-			if (d.owners.ownerOf(host) == c.Namespace || d.options.isShared(host)) && (!c.heldBack || d.reserveHeldHost(c.Namespace, host)) {
+			if (d.owners.ownerOf(host) == c.Namespace || d.options.isShared(host)) && (!c.omitted || d.reserveHeldHost(c.Namespace, host)) {
 				d.addHost(host)
 			}
 		}
@@ -93,7 +93,7 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 	}
 }
 
-// These limits bound the total length of the host names that only held-back Ingresses use. Such Ingresses may have
+// These limits bound the total length of the host names that only omitted Ingresses use. Such Ingresses may have
 // been refused because the fleet is full, and must not fill it further. A host beyond the limits keeps its owner, but
 // its requests are routed as if no Ingress named it.
 const (
@@ -101,7 +101,7 @@ const (
 	maxNamespaceHeldHostBytes = 4 << 10
 )
 
-// reserveHeldHost reports whether the result has room for the host of a held-back Ingress.
+// reserveHeldHost reports whether the result has room for the host of an omitted Ingress.
 func (d *decision) reserveHeldHost(namespace, host string) bool {
 	if d.hosts[host] != nil {
 		return true

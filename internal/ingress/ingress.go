@@ -19,9 +19,9 @@ import (
 type Input struct {
 	Classes   []*networkingv1.IngressClass
 	Ingresses []*networkingv1.Ingress
-	// HeldBack are Ingresses that must not be served. They still own their hosts, and the paths that they restrict
+	// Omitted are Ingresses that must not be served. They still own their hosts, and the paths that they restrict
 	// access to are closed.
-	HeldBack []*networkingv1.Ingress
+	Omitted []*networkingv1.Ingress
 	// RejectedIngresses and RejectedServices are the newest revisions of quarantined objects. The last accepted
 	// revisions of these objects are in Ingresses and Services. A rejected revision can close routes, but never serves
 	// one.
@@ -32,7 +32,7 @@ type Input struct {
 	Services       []*corev1.Service
 	EndpointSlices []*discoveryv1.EndpointSlice
 	Secrets        []*Secret
-	// RejectedSecrets are the newest revisions of the Secrets that are quarantined or held back. Unless Secrets has an
+	// RejectedSecrets are the newest revisions of the Secrets that are quarantined. Unless Secrets has an
 	// earlier revision with the same UID, such a Secret exists but is unusable.
 	RejectedSecrets []*Secret
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
@@ -82,8 +82,8 @@ type decision struct {
 // if the rule's host is absent or invalid.
 type ingressInfo struct {
 	*networkingv1.Ingress
-	hosts    []string
-	heldBack bool
+	hosts   []string
+	omitted bool
 	// terminating is true if the namespace is being deleted. The Ingress then has no effect.
 	terminating bool
 	parsed      annotations
@@ -135,10 +135,10 @@ func newDecision(in *Input, options *Options) *decision {
 }
 
 // selectIngresses returns the Ingresses of the served class, oldest first.
-func (d *decision) selectIngresses(accepted, heldBack []*networkingv1.Ingress) (out []*ingressInfo) {
-	for at, i := range slices.Concat(accepted, heldBack) {
+func (d *decision) selectIngresses(accepted, omitted []*networkingv1.Ingress) (out []*ingressInfo) {
+	for at, i := range slices.Concat(accepted, omitted) {
 		if d.matchesClass(i) {
-			out = append(out, &ingressInfo{Ingress: i, heldBack: at >= len(accepted), terminating: d.terminating[i.Namespace]})
+			out = append(out, &ingressInfo{Ingress: i, omitted: at >= len(accepted), terminating: d.terminating[i.Namespace]})
 		}
 	}
 	slices.SortFunc(out, byAge)
@@ -149,9 +149,9 @@ func byAge(a, b *ingressInfo) int {
 	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 }
 
-func (c *ingressInfo) isServed() bool { return !c.heldBack && !c.terminating }
+func (c *ingressInfo) isServed() bool { return !c.omitted && !c.terminating }
 
-// served returns the Ingresses that are neither held back nor in a terminating namespace.
+// served returns the Ingresses that are neither omitted nor in a terminating namespace.
 func (d *decision) served() []*ingressInfo {
 	return slices.DeleteFunc(slices.Clone(d.ingresses), func(c *ingressInfo) bool { return !c.isServed() })
 }

@@ -73,7 +73,7 @@ func parseIngress(t *testing.T, line string) *networkingv1.Ingress {
 }
 
 // inputOf builds an Input from semicolon-separated parseIngress lines, and adds the Services that
-// they reference. A line that starts with "held" is a held-back Ingress.
+// they reference. A line that starts with "held" is an omitted Ingress.
 func inputOf(t *testing.T, lines string) *Input {
 	t.Helper()
 	in := &Input{Now: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
@@ -81,7 +81,7 @@ func inputOf(t *testing.T, lines string) *Input {
 		line, held := strings.CutPrefix(strings.TrimSpace(line), "held ")
 		parsed := parseIngress(t, line)
 		if held {
-			in.HeldBack = append(in.HeldBack, parsed)
+			in.Omitted = append(in.Omitted, parsed)
 		} else {
 			in.Ingresses = append(in.Ingresses, parsed)
 		}
@@ -150,7 +150,7 @@ func TestDecide_HostOwnership(t *testing.T) {
 			want: "*.x.example/ a_web_80; b.x.example/api/ b_web_80"},
 		{name: "a wildcard covers one label", ingresses: "1 a/one *.x.example/; 2 b/two c.b.x.example/; 2 b/three x.example/",
 			want: "*.x.example/ a_web_80; c.b.x.example/ b_web_80; x.example/ b_web_80"},
-		{name: "an Ingress that is held back keeps its hosts", ingresses: "held 1 a/one x.example/; 2 b/two x.example/; 3 b/three *.example/",
+		{name: "an Ingress that is omitted keeps its hosts", ingresses: "held 1 a/one x.example/; 2 b/two x.example/; 3 b/three *.example/",
 			want: "*.example/ b_web_80; HostTaken b/two"},
 		{name: "the next oldest Ingress takes over when the owner's is deleted", ingresses: "2 b/two x.example/; 3 c/three x.example/",
 			want: "x.example/ b_web_80; HostTaken c/three"},

@@ -43,7 +43,7 @@ type Result struct {
 // Report is the information that the controller publishes as Ingress events and status.
 type Report struct {
 	Problems []Problem
-	// Served are the Ingresses of the served class that are neither held back nor in a terminating
+	// Served are the Ingresses of the served class that are neither omitted nor in a terminating
 	// namespace, oldest first.
 	Served []*networkingv1.Ingress
 	// Unserved are the Ingresses of the served class that must not have an address: those that are

@@ -63,7 +63,7 @@ func TestDecide_LimitsServers(t *testing.T) {
 }
 
 // Ingresses that were refused because the fleet is full must not fill it with their hosts.
-func TestDecide_BoundsHostsOfHeldBackIngresses(t *testing.T) {
+func TestDecide_BoundsHostsOfOmittedIngresses(t *testing.T) {
 	lines := []string{"2 b/b b.example/"}
 	label := strings.Repeat("a", 60)
 	for i := range 500 {
@@ -77,6 +77,6 @@ func TestDecide_BoundsHostsOfHeldBackIngresses(t *testing.T) {
 		}
 	}
 	if got := summary(result); bytes == 0 || bytes > maxHeldHostBytes || got != "b.example/ b_web_80" {
-		t.Errorf("held-back hosts take %d bytes, and the routes are %q; want 1 to %d bytes and b.example", bytes, got, maxHeldHostBytes)
+		t.Errorf("omitted hosts take %d bytes, and the routes are %q; want 1 to %d bytes and b.example", bytes, got, maxHeldHostBytes)
 	}
 }

@@ -78,10 +78,10 @@ func CertificatesOf(o *checkpoint.Output) ingress.ServedCertificates {
 // their names in watchedResources. Typed conversions are cached by pointer: an informer replaces
 // an object when it changes, and most objects are unchanged in the next render.
 func (r *Renderer) decideRoutes(s Snapshot, options Options) (_ *ingress.Result, err error) {
-	var in, heldBack, rejected ingress.Input
+	var in, omitted, rejected ingress.Input
 	known := make(map[*unstructured.Unstructured]any, len(r.typedObjects))
 	for _, kind := range s {
-		for to, objects := range map[*ingress.Input][]*unstructured.Unstructured{&in: kind.Objects, &heldBack: kind.HeldBack, &rejected: kind.Rejected} {
+		for to, objects := range map[*ingress.Input][]*unstructured.Unstructured{&in: kind.Objects, &omitted: kind.Omitted, &rejected: kind.Rejected} {
 			for _, o := range objects {
 				value, ok := r.typedObjects[o]
 				if !ok {
@@ -99,10 +99,10 @@ func (r *Renderer) decideRoutes(s Snapshot, options Options) (_ *ingress.Result,
 		}
 	}
 	r.typedObjects = known
-	in.HeldBack = heldBack.Ingresses
+	in.Omitted = omitted.Ingresses
 	in.RejectedIngresses = rejected.Ingresses
 	in.RejectedServices = rejected.Services
-	in.RejectedSecrets = append(heldBack.Secrets, rejected.Secrets...)
+	in.RejectedSecrets = append(omitted.Secrets, rejected.Secrets...)
 	in.Served = options.Certificates
 	in.Now = time.Now()
 	r.ingress.MaxServers = options.MaxServers

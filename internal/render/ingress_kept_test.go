@@ -82,7 +82,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 		{name: "expired", steps: []Kind{old, expired}, want: map[string]string{a: "old", b: "old"}, kept: true},
 		{name: "not yet valid", steps: []Kind{old, is(secretVersion(t, "early", 1, 9, a, b))}, want: map[string]string{a: "old", b: "old"}, kept: true},
 		{name: "both expired", steps: []Kind{is(secretVersion(t, "old", -9, -2, a, b)), expired}, want: map[string]string{a: "expired", b: "expired"}},
-		{name: "held back", steps: []Kind{old, {HeldBack: renewed.Objects}}, want: map[string]string{a: "old", b: "old"}, kept: true},
+		{name: "omitted", steps: []Kind{old, {Omitted: renewed.Objects}}, want: map[string]string{a: "old", b: "old"}, kept: true},
 		{name: "for one name", steps: []Kind{old, onlyA}, want: map[string]string{a: "only-a", b: "old"}, kept: true},
 		{name: "two kept certificates", steps: []Kind{old, onlyA, malformed}, want: map[string]string{a: "only-a", b: "old"}, kept: true},
 		{name: "for the other name next", steps: []Kind{old, onlyA, onlyB}, want: map[string]string{a: "only-a", b: "only-b"}, kept: true},

@@ -256,7 +256,7 @@ func TestIngressLibrary_EndpointChangeAffectsOnlyServers(t *testing.T) {
 }
 
 // Another namespace must not take over the host while the owner fixes its rejected Ingress.
-func TestIngressLibrary_HeldBackIngressKeepsHost(t *testing.T) {
+func TestIngressLibrary_OmittedIngressKeepsHost(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
 	snapshot := readObjects(t, []byte(ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")+ingressYAML(2, "b", "two", "x.example", rootToWeb+"}")), template)
 	out, err := renderOnce(t, template, snapshot.With(map[ObjectKey]*unstructured.Unstructured{{Resource: "ingresses", Namespace: "a", Name: "one"}: nil}))
@@ -279,7 +279,7 @@ func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
 	}
 }
 
-// While objects change, are held back and return, a reused Renderer must produce the same plan as
+// While objects change, are omitted and return, a reused Renderer must produce the same plan as
 // a new one.
 func TestRender_CachesDoNotAffectOutput(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)

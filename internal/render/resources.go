@@ -117,8 +117,8 @@ func (r *renderState) omitted(name string) ([]any, error) {
 		return nil, err
 	}
 	byKey := func(a, b *unstructured.Unstructured) int { return KeyOf(name, a).Compare(KeyOf(name, b)) }
-	out := make([]any, 0, len(kind.HeldBack))
-	for _, o := range slices.SortedFunc(slices.Values(kind.HeldBack), byKey) {
+	out := make([]any, 0, len(kind.Omitted))
+	for _, o := range slices.SortedFunc(slices.Values(kind.Omitted), byKey) {
 		out = append(out, map[string]any{"kind": o.GetKind(), "namespace": o.GetNamespace(), "name": o.GetName()})
 	}
 	return out, nil
@@ -174,7 +174,7 @@ func (r *renderState) lookup(name string, values ...any) ([]any, error) {
 }
 
 // document implements the "http" template function, which returns the text of an httpResource. The
-// text is empty if a non-critical document was never fetched or is held back.
+// text is empty if a non-critical document was never fetched or is omitted.
 func (r *renderState) document(name string) (string, error) {
 	if _, declared := r.spec.HTTPResources[name]; !declared {
 		return "", fmt.Errorf("%q is not declared in httpResources", name)

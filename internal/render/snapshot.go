@@ -15,9 +15,9 @@ import (
 // not be modified.
 type Kind struct {
 	Objects []*unstructured.Unstructured
-	// HeldBack are objects that exist but are not rendered, because they were rejected and have no
+	// Omitted are objects that exist but are not rendered, because they are quarantined and have no
 	// earlier accepted revision.
-	HeldBack []*unstructured.Unstructured
+	Omitted []*unstructured.Unstructured
 	// Rejected are the newest revisions of the objects that are quarantined. Objects contains their last accepted
 	// revisions.
 	Rejected []*unstructured.Unstructured
@@ -118,7 +118,7 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 }
 
 // With returns a copy of s in which the given revisions replace, or are added to, the objects. A
-// replaced object moves to Rejected, or to HeldBack if the revision is nil. Keys of resources that
+// replaced object moves to Rejected, or to Omitted if the revision is nil. Keys of resources that
 // s does not watch are ignored. s is not modified and shares all other objects with the copy.
 func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snapshot {
 	out := maps.Clone(s)
@@ -132,19 +132,19 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 			continue
 		}
 		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
-		heldBack := slices.Clone(kind.HeldBack)
+		omitted := slices.Clone(kind.Omitted)
 		rejected := slices.Clone(kind.Rejected)
 		for _, o := range kind.Objects {
 			if revision, other := revisions[KeyOf(resource, o)]; !other {
 				objects = append(objects, o)
 			} else if revision == nil {
-				heldBack = append(heldBack, o)
+				omitted = append(omitted, o)
 			} else if revision != o {
 				rejected = append(rejected, o)
 			}
 		}
 		kind.Objects = objects
-		kind.HeldBack = heldBack
+		kind.Omitted = omitted
 		kind.Rejected = rejected
 		out[resource] = kind
 	}

@@ -94,7 +94,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True BelowHighWaterMark", "routes: 1, certificates: 1")
 		s.fill()
 		pass(usageInterval)
-		s.expectWarning(eventRejected, "the fleet is full: new routes of namespace filler")
+		s.expectWarning(eventQuarantined, "the fleet is full: new routes of namespace filler")
 		admitted := s.countServed("maps/prefix.map", "filler.example")
 
 		// Another namespace can still scale, renew its certificate and add a route.
@@ -190,7 +190,7 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		s.setEndpoints("shop", "fd01", 5)
 		pass(10 * time.Second)
 		s.expectQuarantined("ingresses a/two")
-		s.expectWarning(eventRejected, "namespace a would exceed its limit of 2 routes")
+		s.expectWarning(eventQuarantined, "namespace a would exceed its limit of 2 routes")
 		s.expectWarning(string(ingress.ReasonEndpointsLimited), "namespace shop exceeds its limit of 3 endpoints")
 		if got := s.countServers("fd01"); got != 3 {
 			t.Errorf("the shop has %d servers, want 3", got)

@@ -21,7 +21,7 @@ type Metrics struct {
 	Renders, Events, Deployments   *prometheus.CounterVec
 	RenderSeconds                  prometheus.Histogram
 	Blocked, Pods, Failing         prometheus.Gauge
-	Rejected, Problems             *prometheus.GaugeVec
+	Quarantined, Problems          *prometheus.GaugeVec
 	UsingLastKnownGood             *prometheus.GaugeVec
 	Canaries                       *prometheus.CounterVec
 	CanaryRejected                 prometheus.Gauge
@@ -57,7 +57,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
 		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
 		Failing:            gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
-		Rejected:           gauges("rejected_inputs", "resource", "Number of quarantined objects and HTTP resources, by watched resource."),
+		Quarantined:        gauges("quarantined_inputs", "resource", "Number of quarantined objects and HTTP resources, by watched resource."),
 		UsingLastKnownGood: gauges("using_last_known_good", "input", "1 while the deployed output uses an earlier revision of an input, by kind of input: template, httpResource or object."),
 		Problems:           gauges("ingress_problems", "reason", "Number of problems of served Ingresses, such as a missing Service or a host conflict, by reason."),
 	}
@@ -74,10 +74,10 @@ func (m *Metrics) observeRender(outcome build.Outcome, took time.Duration) {
 
 func (m *Metrics) observeState(s termState) {
 	m.Blocked.Set(gaugeValue(s.Blocked != nil))
-	m.Rejected.Reset()
+	m.Quarantined.Reset()
 	keepsObject := false
 	for _, e := range s.Quarantined {
-		m.Rejected.WithLabelValues(strings.TrimSuffix(e.Key.Resource, "/")).Inc()
+		m.Quarantined.WithLabelValues(strings.TrimSuffix(e.Key.Resource, "/")).Inc()
 		keepsObject = keepsObject || e.Accepted != nil && e.Key.Resource != render.DocumentResource
 	}
 	hasFallback := func(prefix string) bool {
@@ -111,7 +111,7 @@ func (m *Metrics) reset() {
 	m.OmittedEndpoints.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)
-	m.Rejected.Reset()
+	m.Quarantined.Reset()
 	m.Problems.Reset()
 }
 

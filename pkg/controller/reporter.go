@@ -52,9 +52,9 @@ const (
 
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	eventCanaryPassed = "CanaryPassed"
-	// eventRejected means that the newest revision of an input is invalid and has been quarantined.
+	// eventQuarantined means that the newest revision of an input is invalid and has been quarantined.
 	// It is emitted on that object or, for an HTTP resource, on the template.
-	eventRejected = "InputRejected"
+	eventQuarantined = "InputQuarantined"
 )
 
 // Reasons of conditions. Those of failures are also the reasons of their events.
@@ -68,9 +68,9 @@ const (
 	// reasonNotCurrent means that WatchesCurrent or HTTPResourcesCurrent is False, because an input
 	// cannot be read and cached data is used.
 	reasonNotCurrent = "NotCurrent"
-	// reasonHeldBack means that InputsAccepted is False, because the inputs in the message are
+	// reasonQuarantined means that InputsAccepted is False, because the inputs in the message are
 	// quarantined.
-	reasonHeldBack = "HeldBack"
+	reasonQuarantined = "Quarantined"
 	// reasonRetained means that Retained is True: the last acknowledged output is stored and
 	// verified.
 	reasonRetained = "CheckpointStored"
@@ -285,9 +285,9 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 			consequence = "is quarantined, and its last accepted revision stays in use: "
 		}
 		if e.Key.Resource == render.DocumentResource {
-			r.event(corev1.EventTypeWarning, eventRejected, e.Key.String()+" "+consequence+e.Message)
+			r.event(corev1.EventTypeWarning, eventQuarantined, e.Key.String()+" "+consequence+e.Message)
 		} else {
-			r.events.Event(e.Rejected, corev1.EventTypeWarning, eventRejected, "This object "+consequence+e.Message)
+			r.events.Event(e.Rejected, corev1.EventTypeWarning, eventQuarantined, "This object "+consequence+e.Message)
 		}
 	}
 	r.notified = notified
@@ -303,8 +303,8 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	first := entries[0]
-	message := fmt.Sprintf("Held back: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
-	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeldBack, message)
+	message := fmt.Sprintf("Quarantined: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
+	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonQuarantined, message)
 }
 
 // fallbackCondition returns the UsingLastKnownGood condition, which names the inputs whose newest revision the intent

@@ -228,7 +228,7 @@ func (s *scenario) expectQuarantined(names ...string) {
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "True")
 		return
 	}
-	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False HeldBack Held back: "+strings.Join(names, "; ")+". ")
+	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False Quarantined Quarantined: "+strings.Join(names, "; ")+". ")
 }
 
 // scriptedChecker rejects configurations that contain "faulty" or "sever ", or both of the

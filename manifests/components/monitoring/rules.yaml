@@ -28,7 +28,7 @@ spec:
         summary: The proxies in {{ $labels.namespace }} serve {{ $value }} addresses that are no longer endpoints
         description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
-    # HAProxyInputsRejected covers objects that keep an earlier revision.
+    # HAProxyInputsQuarantined covers objects that keep an earlier revision.
     - alert: HAProxyUsingLastKnownGood
       expr: max by (namespace, input) (max_over_time(holdfast_controller_using_last_known_good{input!="object"}[3m])) == 1
       for: 10m
@@ -159,15 +159,15 @@ spec:
         summary: Changes of {{ $labels.resource }} do not reach the proxies of {{ $labels.namespace }}
         description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsstale
-    - alert: HAProxyInputsRejected
-      expr: max by (namespace, resource) (holdfast_controller_rejected_inputs) > 0
+    - alert: HAProxyInputsQuarantined
+      expr: max by (namespace, resource) (holdfast_controller_quarantined_inputs) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value }} {{ $labels.resource }} are held back from the proxies of {{ $labels.namespace }}'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event InputRejected on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsrejected
+        summary: '{{ $value }} {{ $labels.resource }} are quarantined by the fleet in {{ $labels.namespace }}'
+        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event InputQuarantined on each one has the cause.'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
     - alert: HAProxyFleetNearlyFull
       expr: max by (namespace) (holdfast_controller_capacity_used_ratio) > 0.8
       for: 15m

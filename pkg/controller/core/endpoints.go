@@ -19,7 +19,7 @@ import (
 func isEndpoints(o *Object) bool { return o != nil && build.IsEndpointChange(render.Change{New: o}) }
 
 func holdsEndpoints(kind render.Kind) bool {
-	return len(kind.Objects) > 0 && isEndpoints(kind.Objects[0]) || len(kind.HeldBack) > 0 && isEndpoints(kind.HeldBack[0])
+	return len(kind.Objects) > 0 && isEndpoints(kind.Objects[0]) || len(kind.Omitted) > 0 && isEndpoints(kind.Omitted[0])
 }
 
 // endpointsOf returns the entries of an EndpointSlice. ok is false for nil and for other objects.

@@ -54,7 +54,7 @@ func without(s render.Snapshot, changes []render.Change) render.Snapshot {
 		filter := func(objects []*Object) []*Object {
 			return slices.DeleteFunc(slices.Clone(objects), func(o *Object) bool { return keys.Has(render.KeyOf(resource, o)) })
 		}
-		out[resource] = render.Kind{Objects: filter(kind.Objects), HeldBack: filter(kind.HeldBack), Rejected: filter(kind.Rejected)}
+		out[resource] = render.Kind{Objects: filter(kind.Objects), Omitted: filter(kind.Omitted), Rejected: filter(kind.Rejected)}
 	}
 	return out
 }

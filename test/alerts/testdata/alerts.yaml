@@ -343,20 +343,20 @@ tests:
 - name: inputs are rejected persistently, or only briefly
   interval: 1m
   input_series:
-  - series: holdfast_controller_rejected_inputs{namespace="edge",pod="c-0",resource="ingresses"}
+  - series: holdfast_controller_quarantined_inputs{namespace="edge",pod="c-0",resource="ingresses"}
     values: _ 2x30
-  - series: holdfast_controller_rejected_inputs{namespace="edge",pod="c-0",resource="secrets"}
+  - series: holdfast_controller_quarantined_inputs{namespace="edge",pod="c-0",resource="secrets"}
     values: _ 1x10 stale
   alert_rule_test:
-  - {eval_time: 15m, alertname: HAProxyInputsRejected, exp_alerts: []}
+  - {eval_time: 15m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
   - eval_time: 17m
-    alertname: HAProxyInputsRejected
+    alertname: HAProxyInputsQuarantined
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
-        summary: '2 ingresses are held back from the proxies of edge'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputRejected on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsrejected
+        summary: '2 ingresses are quarantined by the fleet in edge'
+        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputQuarantined on each one has the cause.'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
 - name: one fleet is nearly full and omits endpoints, and another has room
   interval: 1m
   input_series:
@@ -398,7 +398,7 @@ tests:
   - {eval_time: 60m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyInputsRejected, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyInputsStale, exp_alerts: []}

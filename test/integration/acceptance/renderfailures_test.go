@@ -31,9 +31,9 @@ type renderFailure struct {
 	// message.
 	reason string
 	names  []string
-	// heldBack is the Kind/name of the faulty object, if rendering is expected to continue with
+	// quarantined is the Kind/name of the faulty object, if rendering is expected to continue with
 	// that object's last valid revision.
-	heldBack string
+	quarantined string
 }
 
 var renderFailures = []renderFailure{
@@ -41,7 +41,7 @@ var renderFailures = []renderFailure{
 		inject: func(s *scenario) func() {
 			return s.editConfig(func(text string) string { return text + "{{ if }}\n" })
 		}},
-	{kind: "missing key", heldBack: "ConfigMap/inputs", names: []string{"haproxyConfig: line ", "$inputs.data.release", `"release"`},
+	{kind: "missing key", quarantined: "ConfigMap/inputs", names: []string{"haproxyConfig: line ", "$inputs.data.release", `"release"`},
 		inject: func(s *scenario) func() {
 			s.setInputs(map[string]any{"release": nil})
 			return func() {} // the next release is the repair
@@ -50,7 +50,7 @@ var renderFailures = []renderFailure{
 		inject: breakSource},
 	{kind: "source too large", reason: "TooLarge", names: []string{`critical httpResource "large"`, "the document is too large", "the limit is 1024"},
 		inject: addOversizedSource},
-	{kind: "oversize output", heldBack: "ConfigMap/inputs", names: []string{"files/filler.txt", "can be stored"},
+	{kind: "oversize output", quarantined: "ConfigMap/inputs", names: []string{"files/filler.txt", "can be stored"},
 		inject: func(s *scenario) func() {
 			s.setInput("filler", "60000")
 			return func() { s.setInput("filler", "1") }
@@ -63,7 +63,7 @@ var renderFailures = []renderFailure{
 		}},
 	{kind: "watched kind forbidden", reason: "InputUnavailable", names: []string{`watched resource "services"`, "forbidden"},
 		inject: watchForbidden},
-	{kind: "invalid certificate", heldBack: "Secret/web-tls", names: []string{"ssl/web.pem"},
+	{kind: "invalid certificate", quarantined: "Secret/web-tls", names: []string{"ssl/web.pem"},
 		inject: func(s *scenario) func() {
 			return s.replaceCertificate([]byte("this is no certificate\n"))
 		}},
@@ -85,8 +85,8 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 		next := fmt.Sprintf("v%d", i+2)
 		began := time.Now()
 		repair := failure.inject(s)
-		if failure.heldBack != "" {
-			s.awaitHeldBack(failure)
+		if failure.quarantined != "" {
+			s.awaitQuarantined(failure)
 		} else {
 			s.awaitReported(failure)
 		}
@@ -151,13 +151,13 @@ func (s *scenario) awaitReported(failure renderFailure) {
 	})
 }
 
-// awaitHeldBack waits until an event on the faulty object and the template's condition report that
-// the object is held back. Rendering must not be blocked.
-func (s *scenario) awaitHeldBack(failure renderFailure) {
+// awaitQuarantined waits until an event on the faulty object and the template's condition report that
+// the object is quarantined. Rendering must not be blocked.
+func (s *scenario) awaitQuarantined(failure renderFailure) {
 	s.t.Helper()
-	kind, name, _ := strings.Cut(failure.heldBack, "/")
-	text := s.awaitEventOn("involvedObject.kind="+kind+",involvedObject.name="+name, "InputRejected", failure.names...)
-	s.t.Logf("%s: event InputRejected on %s: %s", failure.kind, failure.heldBack, text)
+	kind, name, _ := strings.Cut(failure.quarantined, "/")
+	text := s.awaitEventOn("involvedObject.kind="+kind+",involvedObject.name="+name, "InputQuarantined", failure.names...)
+	s.t.Logf("%s: event InputQuarantined on %s: %s", failure.kind, failure.quarantined, text)
 	s.await(failure.kind+" is reported", func(ctx context.Context) error {
 		health, err := s.leaderRenderError(ctx, 0)
 		if err == nil && health != "" {
@@ -165,7 +165,7 @@ func (s *scenario) awaitHeldBack(failure renderFailure) {
 		}
 		substrings := append([]string{s.namespace + "/" + name}, failure.names...)
 		return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionValidated, metav1.ConditionTrue, "Accepted"),
-			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "HeldBack", substrings...))
+			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "Quarantined", substrings...))
 	})
 }
 

@@ -47,7 +47,7 @@ var normalConditions = map[string]metav1.ConditionStatus{
 const (
 	usingLastKnownGood = "holdfast_controller_using_last_known_good"
 	renderBlocked      = "holdfast_controller_render_blocked"
-	rejectedInputs     = "holdfast_controller_rejected_inputs"
+	rejectedInputs     = "holdfast_controller_quarantined_inputs"
 	checkpointActive   = "haptic_retained_config_active"
 	recoveryReady      = "holdfast_recovery_ready"
 )
