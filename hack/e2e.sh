@@ -7,13 +7,14 @@
 # REGISTRY. If pulling needs a login, PULL_CREDENTIALS is the absolute path of a Docker config.json.
 # Otherwise the script creates a private registry and three nodes of version K8S, and deletes them
 # when it ends.
+# HELM3 is the path of a Helm 3 binary. By default, micromamba downloads one.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-optional=''
+optional='' lifecycle_flags=()
 [[ ${1:-} != --if-possible ]] || { optional=1 && shift; }
-readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e version=v0.1.0-e2e
+readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e version=v0.1.0-e2e next=v0.2.0-e2e
 export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin
 
 say() { printf 'e2e: %s (%d s so far)\n' "$*" $SECONDS; }
@@ -22,11 +23,25 @@ die() {
 	exit 1
 }
 
+# find_helm3 sets HELM3. Without it and without micromamba, the scenario for Helm 3 is skipped.
+find_helm3() {
+	[[ -z ${HELM3:-} ]] && command -v micromamba >/dev/null || return 0
+	local prefix=$HOME/.cache/holdfast/helm3
+	HELM3=$prefix/bin/helm
+	[[ -x $HELM3 ]] || micromamba create -qy -p "$prefix" --override-channels -c conda-forge kubernetes-helm=3
+}
+
 # build ARCHITECTURES REGISTRY builds the release and the tests. The tests are compiled in advance,
 # because they may run in a network that cannot download modules.
 build() {
 	say "building the release and the tests"
 	ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release.sh $version "$out/release"
+	if [[ Helm3Lifecycle =~ $scenarios || Helm4Lifecycle =~ $scenarios ]]; then
+		say "building a second release to upgrade to"
+		ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release.sh $next "$out/next"
+		find_helm3
+		lifecycle_flags=(-next-chart="$out/next/holdfast-${next#v}.tgz" -helm3="${HELM3:-}")
+	fi
 	go test -c -tags=integration -vet=off -ldflags=-w -o "$out/outages.test" ./test/integration/outages
 }
 
@@ -34,7 +49,8 @@ build() {
 run_tests() {
 	say "installing the chart and running the scenarios"
 	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=60m -test.run="^TestEndToEnd_/($scenarios)" \
-		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}" -pull-credentials="${PULL_CREDENTIALS:-}")
+		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}" -pull-credentials="${PULL_CREDENTIALS:-}" \
+		"${lifecycle_flags[@]}")
 	say "passed"
 }
 

@@ -24,6 +24,15 @@ var (
 	}
 )
 
+// This test comes first, because the next one leaves its release installed.
+func TestEndToEnd_HelmUpgradesAndRollsBack(t *testing.T) {
+	if *chart == "" || *kubeContext == "" {
+		t.Skip("run make e2e")
+	}
+	t.Run("Helm3Lifecycle", func(t *testing.T) { helmClient(*helm3).testLifecycle(t, "Helm3Lifecycle") })
+	t.Run("Helm4Lifecycle", func(t *testing.T) { builtHelm().testLifecycle(t, "Helm4Lifecycle") })
+}
+
 func TestEndToEnd_KeepsServing(t *testing.T) {
 	if *chart == "" || *kubeContext == "" {
 		t.Skip("run make e2e")

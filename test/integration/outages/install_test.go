@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +23,8 @@ const (
 	systemNamespace = "holdfast-system"
 	// installedLabel marks the namespaces into which these tests may install the chart.
 	installedLabel = "holdfast-e2e"
+	// shortStopDelays are chart values that speed up the replacement of proxies.
+	shortStopDelays = "proxy.preStopSleepSeconds=8,proxy.terminationGracePeriodSeconds=23"
 )
 
 // workload is a Deployment of the chart that has two replicas.
@@ -36,44 +37,58 @@ var (
 	workloads          = []workload{proxyWorkload, controllerWorkload, apiServerWorkload}
 )
 
-// upgradeChart installs or upgrades the release in full mode, and waits until it is ready.
+// builtHelm returns the Helm 4 binary that make builds.
+func builtHelm() helmClient { return helmClient(owncluster.Binary("helm")) }
+
+// upgradeChart installs or upgrades the release, and waits until it is ready.
 func upgradeChart(t *testing.T, flags ...string) {
 	t.Helper()
-	args := slices.Concat([]string{
-		"upgrade", "--install", "holdfast", *chart, "--kube-context", *kubeContext, "--namespace", systemNamespace,
-		"--reset-values", "--set", "mode=full", "--wait", "--timeout", (2 * setupLimit).String(),
-	}, flags)
-	if *credentials != "" {
-		args = append(args, "--set", "global.imagePullSecrets[0].name="+pullSecret)
-	}
-	_, err := owncluster.Output(exec.CommandContext(t.Context(), owncluster.Binary("helm"), args...))
-	must(t, err)
+	builtHelm().run(t, slices.Concat([]string{"upgrade", "--install", "holdfast", *chart, "--reset-values"}, pullSecretFlags(), flags)...)
 }
 
-// installChart installs the chart with its default values, in namespaces that enforce the Pod
-// Security Standard "restricted". It refuses a cluster in which someone else installed Holdfast.
+func pullSecretFlags() []string {
+	if *credentials == "" {
+		return nil
+	}
+	return []string{"--set", "global.imagePullSecrets[0].name=" + pullSecret}
+}
+
+// installChart installs the chart with its default values.
 func installChart(t *testing.T) {
 	t.Helper()
-	var flags []string
-	if kubectl(t, "", "get", "namespaces", "-l", installedLabel, "-o", "name") != "" {
-		flags = []string{"--force-conflicts"} // an earlier run has edited the objects
-	} else if taken := kubectl(t, "", "get", "--ignore-not-found", "-o", "name", "namespace/"+fleetNamespace, "namespace/"+systemNamespace,
-		"namespace/"+suiteNamespace, "namespace/"+tenant, "namespace/"+bystander, "crd/haproxycfgs.haproxy-haptic.org"); taken != "" {
-		t.Fatalf("context %s is not disposable, because it has:\n%s", *kubeContext, taken)
+	prepareNamespaces(t)
+	builtHelm().uninstall(t) // an earlier run leaves its release in an existing cluster
+	if *nodeScript != "" {
+		defer connect(t).reserveCPU(t)()
+	}
+	upgradeChart(t)
+}
+
+// prepareNamespaces creates the release's namespaces with their pull secrets. It refuses a cluster
+// in which someone else installed Holdfast.
+func prepareNamespaces(t *testing.T) {
+	t.Helper()
+	if kubectl(t, "", "get", "namespaces", "-l", installedLabel, "-o", "name") == "" {
+		taken := kubectl(t, "", "get", "--ignore-not-found", "-o", "name", "namespace/"+fleetNamespace, "namespace/"+systemNamespace,
+			"namespace/"+suiteNamespace, "namespace/"+tenant, "namespace/"+bystander, "crd/haproxycfgs.haproxy-haptic.org")
+		if taken != "" {
+			t.Fatalf("context %s is not disposable, because it has:\n%s", *kubeContext, taken)
+		}
 	}
 	for _, name := range []string{systemNamespace, fleetNamespace} {
-		applyManifests(t, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
-			"name": name, "labels": object{installedLabel: "true", "pod-security.kubernetes.io/enforce": "restricted"},
-		}}.String())
+		applyManifests(t, restrictedNamespace(name))
 		createPullSecret(t, name)
 	}
 	// The backend runs the release's HAProxy image.
 	applyManifests(t, object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": suiteNamespace}}.String())
 	createPullSecret(t, suiteNamespace)
-	if *nodeScript != "" {
-		defer connect(t).reserveCPU(t)()
-	}
-	upgradeChart(t, flags...)
+}
+
+// restrictedNamespace returns a namespace that enforces the Pod Security Standard "restricted".
+func restrictedNamespace(name string) string {
+	return object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
+		"name": name, "labels": object{installedLabel: "true", "pod-security.kubernetes.io/enforce": "restricted"},
+	}}.String()
 }
 
 // reserveCPU makes one worker look busy, so that only the chart's topology spread constraints can
@@ -166,10 +181,8 @@ func helmUpgrade(s *scenario) (repair func()) {
 	s.serve(s.newSite(bystander, "shop"))
 	kubectl(s.t, "", "-n", fleetNamespace, "scale", "deployment", proxyDeployment, "--replicas", strconv.Itoa(proxyReplicas+1))
 	s.awaitRolledOut(proxyDeployment)
-	// Helm owns the template, and would report the suite's edits as conflicts.
-	must(s.t, s.setTemplate(s.t.Context(), s.original))
 	s.underSlowRequests("", func() {
-		upgradeChart(s.t, "--set", "proxy.preStopSleepSeconds=8,proxy.terminationGracePeriodSeconds=23",
+		upgradeChart(s.t, "--set", shortStopDelays,
 			"--set-string", "controller.podAnnotations.upgraded=true,apiserver.podAnnotations.upgraded=true")
 	})
 	s.awaitRolledOut(proxyDeployment, controllerDeployment)

@@ -124,8 +124,9 @@ func (s *scenario) underSlowRequests(node string, replace func()) {
 	if len(old) == 0 {
 		s.t.Fatal("there is no proxy to replace")
 	}
-	// The endpoint of this site never changes, because a slow request would outlive it.
-	slow := s.newSite(bystander, "slow")
+	// The endpoint of this site never changes, because a slow request would outlive it. Its name
+	// is unique, because a scenario can call this function again.
+	slow := s.newSite(bystander, fmt.Sprint("slow-", len(s.traffic.watched())))
 	s.serve(slow)
 	stop := inBackground(s.t, func(ctx context.Context) { s.sendSlowRequests(ctx, slow) })
 	defer stop()
