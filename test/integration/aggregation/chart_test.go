@@ -75,11 +75,12 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 
 	// 3. Scaling by hand blocks neither an upgrade nor a rollback, and both restore replicaCount.
 	// Without that value, the current count stays.
-	scaleToZero := func() { kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=0") }
-	scaleToZero()
+	// Scaling to 0 would not make kubectl a field manager of the count.
+	scaleByHand := func() { kube(t, "-n", edge, "scale", "deployment/proxy", "--replicas=3") }
+	scaleByHand()
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("1", ".spec.replicas", "deployment/proxy")
-	scaleToZero()
+	scaleByHand()
 	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false"
 	upgrade(twoProxies)
 	check("2", ".spec.replicas", "deployment/proxy")
