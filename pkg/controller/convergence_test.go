@@ -72,21 +72,27 @@ func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
 	})
 }
 
+// addUnreachablePod adds a pod whose agent does not respond, and returns its name.
+func (s *scenario) addUnreachablePod(ready corev1.ConditionStatus) string {
+	s.t.Helper()
+	pods := s.core.CoreV1().Pods(namespace)
+	pod, err := pods.Create(s.t.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: "unreachable", Labels: s.spec.PodSelector.MatchLabels},
+		Spec:       corev1.PodSpec{NodeName: "node", Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
+	}, metav1.CreateOptions{})
+	s.must(err)
+	pod.Status = corev1.PodStatus{
+		Phase: corev1.PodRunning, PodIP: "10.244.1.1", Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready}},
+	}
+	_, err = pods.UpdateStatus(s.t.Context(), pod, metav1.UpdateOptions{})
+	s.must(err)
+	return pod.Name
+}
+
 func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
-		pods := s.core.CoreV1().Pods(namespace)
-		pod, err := pods.Create(t.Context(), &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: "starting", Labels: s.spec.PodSelector.MatchLabels},
-			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
-		}, metav1.CreateOptions{})
-		s.must(err)
-		pod.Status = corev1.PodStatus{
-			Phase: corev1.PodPending, PodIP: "10.244.1.1",
-			Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse}},
-		}
-		_, err = pods.UpdateStatus(t.Context(), pod, metav1.UpdateOptions{})
-		s.must(err)
+		s.addUnreachablePod(corev1.ConditionFalse)
 		pass(podStartLimit - time.Second)
 		if got := s.warnings(eventPodFailed); len(got) > 0 {
 			t.Errorf("events = %q, want none while the pod is starting", got)
@@ -94,6 +100,21 @@ func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 		pass(podStartLimit)
 		if got := s.warnings(eventPodFailed); len(got) != 1 {
 			t.Errorf("events = %q, want one for a pod that did not start", got)
+		}
+	})
+}
+
+func TestStatus_TerminatingPodIsNotReported(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		name := s.addUnreachablePod(corev1.ConditionTrue)
+		pods := s.core.CoreV1().Pods(namespace)
+		s.must(pods.Delete(t.Context(), name, *metav1.NewDeleteOptions(60)))
+		pass(30 * time.Second)
+		_, err := pods.Get(t.Context(), name, metav1.GetOptions{})
+		s.must(err)
+		if got := s.warnings(eventPodFailed); len(got) > 0 {
+			t.Errorf("events = %q, want none for a pod whose agent has stopped", got)
 		}
 	})
 }

@@ -62,7 +62,7 @@ func (o *observer) OnReport(r fleet.Report) {
 		o.rejected.Store(new(r.Output.Checksum()))
 	}
 	starting := r.Pod.Status.NotReady && r.Pod.Status.MissingImage == "" && time.Since(r.Pod.Created) < podStartLimit
-	failing := r.Rejected || r.Failures >= failuresBeforeEvent && !starting
+	failing := r.Rejected || r.Failures >= failuresBeforeEvent && !starting && !r.Pod.Terminating
 	if failing && o.failures[r.Pod.UID] != r.Entry.LastError {
 		o.failures[r.Pod.UID] = r.Entry.LastError
 		o.Event(eventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.Plan.ID+": "+r.Entry.LastError)

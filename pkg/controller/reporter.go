@@ -47,7 +47,8 @@ const (
 	// emitted on the RetainedCheckpoint.
 	eventRepaired = "CheckpointRepaired"
 	// eventPodFailed means that a proxy pod rejected an output, or that three attempts in a row to
-	// apply one failed. A new pod gets two minutes to start first.
+	// apply one failed. Failed attempts do not count for a pod that is terminating, or that is
+	// starting and less than two minutes old.
 	eventPodFailed = "DeploymentFailed"
 
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
