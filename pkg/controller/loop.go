@@ -149,7 +149,7 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 // step passes one event to the machine. It starts the background effects, and keeps the blocking one for run.
 func (l *loop) step(renderCtx context.Context, event core.Event) {
 	if l.machine == nil || renderCtx.Err() != nil {
-		return // a failure may be caused by the drain
+		return // during a drain, a canceled request would look like a failure
 	}
 	for _, effect := range l.machine.Step(time.Now(), event) {
 		switch e := effect.(type) {
@@ -245,7 +245,8 @@ func (l *loop) cancelCheck(job core.JobID) bool {
 }
 
 func (l *loop) finishCheck(renderCtx context.Context, c checkResult) {
-	if l.cancelCheck(c.Job) {
+	wasRunning := l.cancelCheck(c.Job)
+	if wasRunning {
 		result := l.builder.Judge(renderCtx, l.revisions.renderer(c.Attempt.Template), c.Attempt, c.Output, c.verdict)
 		l.step(renderCtx, core.Checked{Job: c.Job, Result: result})
 	}

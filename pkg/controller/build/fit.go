@@ -241,5 +241,6 @@ func (a Attempt) activatesRoutes(output *Output) bool {
 		return false
 	}
 	gained := routing.Lost(output.Table, served)
+	// A new certificate adds a few TLS names too, and that is not growth.
 	return len(gained.Routes) > 0 || len(gained.TLSNames) > output.Table.Counts().Routes
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
-// Reasons of the Validated condition, in addition to those of package render.
+// Reasons of the Validated condition, in addition to those of package render. The values that start with
+// "Gate" are about `haproxy -c`, not about the gate of package core.
 const (
 	// ReasonCheckFailed means that Validated is False, because `haproxy -c` rejected the output or
 	// the output has an unsafe directive.
@@ -74,7 +75,7 @@ type Attempt struct {
 	// Changes are the changes that the attempt tries. They exclude those that an earlier step of a
 	// search has accepted.
 	Changes []render.Change
-	// NewTemplate means that another template is available as a fallback.
+	// NewTemplate means that the attempt tries a new template, and that an earlier one can be used instead.
 	NewTemplate bool
 	// Searching means that the attempt is a step of a search. Its check has a lower priority.
 	Searching bool

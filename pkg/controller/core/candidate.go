@@ -56,12 +56,20 @@ func (r *round) pausesUpkeep() bool {
 	return r != nil && r.candidate.repeated && r.candidate.step != stepLoad
 }
 
+// needsNewerUpkeep reports whether the candidate must be rendered again, because a pod would otherwise receive
+// endpoints or objects that upkeep has replaced.
+func (r *round) needsNewerUpkeep() bool {
+	reachesPod := r.deploysIfValid() || !r.candidate.loaded
+	return r.candidate.stale && r.phase != control && reachesPod
+}
+
 // advanceCandidate takes the candidate through its steps, and starts the next one when it ends. It returns true
 // if it has emitted a blocking effect.
 func (m *Machine) advanceCandidate() bool {
 	for !m.schedule.waiting {
-		if m.round == nil {
+		if m.round == nil && !m.schedule.nothingToTry {
 			m.round = m.planRound()
+			m.schedule.nothingToTry = m.round == nil
 		}
 		r := m.round
 		if r == nil || r.candidate.waiting {
@@ -77,7 +85,7 @@ func (m *Machine) advanceCandidate() bool {
 			m.renderCandidate(r)
 		case !r.deploysIfValid() && (!r.onPod || r.phase == undoDeletions):
 			c.step = stepDone // no pod will see this output
-		case c.stale && r.phase != control && !(c.loaded && !r.deploysIfValid()):
+		case r.needsNewerUpkeep():
 			m.stopUpkeep()
 			*c = candidate{repeated: true, loaded: c.loaded, validated: c.validated}
 		case c.step == stepGate:

@@ -13,19 +13,21 @@
 //
 // Every step that judges an output ends in a build.Outcome. Valid leads to the next step. Invalid
 // blames what has changed. Undecided is retried with backoff, is reported after 30 seconds, and
-// never rejects an input.
+// blames no input. It has two limits: an object whose check keeps timing out is held while the other
+// changes are deployed, and a template whose canary gives no result three times is not tried again.
 //
 // # Files
 //
 //	machine.go    the state, Step, and the choice of the next effect
 //	events.go     the events and effects
-//	upkeep.go     endpoint changes and deletions, which never wait for a candidate
+//	upkeep.go     endpoint changes and deletions, which are deployed beside the candidate
 //	candidate.go  the steps of a candidate: render, check, gate, trial, accept
 //	plan.go       which changes and retries the next round tries
 //	round.go      the search for the input that is at fault; search.go bisects
 //	gate.go       whether an output may lose what is served
 //	canary.go     the trial of a new template on one pod
 //	pods.go       receipts, and outputs that pods reject
+//	retry.go      the backoff of everything that has failed
 //	policy.go     strict mode and the override
 //	status.go     what the loop stores and reports
 //
@@ -40,7 +42,7 @@
 //     refuses a result that loses what they serve, unless a deletion in their own namespace broke them.
 //  5. A quarantined object keeps its last accepted revision, or is omitted if it has none. A deleted
 //     object is never used again. An object is retried when it changes, when the template changes,
-//     and with backoff.
+//     and with backoff. One that pods rejected is retried only in the first two cases.
 //  6. Endpoints are never at fault. If the template cannot render them, it gets as many of the current
 //     endpoints as it has rendered before.
 //  7. Valid objects for which there is no room are quarantined too. There can be thousands, so they

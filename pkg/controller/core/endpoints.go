@@ -93,7 +93,8 @@ func refreshEndpoints(accepted, newest *Object) *Object {
 }
 
 // reducedEndpoints returns the revisions to try, in order, if the template cannot render newest. The first
-// has as many endpoints as were served, and the second only those that were served. accepted may be nil.
+// has as many endpoints as were served, and the second only those that were served. The last also keeps the other
+// fields of accepted, which may be nil.
 func reducedEndpoints(accepted, newest *Object, served sets.Set[string]) (revisions []*Object) {
 	current, ok := endpointsOf(newest)
 	if !ok {
@@ -107,6 +108,9 @@ func reducedEndpoints(accepted, newest *Object, served sets.Set[string]) (revisi
 	}
 	if len(kept) < len(current) && (accepted != nil || len(kept) > 0) {
 		revisions = append(revisions, withEndpoints(newest, kept))
+	}
+	if accepted != nil {
+		revisions = append(revisions, withEndpoints(accepted, kept))
 	}
 	return revisions
 }

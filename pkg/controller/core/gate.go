@@ -25,8 +25,8 @@ type question struct {
 	newTemplate, unknownTemplate bool
 	// cold and unrecorded are the round's conditions.
 	cold, unrecorded bool
-	// omitted are the objects that are left out or reduced although no row of the table allows their loss. The
-	// values are the revisions in use, or nil.
+	// omitted are the objects that are left out or reduced although no rule above func gate allows their loss.
+	// The values are the revisions in use, or nil.
 	omitted map[Key]*Object
 	// rejected are the objects that a new template fails on.
 	rejected []Key

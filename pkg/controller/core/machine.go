@@ -28,6 +28,8 @@ type Machine struct {
 	counter, sequence uint64
 
 	endpoints, deletions lane
+	// failedUpkeep has the revisions that the lanes have left to a round, with nil for a deletion.
+	failedUpkeep map[Key]*Object
 	// round is the evaluation of one snapshot of the inputs, or nil.
 	round  *round
 	canary canary
@@ -52,6 +54,9 @@ type schedule struct {
 	candidateFirst bool
 	// inputsOutdated means that no round may start before the next Observed event.
 	inputsOutdated bool
+	// nothingToTry means that planRound has found no work, and that nothing has changed since. Planning compares
+	// all objects, so it is not repeated for every receipt.
+	nothingToTry bool
 	// retriesSkipped means that the last round postponed due retries for other changes.
 	retriesSkipped bool
 	record         recordState
@@ -110,13 +115,21 @@ func New(stored Stored) *Machine {
 	for _, e := range stored.Quarantined {
 		restored.quarantined[e.Key] = e
 	}
-	return &Machine{stored: &stored, proven: restored, intended: restored, retries: map[Key]*retry{}, canary: restoreCanary(stored.Canary)}
+	return &Machine{
+		stored: &stored, proven: restored, intended: restored, canary: restoreCanary(stored.Canary),
+		failedUpkeep: map[Key]*Object{}, retries: map[Key]*retry{},
+	}
 }
 
 // Step advances the machine by one event, and returns the effects to run, in order.
 func (m *Machine) Step(now time.Time, event Event) []Effect {
 	m.now = now
 	m.effects = nil
+	switch event.(type) {
+	case Recorded, PodsReported:
+	default:
+		m.schedule.nothingToTry = false
+	}
 	switch e := event.(type) {
 	case Observed:
 		m.onObserved(e)

@@ -491,3 +491,22 @@ func TestMachine_FindsBaseFromErrorsIfTemplateNeedsChangedObjects(t *testing.T) 
 	h.wantServed("edge/one:1", "edge/two:1")
 	h.wantQuarantined("a/route")
 }
+
+func TestMachine_QuarantinedEndpointsThatStillFailKeepOnlyCurrentAddresses(t *testing.T) {
+	h := newHarness(t, "a/ep:@1,2")
+	h.template = "v1 max=2 rejects=@2,4"
+	h.settle()
+	h.set("a/ep:@1,2,3")
+	h.wait(time.Minute)
+	h.set("a/ep:@2,4,5")
+	h.wait(fixDelay)
+	h.wantServed("a/ep:@2")
+}
+
+func TestMachine_ObjectsThatHangDoNotHoldOtherNamespaces(t *testing.T) {
+	h := newHarness(t, "a/route:1")
+	h.settle()
+	h.set("evil/one:hangs", "evil/two:hangs", "evil/three:hangs", "evil/four:hangs", "z/route:1")
+	h.wait(15 * time.Minute)
+	h.wantServed("a/route:1", "z/route:1")
+}

@@ -36,8 +36,8 @@ func find(s render.Snapshot, key Key) *Object {
 	return nil
 }
 
-// without returns a copy of s that has no revision of the changed objects.
-func without(s render.Snapshot, changes []render.Change) render.Snapshot {
+// withChanges returns a copy of s in which the changed objects have only their new revision, if any.
+func withChanges(s render.Snapshot, changes []render.Change) render.Snapshot {
 	removed := map[string]sets.Set[Key]{}
 	for _, change := range changes {
 		if removed[change.Key.Resource] == nil {
@@ -55,6 +55,12 @@ func without(s render.Snapshot, changes []render.Change) render.Snapshot {
 			return slices.DeleteFunc(slices.Clone(objects), func(o *Object) bool { return keys.Has(render.KeyOf(resource, o)) })
 		}
 		out[resource] = render.Kind{Objects: filter(kind.Objects), Omitted: filter(kind.Omitted), Rejected: filter(kind.Rejected)}
+	}
+	for _, change := range changes {
+		if kind, watched := out[change.Key.Resource]; watched && change.New != nil {
+			kind.Objects = append(kind.Objects, change.New)
+			out[change.Key.Resource] = kind
+		}
 	}
 	return out
 }

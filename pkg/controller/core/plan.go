@@ -2,7 +2,6 @@ package core
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,8 +15,8 @@ import (
 // their search can delay a valid change.
 const maxRetriesPerRound = 16
 
-// bisectEvery is the number of Undecided rounds from one search to the next. The first retry searches. If that has
-// not helped, probably every check hangs, and a search only adds timeouts.
+// bisectEvery makes the 2nd, 6th, 10th and so on of consecutive Undecided rounds search for the change that times
+// out. If the first search has not helped, probably every check hangs, and a search only adds timeouts.
 const bisectEvery = 4
 
 // selectSource returns the template revision to render, or nil if none can be tried now.
@@ -81,8 +80,8 @@ func (m *Machine) planRound() *round {
 	case skipRetries:
 		retries = nil
 	case r.onlyEndpoints && len(due) == 0 && len(undecided) > 0:
-		// Such a retry may take a whole timeout, so it never shares a round with other changes.
-		retries = undecided
+		// Such a retry may take a whole timeout, so it never shares a round with other changes or namespaces.
+		retries = m.oldestNamespace(undecided)
 		r.onlyUndecided = true
 		r.bisectsUndecided = true
 	}
@@ -94,14 +93,30 @@ func (m *Machine) planRound() *round {
 
 	released := r.stillQuarantined < len(m.intended.quarantined)
 	// Changed endpoints need a round only if their lane has failed.
-	idle := r.onlyEndpoints && (!m.endpoints.suspended || len(r.suspects)+len(r.deleted) == 0)
+	idle := r.onlyEndpoints && !m.triesFailedUpkeep(r)
 	if idle && !urgent && !released {
-		m.suspendUpkeep(false)
 		return nil
 	}
 	m.schedule.retriesSkipped = skipRetries && len(due) > 0
 	r.start()
 	return r
+}
+
+func (m *Machine) triesFailedUpkeep(r *round) bool {
+	for key := range m.failedUpkeep {
+		if r.deleted[key] != nil || slices.Contains(r.suspects, key) {
+			return true
+		}
+	}
+	return false
+}
+
+// oldestNamespace returns the entries of the namespace whose retry has been due for the longest time.
+func (m *Machine) oldestNamespace(entries []Entry) []Entry {
+	oldest := slices.MinFunc(entries, func(a, b Entry) int {
+		return cmp.Or(m.retryOf(a).failedAt.Compare(m.retryOf(b).failedAt), a.Key.Compare(b.Key))
+	})
+	return slices.DeleteFunc(entries, func(e Entry) bool { return e.Key.Namespace != oldest.Key.Namespace })
 }
 
 // renderAgainAt returns the time at which the same inputs would give another output, because a certificate
@@ -123,8 +138,7 @@ func (m *Machine) isOutputExpired() bool {
 // quarantined objects whose retry is due, most urgent first, with the Undecided ones apart.
 func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 	var noRoom []Entry
-	for _, key := range slices.SortedFunc(maps.Keys(r.changes), Key.Compare) {
-		change := r.changes[key]
+	for key, change := range r.changes {
 		e, quarantined := m.intended.quarantined[key]
 		if !quarantined || e.UID != change.New.GetUID() {
 			r.suspects = append(r.suspects, key)
@@ -133,9 +147,10 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 		}
 		r.stillQuarantined++
 		retry := m.retryOf(e)
-		if e.isOutdatedBy(change.New) {
+		if retry.compared != change.New && e.isOutdatedBy(change.New) {
 			retry.raise(soon)
 		}
+		retry.compared = change.New
 		switch {
 		case e.Reason == build.ReasonCapacityExceeded && r.cold && e.Accepted == nil:
 			// A served revision may have been too large to store. See build.Attempt.Intended.
@@ -160,10 +175,10 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 		}
 		return 1
 	}
-	slices.SortStableFunc(due, func(a, b Entry) int {
+	slices.SortFunc(due, func(a, b Entry) int {
 		aAt, _ := m.retryOf(a).dueAt()
 		bAt, _ := m.retryOf(b).dueAt()
-		return cmp.Or(cmp.Compare(unchanged(a), unchanged(b)), aAt.Compare(bAt))
+		return cmp.Or(cmp.Compare(unchanged(a), unchanged(b)), aAt.Compare(bAt), a.Key.Compare(b.Key))
 	})
 	due = due[:min(len(due), maxRetriesPerRound)]
 	// Objects that wait for room are retried together, so that the oldest gets it.
@@ -198,6 +213,7 @@ func (m *Machine) scheduleRetries(changes []render.Change) {
 	for key, e := range m.intended.quarantined {
 		switch {
 		case e.Reason == ReasonLoadFailed, e.Undecided():
+			// These retries are expensive, so changes of other objects do not cause them.
 		// Cluster-scoped objects and HTTP resources have no namespace and can affect all.
 		case namespaces[key.Namespace], namespaces[""], deletion && e.Reason == build.ReasonCapacityExceeded:
 			m.retryOf(e).raise(soon)
@@ -216,13 +232,18 @@ func (m *Machine) yieldToNewChanges(r *round) {
 	if !slices.ContainsFunc(source.Objects.Diff(r.source.Objects), func(c render.Change) bool { return !build.IsEndpointChange(c) }) {
 		return
 	}
+	m.postponeRetries(r)
+	m.dropRound()
+}
+
+// postponeRetries backs off the quarantined objects that a round has tried without a verdict.
+func (m *Machine) postponeRetries(r *round) {
 	for _, key := range r.suspects {
 		if retry := m.retries[key]; retry != nil {
 			retry.fail(m.now)
 			retry.raise(later)
 		}
 	}
-	m.dropRound()
 }
 
 // dropRound abandons the round, if there is one, without a verdict.
@@ -237,7 +258,6 @@ func (m *Machine) dropRound() {
 // endRound ends the round after a verdict.
 func (m *Machine) endRound(r *round) {
 	m.dropRound()
-	m.suspendUpkeep(false)
 	if r.overtaken.byInputs {
 		m.schedule.inputsOutdated = true
 		m.emit(Observe{Quiet: m.now.Sub(r.started)})
@@ -247,6 +267,9 @@ func (m *Machine) endRound(r *round) {
 // rejectRound handles a round that has found no usable output.
 func (m *Machine) rejectRound(r *round) {
 	m.endRound(r)
+	if r.failure.Undecided {
+		m.postponeRetries(r)
+	}
 	switch {
 	case r.overtaken.byDeletions && !r.failure.Undecided:
 		// The deletions may have broken the base of the search, so the next round starts over.
@@ -286,6 +309,7 @@ func (m *Machine) acceptRound(r *round) {
 		m.podFailure = nil
 	}
 	m.blocked = nil
+	clear(m.failedUpkeep)
 	m.endRound(r)
 	m.intend(next, built, false)
 }

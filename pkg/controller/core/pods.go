@@ -98,10 +98,14 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 func (m *Machine) returnToProven(failure *build.Failure) {
 	m.dropRound()
 	m.stopUpkeep()
+	if !m.podFailure.needsSearch() {
+		m.blocked.retryNow()
+	}
 	m.podFailure = &setback{failure: failure}
-	m.blocked.retryNow()
-	// If only upkeep has changed, it must not simply be deployed again.
-	m.suspendUpkeep(!slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }))
+	// If only endpoints or deletions were rejected, the lanes must not simply deploy them again.
+	if !slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }) {
+		m.leaveToRound(m.intended.objects.Diff(m.proven.objects))
+	}
 	if m.canary.isInProgress() {
 		m.canary.reset(m.canary.template)
 	}
@@ -115,6 +119,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	m.proven = &proven
 	m.intended = &proven
 	m.unproven = nil
+	m.schedule.nothingToTry = false
 	m.recordSoon() // after the endpoints have been brought up to date
 }
 

@@ -40,6 +40,8 @@ type retry struct {
 	// retry is due at once.
 	firstFailedAt, failedAt time.Time
 	urgency                 urgency
+	// compared is the last revision of a quarantined object that was compared with the quarantined one.
+	compared *Object
 }
 
 // immediately is a retry that is always due.

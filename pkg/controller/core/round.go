@@ -147,7 +147,11 @@ type conditions struct {
 }
 
 // overtaken says what has happened since the round's snapshot was taken.
-type overtaken struct{ byInputs, byDeletions bool }
+type overtaken struct {
+	byInputs, byDeletions bool
+	// lostSuspect means that upkeep has deployed or deleted a suspect.
+	lostSuspect bool
+}
 
 func newRound(source Source, accepted render.Snapshot) *round {
 	r := &round{
@@ -286,7 +290,7 @@ func (r *round) endsRound(failure *build.Failure) bool {
 	case build.Valid:
 		return false
 	case build.Undecided:
-		// Only a check that times out can be caused by an object.
+		// An object can make a check time out, so a round that bisects timeouts continues. Nothing else does.
 		byCheck := r.candidate.step == stepBuild
 		return !r.bisectsUndecided || !byCheck || r.phase != allChanges && r.phase != bisect
 	}
@@ -354,6 +358,10 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 	switch {
 	case failure == nil && r.phase == baseline:
 		r.search.begin(r.suspectRevisions())
+		if r.overtaken.lostSuspect {
+			r.continueSearch() // the rest may be valid
+			return
+		}
 		r.phase = bisect
 		r.observeGroup(r.failure, served) // all suspects together have already failed
 	case failure == nil:
@@ -432,10 +440,6 @@ func (r *round) observeNewObject(failure *build.Failure) {
 
 // observeGroup adds a Valid group to the base, and splits any other.
 func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
-	if len(r.search.groups) == 0 {
-		r.continueSearch() // upkeep has deployed all suspects
-		return
-	}
 	group := r.search.next()
 	if failure == nil {
 		apply(r.held, group)
@@ -638,49 +642,34 @@ func describeEndpointFailure(key Key, message string) string {
 	return "the template cannot render " + key.String() + ": " + message
 }
 
-// adopt applies upkeep that was deployed while the round ran, so that the round's result does not undo it.
-// newest are the newest objects for the round's template, and quarantined the entries of the intended inputs.
-func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, quarantined map[Key]Entry) {
+// adopt applies upkeep that was deployed while the round ran, so that the round's result does not undo it. newest are
+// the newest objects for the round's template, and intended is the result of the upkeep.
+func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *deployment) {
 	r.candidate.stale = r.candidate.job != nil
-	if !build.IsEndpointChange(upkeep[0]) {
-		r.overtaken.byDeletions = true
-		r.source.Objects = without(r.source.Objects, upkeep)
-		for _, change := range upkeep {
-			r.forget(change.Key)
-		}
-		return
-	}
-
-	r.source.Objects = maps.Clone(r.source.Objects)
-	resources := sets.New[string]()
-	for resource, kind := range newest {
-		if holdsEndpoints(kind) || holdsEndpoints(r.source.Objects[resource]) {
-			resources.Insert(resource)
-			r.source.Objects[resource] = kind
+	r.overtaken.byDeletions = r.overtaken.byDeletions || !build.IsEndpointChange(upkeep[0])
+	changes := slices.Clone(upkeep)
+	if r.newTemplate {
+		// The new template may watch endpoints under another name, or select other ones.
+		changes = slices.DeleteFunc(changes, func(c render.Change) bool { return c.New != nil && find(newest, c.Key) == nil })
+		for _, change := range newest.Diff(r.source.Objects) {
+			if _, shared := intended.objects[change.Key.Resource]; !shared && build.IsEndpointChange(change) {
+				changes = append(changes, change)
+			}
 		}
 	}
-	// Keep searching the objects that are unchanged, or whose newest revision is not deployed.
-	overtaken := sets.New[Key]()
-	for _, change := range upkeep {
-		overtaken.Insert(change.Key)
-	}
-	for key, change := range r.changes {
-		if resources.Has(key.Resource) && (overtaken.Has(key) || r.displaced[key] == nil && find(newest, key) != change.New) {
-			overtaken.Insert(key)
-		}
-	}
-	for key := range overtaken {
-		e, held := quarantined[key]
-		o := find(newest, key)
-		if !held || o == nil {
-			r.forget(key)
+	for i, change := range changes {
+		r.forget(change.Key)
+		e, quarantined := intended.quarantined[change.Key]
+		if !quarantined {
 			continue
 		}
-		r.search.forget(key)
-		r.changes[key] = render.Change{Key: key, Old: e.Accepted, New: o}
-		r.held[key] = e.Accepted
-		r.baselineHeld[key] = e.Accepted
+		// The change has a reduced revision. The round keeps that in place of the newest one.
+		changes[i].New = cmp.Or(find(newest, change.Key), change.New)
+		r.changes[change.Key] = render.Change{Key: change.Key, Old: e.Accepted, New: changes[i].New}
+		r.held[change.Key] = e.Accepted
+		r.baselineHeld[change.Key] = e.Accepted
 	}
+	r.source.Objects = withChanges(r.source.Objects, changes)
 }
 
 // forget stops tracking an object. The round then uses the revision in its source, if there is one.
@@ -690,6 +679,7 @@ func (r *round) forget(key Key) {
 	delete(r.baselineHeld, key)
 	delete(r.displaced, key)
 	delete(r.failures, key)
+	r.overtaken.lostSuspect = r.overtaken.lostSuspect || slices.Contains(r.suspects, key)
 	r.suspects = slices.DeleteFunc(r.suspects, func(suspect Key) bool { return suspect == key })
 	r.search.forget(key)
 }

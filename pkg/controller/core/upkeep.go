@@ -22,13 +22,14 @@ type lane struct {
 	// job is nil unless an output is being built. next are the inputs of that output.
 	job  *job
 	next deployment
-	// suspended means that the lane's last output has failed. A round finds out why.
-	suspended bool
+	// splitting means that the changes of several namespaces have failed together. The lane takes one namespace at
+	// a time until it has found one that fails alone.
+	splitting bool
 }
 
 // upkeepSource returns the newest objects for the intended template, or nil if the lane may not start.
 func (m *Machine) upkeepSource(l *lane) *Source {
-	if l.job != nil || l.suspended || m.isCold() || m.round.pausesUpkeep() {
+	if l.job != nil || m.isCold() || m.round.pausesUpkeep() {
 		return nil
 	}
 	invalid := m.blocked != nil && !m.blocked.failure.Undecided
@@ -38,6 +39,20 @@ func (m *Machine) upkeepSource(l *lane) *Source {
 	return m.source(m.intended.template)
 }
 
+// selectUpkeep returns the changes that a lane may try now.
+func (m *Machine) selectUpkeep(l *lane, changes []render.Change) []render.Change {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c render.Change) bool {
+		revision, failed := m.failedUpkeep[c.Key]
+		return failed && render.SameRevision(revision, c.New)
+	})
+	if !l.splitting || len(changes) == 0 {
+		l.splitting = false
+		return changes
+	}
+	namespace := changes[0].Key.Namespace
+	return slices.DeleteFunc(changes, func(c render.Change) bool { return c.Key.Namespace != namespace })
+}
+
 // startEndpoints starts a render if endpoints have changed. Every endpoint change of a leader that has
 // an output takes this path, unless the output is not Valid.
 func (m *Machine) startEndpoints() bool {
@@ -45,22 +60,29 @@ func (m *Machine) startEndpoints() bool {
 	if source == nil {
 		return false
 	}
-	next := m.intended.copyForUpkeep()
-	var changes []render.Change
+	newest := render.Snapshot{}
 	for resource, kind := range source.Objects {
-		if !holdsEndpoints(kind) && !holdsEndpoints(m.intended.objects[resource]) {
-			continue
-		}
-		newest := render.Snapshot{resource: kind}
-		current := newest.With(next.refreshQuarantinedEndpoints(resource, kind))
-		if diff := current.Diff(m.intended.objects); len(diff) > 0 {
-			changes = append(changes, diff...)
-			next.objects[resource] = current[resource]
-			next.versioned[resource] = kind
-			next.versions[resource] = highestVersions(newest, nil, nil)[resource]
+		if holdsEndpoints(kind) || holdsEndpoints(m.intended.objects[resource]) {
+			newest[resource] = kind
 		}
 	}
-	return m.startUpkeep(&m.endpoints, next, changes)
+	wanted := newest.With(m.intended.refreshedEndpoints(newest))
+	pending := wanted.Diff(m.intended.objects)
+	changes := m.selectUpkeep(&m.endpoints, pending)
+	if len(changes) == 0 {
+		return false
+	}
+
+	next := m.intended.copyForUpkeep(changes)
+	if len(changes) == len(pending) {
+		maps.Copy(next.objects, wanted)
+		maps.Copy(next.versioned, newest)
+		maps.Copy(next.versions, highestVersions(newest, m.intended.versioned, m.intended.versions))
+	} else {
+		next.objects = withChanges(next.objects, changes)
+	}
+	m.startUpkeep(&m.endpoints, next, changes)
+	return true
 }
 
 // startDeletions starts a render if deleted objects are waiting behind other changes. Otherwise the next
@@ -74,44 +96,53 @@ func (m *Machine) startDeletions() bool {
 	if source == nil {
 		return false
 	}
-	next := m.intended.copyForUpkeep()
-	changes := slices.DeleteFunc(source.Objects.Diff(m.intended.objects), func(c render.Change) bool {
+	changes := m.selectUpkeep(&m.deletions, slices.DeleteFunc(source.Objects.Diff(m.intended.objects), func(c render.Change) bool {
 		return c.New != nil || build.IsEndpointChange(c)
-	})
-	next.objects = without(next.objects, changes)
-	for _, change := range changes {
-		delete(next.quarantined, change.Key)
-	}
-	return m.startUpkeep(&m.deletions, next, changes)
-}
-
-func (m *Machine) startUpkeep(l *lane, next deployment, changes []render.Change) bool {
+	}))
 	if len(changes) == 0 {
 		return false
 	}
-	l.next = next
-	l.job = m.newJob(build.Attempt{Template: next.template, Objects: next.objects, Changes: changes})
-	m.await(Render{Job: l.job.id, Attempt: l.job.attempt})
+	next := m.intended.copyForUpkeep(changes)
+	next.objects = withChanges(next.objects, changes)
+	m.startUpkeep(&m.deletions, next, changes)
 	return true
 }
 
-// finishUpkeep makes the lane's output the intended one, or suspends the lane.
+func (m *Machine) startUpkeep(l *lane, next deployment, changes []render.Change) {
+	l.next = next
+	l.job = m.newJob(build.Attempt{Template: next.template, Objects: next.objects, Changes: changes})
+	m.await(Render{Job: l.job.id, Attempt: l.job.attempt})
+}
+
+// finishUpkeep makes the lane's output the intended one, or leaves its changes to a round.
 func (m *Machine) finishUpkeep(l *lane, failure *build.Failure) {
-	finished := *l
-	*l = lane{suspended: failure != nil}
+	built := l.job
+	changes := built.attempt.Changes
+	l.job = nil
 	if failure != nil {
+		l.splitting = slices.ContainsFunc(changes, func(c render.Change) bool { return c.Key.Namespace != changes[0].Key.Namespace })
+		if !l.splitting {
+			m.leaveToRound(changes)
+		}
 		return
 	}
-	changes := finished.job.attempt.Changes
-	m.intend(finished.next, finished.job, l == &m.endpoints)
+	m.intend(l.next, built, l == &m.endpoints)
 	m.scheduleRetries(changes)
-	if r := m.round; r != nil {
-		source := m.source(r.source.Template)
-		if source == nil {
-			m.dropRound()
-			return
-		}
-		r.adopt(changes, source.Objects, m.intended.quarantined)
+	r := m.round
+	if r == nil {
+		return
+	}
+	if source := m.source(r.source.Template); source != nil {
+		r.adopt(changes, source.Objects, m.intended)
+	} else {
+		m.dropRound()
+	}
+}
+
+// leaveToRound keeps the lanes from trying these changes again. A round finds out why they fail.
+func (m *Machine) leaveToRound(changes []render.Change) {
+	for _, change := range changes {
+		m.failedUpkeep[change.Key] = change.New
 	}
 }
 
@@ -119,42 +150,38 @@ func (m *Machine) finishUpkeep(l *lane, failure *build.Failure) {
 func (m *Machine) stopUpkeep() {
 	for _, l := range []*lane{&m.endpoints, &m.deletions} {
 		m.abandon(l.job)
-		*l = lane{suspended: l.suspended}
+		*l = lane{splitting: l.splitting}
 	}
 }
 
-func (m *Machine) suspendUpkeep(suspended bool) {
-	m.endpoints.suspended = suspended
-	m.deletions.suspended = suspended
-}
-
-// copyForUpkeep returns a copy of d whose maps may be modified.
-func (d *deployment) copyForUpkeep() deployment {
+// copyForUpkeep returns a copy of d whose maps may be modified, with the quarantine list after the changes.
+func (d *deployment) copyForUpkeep(changes []render.Change) deployment {
 	next := *d
 	next.objects = maps.Clone(d.objects)
 	next.versions = maps.Clone(d.versions)
 	next.versioned = maps.Clone(d.versioned)
 	next.quarantined = maps.Clone(d.quarantined)
 	next.upkeepOnly = true
+	for _, change := range changes {
+		e, quarantined := next.quarantined[change.Key]
+		if quarantined && change.New != nil && change.New.GetUID() == e.UID {
+			e.Accepted = change.New
+			next.quarantined[change.Key] = e
+		} else {
+			delete(next.quarantined, change.Key)
+		}
+	}
 	return next
 }
 
-// refreshQuarantinedEndpoints replaces the removed addresses of quarantined objects by current ones. It
-// returns the revisions to render in place of the newest ones.
-func (d *deployment) refreshQuarantinedEndpoints(resource string, newest render.Kind) map[Key]*Object {
-	held := map[Key]*Object{}
+// refreshedEndpoints returns the revisions to render for the quarantined objects among newest. Their removed
+// addresses are replaced by current ones.
+func (d *deployment) refreshedEndpoints(newest render.Snapshot) map[Key]*Object {
+	revisions := map[Key]*Object{}
 	for key, e := range d.quarantined {
-		if key.Resource != resource {
-			continue
+		if o := find(newest, key); o != nil && o.GetUID() == e.UID {
+			revisions[key] = refreshEndpoints(e.Accepted, o)
 		}
-		o := find(render.Snapshot{resource: newest}, key)
-		if o == nil || o.GetUID() != e.UID {
-			delete(d.quarantined, key)
-			continue
-		}
-		e.Accepted = refreshEndpoints(e.Accepted, o)
-		d.quarantined[key] = e
-		held[key] = e.Accepted
 	}
-	return held
+	return revisions
 }
