@@ -190,7 +190,7 @@ outages: $(if $(CONTEXT),,build) ## Cause outages under traffic and print one ro
 
 .PHONY: test-outages
 test-outages: build ## Run the outage scenarios that CI runs.
-	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResource|RenderBlockedAfterCrash)'
+	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResource|RenderBlockedAfterCrash|ClassTypo)'
 
 # Without CONTEXT, e2e and e2e-smoke create their own nodes, of Kubernetes version K8S.
 .PHONY: e2e

@@ -243,7 +243,7 @@ func (s *scenario) timeTemplateChange(marker string, strict bool) time.Duration 
 	s.t.Helper()
 	time.Sleep(reloadPause)
 	spec := s.baseline.DeepCopy()
-	addRequestRules(spec, "\n    http-request return status 200 content-type text/plain string "+marker+" if { path /marker }")
+	addMarker(spec, marker)
 	before := s.countCanaries()
 	var began time.Time
 	owncluster.Eventually(s.t, "updating the template", *waitLimit, func(ctx context.Context) error {
@@ -257,6 +257,22 @@ func (s *scenario) timeTemplateChange(marker string, strict bool) time.Duration 
 		_, err = s.templates.Update(ctx, template, metav1.UpdateOptions{})
 		return err
 	})
+	s.awaitMarker(marker)
+	took := time.Since(began).Round(time.Millisecond)
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
+	if hadCanary := s.countCanaries() > before; hadCanary == strict {
+		s.t.Errorf("change %s had a canary: %t, want %t", marker, hadCanary, !strict)
+	}
+	return took
+}
+
+// addMarker makes the template respond to the path /marker with a text.
+func addMarker(spec *v1alpha1.HAProxyTemplateConfigSpec, marker string) {
+	addRequestRules(spec, "\n    http-request return status 200 content-type text/plain string "+marker+" if { path /marker }")
+}
+
+func (s *scenario) awaitMarker(marker string) {
+	s.t.Helper()
 	s.await("every proxy responds with "+marker, func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, s.background, "/marker")
@@ -266,12 +282,6 @@ func (s *scenario) timeTemplateChange(marker string, strict bool) time.Duration 
 			return err
 		})
 	})
-	took := time.Since(began).Round(time.Millisecond)
-	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
-	if hadCanary := s.countCanaries() > before; hadCanary == strict {
-		s.t.Errorf("change %s had a canary: %t, want %t", marker, hadCanary, !strict)
-	}
-	return took
 }
 
 func (s *scenario) countCanaries() float64 {

@@ -52,6 +52,14 @@ var scenarios = []namedScenario{
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy},
 	{"ControllersCrashInLoop", controllersCrashInLoop},
+	{"PortInUse", portInUse},
+	{"CheckHangs", checkHangs},
+	{"UnusableRenewals", unusableRenewals},
+	{"TypoForLargeBackends", typoForLargeBackends},
+	{"ClassTypo", classTypo},
+	{"DormantIngressesActivated", dormantIngressesActivated},
+	{"CanaryPodLost", canaryPodLost},
+	{"ListMovedBetweenLeaders", listMovedBetweenLeaders},
 }
 
 func TestOutages_KeepServing(t *testing.T) {
@@ -284,6 +292,16 @@ func requiredConfigMapDeleted(s *scenario) (repair func()) {
 func templateRecreated(s *scenario) (repair func()) {
 	shop := s.newHTTPSSite(bystander, "shop")
 	s.serve(shop)
+	s.deleteTemplate()
+	return func() {
+		s.createTemplate()
+		s.rollOut(shop)
+	}
+}
+
+// deleteTemplate deletes the template, and waits until the objects that it owns are gone.
+func (s *scenario) deleteTemplate() {
+	s.t.Helper()
 	must(s.t, s.templates.Delete(s.t.Context(), templateName, metav1.DeleteOptions{}))
 	s.await("the template's objects are deleted", func(ctx context.Context) error {
 		stored, err := s.inputSecrets(ctx)
@@ -292,12 +310,17 @@ func templateRecreated(s *scenario) (repair func()) {
 		}
 		return err
 	})
-	return func() {
-		template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: templateName}, Spec: *s.baseline}
-		_, err := s.templates.Create(s.t.Context(), template, metav1.CreateOptions{})
-		must(s.t, err)
-		s.rollOut(shop)
+}
+
+// createTemplate creates the template from the baseline with the given edits.
+func (s *scenario) createTemplate(edits ...func(*v1alpha1.HAProxyTemplateConfigSpec)) {
+	s.t.Helper()
+	template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: templateName}, Spec: *s.baseline.DeepCopy()}
+	for _, edit := range edits {
+		edit(&template.Spec)
 	}
+	_, err := s.templates.Create(s.t.Context(), template, metav1.CreateOptions{})
+	must(s.t, err)
 }
 
 // A new leader's search for invalid objects ends although those objects never stop changing.

@@ -32,6 +32,8 @@ type application struct {
 	endpoints []endpoint
 	// keepOld makes replaced endpoints keep responding.
 	keepOld bool
+	// secondPort is the port of an additional endpoint that is never replaced, or zero.
+	secondPort int
 }
 
 type endpoint struct {
@@ -49,9 +51,22 @@ func (a *application) replaceEndpoint(ctx context.Context, c *cluster, backendIP
 	a.mu.Lock()
 	a.endpoints = append(a.endpoints, endpoint{port: port})
 	a.mu.Unlock()
-	return c.apply(ctx, endpointSlices, fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice,
-		metadata: {namespace: %s, name: %s, labels: {kubernetes.io/service-name: %[2]s}},
-		addressType: IPv4, ports: [{name: "", port: %d}], endpoints: [{addresses: [%s]}]}`, a.namespace, a.name, port, backendIP))
+	return c.apply(ctx, endpointSlices, a.endpointSlice(a.name, backendIP, port))
+}
+
+// addSecondEndpoint gives the application another endpoint, in a second EndpointSlice.
+func (a *application) addSecondEndpoint(ctx context.Context, c *cluster, backendIP string) error {
+	port := firstPort + int(endpointCount.Add(1))%portCount
+	a.mu.Lock()
+	a.secondPort = port
+	a.mu.Unlock()
+	return c.apply(ctx, endpointSlices, a.endpointSlice(a.name+"-second", backendIP, port))
+}
+
+func (a *application) endpointSlice(name, address string, port int) string {
+	return fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice,
+		metadata: {namespace: %s, name: %s, labels: {kubernetes.io/service-name: %s}},
+		addressType: IPv4, ports: [{name: "", port: %d}], endpoints: [{addresses: [%s]}]}`, a.namespace, name, a.name, port, address)
 }
 
 // stopOldEndpoints stops the replaced endpoints after the given time.
@@ -88,6 +103,9 @@ func (a *application) revision() int {
 func (a *application) revisionOf(port int, at time.Time) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if port == a.secondPort {
+		return len(a.endpoints) - 1, nil
+	}
 	for revision, e := range slices.Backward(a.endpoints) {
 		switch {
 		case e.port != port:
