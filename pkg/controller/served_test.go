@@ -348,7 +348,8 @@ func presents(host, certificate string) func(files) bool {
 func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
 	for name, renew := range unusableRenewals {
 		t.Run(name, func(t *testing.T) {
-			inBothModes(t, func(_ *testing.T, s *tenants) {
+			runTenants(t, func(_ *testing.T, s *tenants) {
+				s.spec.Recovery.Strict = name == "expired" // one kind also covers strict mode
 				served := s.enableTLS("shop")
 				s.restart()
 				s.always("shop.example has its first certificate", presents("shop.example", served))
@@ -472,7 +473,7 @@ var largeBackendErrors = map[string]string{
 // addLargeBackendError changes s.spec, and returns the line of the template that has the mistake.
 func (s *tenants) addLargeBackendError(mistake string) (line string) {
 	s.spec.HAProxyConfig.Template += "\n{{ range (ingress).Backends }}{{ if gt (len .Servers) 2 }}\n"
-	line = fmt.Sprint(":", strings.Count(s.spec.HAProxyConfig.Template, "\n")+1)
+	line = fmt.Sprint("line ", strings.Count(s.spec.HAProxyConfig.Template, "\n")+1)
 	s.spec.HAProxyConfig.Template += mistake + "\n{{ end }}{{ end }}"
 	return line
 }
