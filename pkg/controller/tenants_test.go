@@ -395,7 +395,7 @@ func (s *tenants) expectNothingRejected() {
 	}
 }
 
-var overrideCommand = regexp.MustCompile(`kubectl .*` + regexp.QuoteMeta(v1alpha1.AnnotationOverride) + `=([\w-]+)`)
+var overrideCommand = regexp.MustCompile(`kubectl .*` + regexp.QuoteMeta(v1alpha1.AnnotationOverride) + `=([\w,-]+)`)
 
 // refusal checks the reason of the Validated condition, and returns the value of the override that it offers.
 func (s *tenants) refusal(reason string) string {
