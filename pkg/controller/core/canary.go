@@ -151,8 +151,9 @@ func (m *Machine) leaveToCanary(r *round, started bool) {
 		m.canary.wait(m.now, startBackoff)
 	}
 	m.templateFailure = nil
-	if !m.hasFallback() {
-		m.blocked = nil // the failure belongs to an earlier attempt
+	// A failure belongs to an earlier attempt. A timeout stays, because it makes the next round search again.
+	if !m.hasFallback() && !m.blocked.isUndecided() {
+		m.blocked = nil
 	}
 	m.endRound(r)
 }
@@ -208,7 +209,7 @@ func (m *Machine) settleCanary() {
 		return
 	}
 	// A revision that passed its canary and then became invalid, because objects changed, needs a new canary.
-	ended := accepted || m.templateFailure != nil || m.intended.template == "" && m.blocked != nil
+	ended := accepted || m.templateFailure != nil || m.intended.template == "" && m.blocked != nil && !m.blocked.isUndecided()
 	if ended {
 		c.reset(c.template)
 	}
