@@ -36,6 +36,19 @@ func (t *Table) Certificate(name string) (Certificate, bool) {
 	return c, ok
 }
 
+// KnowsTLSNames reports whether all certificates could be read. A plan alone names only their files.
+func (t *Table) KnowsTLSNames() bool { return !t.orEmpty().tls.incomplete }
+
+// CertificateFiles returns the number of certificate files in the plan.
+func (t *Table) CertificateFiles() (count int) {
+	for _, f := range t.orEmpty().plan.Files {
+		if f.Kind == plan.FileCert {
+			count++
+		}
+	}
+	return count
+}
+
 // tlsTable holds the TLS names of a table, and the parsed files that they were computed from.
 type tlsTable struct {
 	names map[string]Certificate

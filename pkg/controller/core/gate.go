@@ -102,14 +102,20 @@ func (q question) refuseTemplate(percent int) []refusal {
 	// A certificate that its owner has made unusable is not the template's fault.
 	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: q.output.Ingresses.NamesWithoutCertificate}).TLSNames)
 
-	var excess []string
-	for _, count := range []struct {
+	type counted struct {
 		what          string
 		before, after int
-	}{
+	}
+	tls := counted{"TLS names", before.TLSNames, after.TLSNames}
+	if !reference.KnowsTLSNames() {
+		// A recreated template has no checkpoint, and pods report only the files of their certificates.
+		tls = counted{"certificates", reference.CertificateFiles(), q.output.Table.CertificateFiles() + len(q.output.Ingresses.NamesWithoutCertificate)}
+	}
+	var excess []string
+	for _, count := range []counted{
 		{"routes", before.Routes, after.Routes},
 		{"backends with servers", before.BackendsWithServers, after.BackendsWithServers},
-		{"TLS names", before.TLSNames, after.TLSNames},
+		tls,
 	} {
 		removed := count.before - count.after
 		if 100*removed > percent*count.before && (removed > 1 || count.after == 0) {
@@ -119,8 +125,11 @@ func (q question) refuseTemplate(percent int) []refusal {
 	if len(excess) == 0 {
 		return nil
 	}
-	return []refusal{{loss.Digest(), fmt.Sprintf("the template would remove %s, but spec.rollout.maxRemovedPercent is %d. It would remove %s",
-		strings.Join(excess, ", "), percent, loss)}}
+	message := fmt.Sprintf("the template would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
+	if loss.IsEmpty() {
+		return []refusal{{message, message}}
+	}
+	return []refusal{{loss.Digest(), message + ". It would remove " + loss.String()}}
 }
 
 // refuseQuarantine returns the refusal of a new template that fails on objects. Such a template never causes a
