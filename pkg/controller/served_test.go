@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -60,7 +61,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 				pass(time.Second)
 				s.rollOut("shop", maxTenantDelay)
 				pass(maxTenantDelay)
-				s.expectHeldBack("evil/web")
+				s.expectOnlyQuarantined("evil/web")
 
 				// A failed reload can pause a pod, so the object is not tried again.
 				before := rejections()
@@ -77,7 +78,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 					s.occupyPort(s.addProxy())
 					s.expectUp(10*time.Second, "shop")
 					s.rollOut("shop", promptly)
-					s.expectHeldBack("evil/web")
+					s.expectOnlyQuarantined("evil/web")
 				}
 				s.setTag("evil", "fine")
 				s.expectUp(maxTenantDelay, "evil")
@@ -100,7 +101,7 @@ func TestPodRejection_EditKeepsRevisionThatPodsRun(t *testing.T) {
 		d.do(s)
 		s.rollOut("blog", promptly)
 		s.expectText(0, "'first'")
-		s.expectHeldBack("blog/web")
+		s.expectOnlyQuarantined("blog/web")
 	})
 }
 
@@ -141,7 +142,7 @@ func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
 		s.expectUp(maxTenantDelay, "wiki")
 		s.rollOut("shop", maxTenantDelay)
 		pass(time.Second)
-		s.expectHeldBack("evil/web")
+		s.expectOnlyQuarantined("evil/web")
 		s.occupyPort(s.addProxy())
 		s.expectUp(10*time.Second, "shop")
 	})
@@ -153,22 +154,20 @@ func TestPodRejection_SuccessorFinishesInterruptedSearch(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.addProxy()
 				s.occupyPort(s.proxies...)
-				s.setTag("blog", "first")
 				s.restart()
 				s.keepUp("shop", "blog")
 				for _, p := range s.proxies {
 					p.setDelay(time.Second)
 				}
-				s.setTag("blog", unbindable)
-				s.setTag("shop", "second")
+				s.addSites("evil", "wiki")
+				s.setTag("evil", unbindable)
 				pass(after * time.Millisecond)
 				s.crashLeader()
 				s.restart()
-				s.expectText(time.Minute, "'second'")
+				s.expectUp(time.Minute, "wiki")
 				s.rollOut("blog", maxTenantDelay)
-				s.expectText(0, "'first'")
 				pass(maxTenantDelay)
-				s.expectHeldBack("blog/web")
+				s.expectOnlyQuarantined("evil/web")
 			})
 		})
 	}
@@ -306,11 +305,11 @@ func TestUnfinishedCheck_DeletionsAreDeployed(t *testing.T) {
 		s.enableTLS("bank")
 		s.restart()
 		s.keepUp("shop", "blog")
-		s.hangs.Store(int64(time.Minute))
+		s.hangs.Store(int64(time.Hour))
 		s.setTag("blog", "slow")
 		pass(time.Second)
 		s.remove("Ingress", "wiki/web")
-		s.expectDown(promptly, "wiki")
+		s.expectDown(10*time.Second, "wiki") // an ordinary check may take that long
 		s.remove("Secret", "bank/tls")
 		s.within(promptly, "the deleted certificate is gone", func(f files) bool { return f.certificateOf("bank.example") == "" })
 		s.remove("EndpointSlice", "bank/web")
@@ -357,7 +356,7 @@ func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
 				for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
 					d.do(s)
 					s.within(0, "the certificate is kept after: "+d.name, presents("shop.example", served))
-					s.expectHeldBack("shop/tls")
+					s.expectOnlyQuarantined("shop/tls")
 					s.rollOut("shop", promptly)
 					pass(2 * throttle)
 				}
@@ -379,7 +378,7 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 				s.rollOut("shop", promptly)
 				s.addProxy()
 				s.within(promptly, "shop.example has its first certificate", presents("shop.example", served))
-				s.expectHeldBack("shop/tls")
+				s.expectOnlyQuarantined("shop/tls")
 
 				renewed := s.issue("shop/tls", nil)
 				s.within(10*time.Second, "shop.example has the valid renewal", presents("shop.example", renewed))
@@ -460,7 +459,7 @@ func TestServedCertificate_LossIsReportedAndBlocksNobody(t *testing.T) {
 		s.rollOut("blog", promptly)
 		s.addSites("wiki")
 		s.expectUp(promptly, "wiki")
-		s.expectHeldBack("shop/tls")
+		s.expectWarning(string(ingress.ReasonCertificateInvalid), "tls")
 	})
 }
 
@@ -808,7 +807,10 @@ func TestDormantObject_DoesNotFreezeFleetWhenItBecomesActive(t *testing.T) {
 			}
 			return "tls: [{hosts: [" + strings.Join(hosts, ",") + "]}],", "web"
 		},
-		"invalid": func(*tenants) (string, string) { return "", "faulty" },
+		"invalid": func(s *tenants) (string, string) {
+			s.spec.HAProxyConfig.Template += `{{ range (ingress).Backends }}{{ if contains "broken" .Name }}  timeout sever 5s` + "\n{{ end }}{{ end }}"
+			return "", "broken"
+		},
 		"rejected by pods": func(s *tenants) (string, string) {
 			s.occupyPort(s.pod)
 			return "", unbindable
@@ -840,13 +842,13 @@ func TestDormantObject_DoesNotFreezeFleetWhenItBecomesActive(t *testing.T) {
 				s.setTag("blog", "edited")
 				s.expectText(maxTenantDelay, "'edited'")
 				pass(time.Second)
-				s.expectHeldBack("staging/web")
+				s.expectOnlyQuarantined("staging/web")
 
 				s.restart()
 				s.rollOut("staging", promptly)
 				s.addSites("new")
 				s.expectUp(maxTenantDelay, "new")
-				s.expectHeldBack("staging/web")
+				s.expectOnlyQuarantined("staging/web")
 			})
 		})
 	}

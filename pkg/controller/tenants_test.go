@@ -111,8 +111,9 @@ func (s *tenants) addProxy() *proxyPod {
 
 func (s *tenants) deleteProxy(p *proxyPod) {
 	s.t.Helper()
-	p.Kill()
 	s.must(s.core.CoreV1().Pods(namespace).Delete(s.t.Context(), p.name, metav1.DeleteOptions{}))
+	pass(0)
+	p.Kill()
 	s.proxies = slices.DeleteFunc(s.proxies, func(other *proxyPod) bool { return other == p })
 }
 
@@ -378,8 +379,8 @@ func (s *tenants) passWithChurn(d time.Duration) {
 	}
 }
 
-// expectHeldBack checks that InputsAccepted names an object, and none of the sites shop and blog besides.
-func (s *tenants) expectHeldBack(name string) {
+// expectOnlyQuarantined checks that InputsAccepted names an object, and none of the sites shop and blog besides.
+func (s *tenants) expectOnlyQuarantined(name string) {
 	s.t.Helper()
 	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", name)
 	others := strings.ReplaceAll(strings.Join(s.condition(v1alpha1.ConditionInputsAccepted), " "), name, "")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -180,11 +181,14 @@ func (a *Agent) isRunning(up *upload) bool {
 		s.AppliedPlanProof == up.proof && s.RunningPlanID == up.PlanID && s.RunningPlanProof == up.proof && maps.Equal(s.Files, up.declared)
 }
 
-// runCanary always reloads. It ignores probes that failed before, like the real agent.
+// runCanary always reloads. It ignores probes that failed before unless they are required, like the real agent.
 func (a *Agent) runCanary(up *upload) (*api.Result, error) {
 	crash, probes := a.CrashInCanary, up.manifest.Canary.Probes
 	a.CrashInCanary = ""
-	regresses := len(probes) > 0 && a.FailsProbes != nil && a.State.Phase == api.PhaseConfigured && !a.FailsProbes(a.Applied) && a.FailsProbes(up.Output)
+	if a.FailsProbes != nil && (a.State.Phase != api.PhaseConfigured || a.FailsProbes(a.Applied)) {
+		probes = slices.DeleteFunc(slices.Clone(probes), func(p api.Probe) bool { return !p.Required })
+	}
+	regresses := len(probes) > 0 && a.FailsProbes != nil && a.FailsProbes(up.Output)
 	switch {
 	case crash == BeforeLoad:
 		return nil, a.noResponse(errReset)
