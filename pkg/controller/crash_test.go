@@ -22,8 +22,24 @@ var outOfMemory = corev1.ContainerState{Terminated: &corev1.ContainerStateTermin
 // restartedController is a controller whose pod has run a container before.
 type restartedController struct {
 	started time.Time
-	// firstList is when a watched resource was first listed.
-	firstList atomic.Pointer[time.Time]
+	// firstList is nil until a watched resource has been listed.
+	firstList atomic.Pointer[fleetSnapshot]
+}
+
+// fleetSnapshot has the outputs that each pod had loaded at some time.
+type fleetSnapshot struct {
+	time   time.Time
+	loaded map[*proxyPod][]string
+}
+
+func (a *proxyPods) snapshot() *fleetSnapshot {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := &fleetSnapshot{time: time.Now(), loaded: map[*proxyPod][]string{}}
+	for _, p := range a.all {
+		s.loaded[p] = p.loaded()
+	}
+	return s
 }
 
 // startAfter creates a controller pod with the given container status, and starts its controller.
@@ -42,7 +58,7 @@ func (s *churnScenario) startAfter(name string, status corev1.ContainerStatus) *
 
 	c := &restartedController{started: time.Now()}
 	s.objects.client.PrependReactor("list", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
-		c.firstList.CompareAndSwap(nil, new(time.Now()))
+		c.firstList.CompareAndSwap(nil, s.fleet.snapshot())
 		return false, nil, nil
 	})
 	s.start(name)
@@ -58,18 +74,20 @@ func (s *churnScenario) startAfterCrash(name string) *restartedController {
 func (c *restartedController) expectListWithin(t *testing.T, limit time.Duration) {
 	t.Helper()
 	pass(time.Until(c.started.Add(limit)))
-	if first := c.firstList.Load(); first == nil || first.Sub(c.started) > limit {
-		t.Errorf("the controller started at %v and first listed its resources at %v, want within %s", c.started, first, limit)
+	if first := c.firstList.Load(); first == nil || first.time.Sub(c.started) > limit {
+		t.Errorf("the controller did not list its resources within %s", limit)
 	}
 }
 
 // loadedBeforeList returns what the pod has loaded when the controller first lists a resource.
-func (c *restartedController) loadedBeforeList(pod *proxyPod) (loaded []string) {
-	for c.firstList.Load() == nil && time.Since(c.started) < 2*time.Minute {
-		loaded = pod.loaded()
-		pass(10 * time.Millisecond)
+func (c *restartedController) loadedBeforeList(pod *proxyPod) []string {
+	for time.Since(c.started) < 2*time.Minute {
+		if first := c.firstList.Load(); first != nil {
+			return first.loaded[pod]
+		}
+		pass(100 * time.Millisecond)
 	}
-	return loaded
+	return []string{"no list"}
 }
 
 func TestCrash_WaitingPodStartsBeforeResourcesAreListed(t *testing.T) {
