@@ -143,11 +143,13 @@ func TestCrash_TwoControllersStartPodOnce(t *testing.T) {
 	})
 }
 
-// The other controller was started before the pod was created, so it has opened its watches.
 func TestCrash_TakesOverFromLeaderThatCrashesToo(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
-		pod := s.addPod()
-		pod.setDelay(time.Hour) // the leader does not get to start it
+		var pod *proxyPod
+		s.restart(func() {
+			pod = s.addPod()
+			pod.setDelay(time.Hour) // the leader does not get to start it
+		})
 		c := s.startAfterCrash("restarted")
 		pass(5 * time.Second)
 		if !s.leading(s.leader.name) {
