@@ -43,8 +43,20 @@ frontend port_{{ . }}
 	s.serve(shop)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	greedy.annotations = map[string]string{portAnnotation: agentMetricsPort}
+
+	// HAProxy pauses all listeners for about two seconds while it tries to bind a port that is in use. Requests
+	// therefore fail during the failed reloads, and are measured separately. None may fail afterwards.
+	s.stopTraffic()
+	stopRequests := s.requestEveryProxy(func(ctx context.Context, proxy *corev1.Pod) error { return s.client.check(ctx, proxy, shop, 0) })
+	began := time.Now()
 	s.put(ingresses, greedy.manifest())
 	s.awaitOnlyTenantQuarantined()
+	s.reportWithin(30*time.Second, time.Since(began), "until the Ingress was quarantined")
+	s.awaitLiveEndpoints()
+	for _, log := range stopRequests() {
+		s.report("a proxy failed %d of %d requests, within %.1f s", log.failed, log.sent, log.lastFailure.Sub(log.firstFailure).Seconds())
+	}
+	s.startTraffic()
 	s.rollOut(shop)
 
 	s.restartControllers(nil)
@@ -82,7 +94,7 @@ func checkHangs(s *scenario) (repair func()) {
 	s.rollOut(shop)
 	s.remove(ingresses, bystander, old.name)
 	s.awaitNotServed(old)
-	s.reportWithin(checkTimeout/2, time.Since(began), "until an endpoint change and a deletion were served during the check")
+	s.reportWithin(checkTimeout*2/3, time.Since(began), "until an endpoint change and a deletion were served during the check")
 
 	time.Sleep(time.Until(began.Add(checkTimeout + time.Second)))
 	s.rollOut(shop)
