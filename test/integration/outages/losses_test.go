@@ -223,7 +223,7 @@ func classTypo(s *scenario) (repair func()) {
 // deleted, they no longer fit into a checkpoint.
 func dormantIngressesActivated(s *scenario) (repair func()) {
 	const domain = ".dormant.outages.example"
-	names := []string{"large-1", "large-2", "large-3"}
+	names := []string{"large-1", "large-2", "large-3", "large-4"}
 	putIngress := func(namespace, name string, tls []object) {
 		path := object{"path": "/" + name, "pathType": "Prefix", "backend": object{"service": object{"name": "app", "port": object{"number": 80}}}}
 		s.put(ingresses, object{
