@@ -252,6 +252,8 @@ func (l *loop) report(ctx context.Context) {
 	status := l.machine.Status()
 	l.reporter.reportCanary(l.revisions.template, status)
 	switch {
+	case status.BlockedIsOutdated:
+		return // a repaired generation must not inherit the error of the one before
 	case status.Blocked != nil:
 	case status.Output == nil || !l.intent.isCurrent(status.Output):
 		return

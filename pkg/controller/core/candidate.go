@@ -306,8 +306,12 @@ func (r *round) question() question {
 }
 
 // mayBeServed reports whether the gate must protect an unknown earlier revision of an omitted object. It need
-// not if the object has changed and is invalid, because that harms only its owner.
+// not if the object has changed and is at fault, because that harms only its owner. That includes an object whose
+// check times out although the base's does not, which would otherwise freeze the fleet.
 func (r *round) mayBeServed(key Key, failure *build.Failure) bool {
-	return r.unrecorded || r.phase == withoutNewest || failure.Outcome() == build.Undecided ||
-		failure != nil && build.IsEndpointChange(render.Change{New: r.changes[key].New})
+	if r.phase == withoutNewest {
+		// A pod loads this attempt only if the object that is being tried is at fault.
+		return r.unrecorded || key != r.queue[0].key
+	}
+	return r.unrecorded || failure != nil && build.IsEndpointChange(render.Change{New: r.changes[key].New})
 }

@@ -20,7 +20,8 @@ type Machine struct {
 	stored *Stored
 	// proven and intended are never nil. Until the term has an output, both are the stored state.
 	proven, intended *deployment
-	// unproven are the deployments since the proven one, oldest first. The last one is intended.
+	// unproven are the deployments since the proven one, oldest first. The last one is intended, unless
+	// the pods have rejected it and the term has no other output.
 	unproven []*deployment
 	// served is what the fleet served before the term had an output. It is nil until it has been read.
 	served *build.Served
@@ -200,6 +201,8 @@ func (m *Machine) onObserved(in Observed) {
 		m.dropRound()
 		m.templateFailure = nil
 		m.blocked.retryNow()
+		m.blocked.outdate()
+		m.podFailure.outdate()
 		m.canary.setRevision(in.Newest.Template, in.Policy)
 	}
 	if r := m.round; r != nil {

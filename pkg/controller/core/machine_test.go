@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // fixDelay is how long a fix may wait for its retry.
@@ -60,6 +62,38 @@ func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
 		h.wantServed("a/route:x", "a/ep:2")
 		h.wantBlocked(false)
 	})
+}
+
+func TestMachine_NewTemplateDoesNotInheritFailure(t *testing.T) {
+	h := newHarness(t, "a/route:slow")
+	h.policy.Strict = true
+	h.wait(slowCheck)
+	h.template = "v2 rejects=slow"
+	h.settle()
+	if s := h.machine.Status(); s.Blocked == nil || s.BlockedIsOutdated {
+		t.Fatalf("Status() = %+v, want a current failure", s)
+	}
+
+	h.template = "v3"
+	h.settle()
+	if s := h.machine.Status(); s.Blocked == nil || !s.BlockedIsOutdated {
+		t.Errorf("during the check of the repaired template, Status() = %+v, want an outdated failure", s)
+	}
+}
+
+func TestMachine_LateReceiptProvesFirstOutput(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	h.podBroken = true
+	h.settle()
+	h.wantBlocked(true)
+
+	// The pod loads the intent when the fleet sends it again.
+	h.podBroken = false
+	h.pod.Loaded = h.pod.Answered
+	h.send(PodsReported{Pods: []fleet.PodResult{h.pod}})
+	h.set("a/route:bad", "b/route:2")
+	h.wait(time.Minute)
+	h.wantServed("a/route:1", "b/route:2")
 }
 
 func TestMachine_RetriesRejectedTemplate(t *testing.T) {

@@ -26,6 +26,9 @@ func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
 	m.schedule.record = recordNow
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(built.started)})
 	before := m.intended
+	if m.isCold() {
+		m.unproven = nil // the pods have rejected them
+	}
 	sameOutput := before.output != nil && before.id == built.output.ID
 	next.output = built.output
 	next.id = built.output.ID
@@ -55,6 +58,12 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 	var loaded uint64
 	for _, pod := range pods {
 		loaded = max(loaded, pod.Loaded)
+	}
+	if m.isCold() && len(m.unproven) > 0 {
+		if loaded < m.unproven[0].firstSequence {
+			return
+		}
+		m.resumeRejected()
 	}
 	for len(m.unproven) > 0 && m.unproven[0].firstSequence <= loaded {
 		m.proven = m.unproven[0]
@@ -118,9 +127,22 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	proven.sequence = m.sequence
 	m.proven = &proven
 	m.intended = &proven
-	m.unproven = nil
+	if !m.isCold() {
+		m.unproven = nil
+	}
 	m.schedule.nothingToTry = false
 	m.recordSoon() // after the endpoints have been brought up to date
+}
+
+// resumeRejected undoes returnToProven for a term that had no proven output of its own. The rejected output has
+// stayed the intent, and a pod has loaded it after all.
+func (m *Machine) resumeRejected() {
+	m.dropRound()
+	m.intended = m.unproven[len(m.unproven)-1]
+	m.podFailure = nil
+	m.blocked = nil
+	m.schedule.inputsOutdated = true // they may lack the intended template
+	m.emit(Observe{})
 }
 
 // needsSearch reports whether the pods have found an output Invalid. s is Machine.podFailure, and may be nil.

@@ -77,6 +77,8 @@ type setback struct {
 	failure *build.Failure
 	// seen are the objects at the last call of isDueWith.
 	seen render.Snapshot
+	// outdated means that the template or the policy has changed since the failure.
+	outdated bool
 }
 
 // unloadable returns the setback of a Source that could not be loaded. Its retry is due as soon as the source loads.
@@ -101,6 +103,13 @@ func (s *setback) next(failure *build.Failure, objects render.Snapshot, now time
 func (s *setback) retryNow() {
 	if s != nil {
 		s.retry = immediately
+	}
+}
+
+// outdate notes that the failure was found with an earlier template or policy. s may be nil.
+func (s *setback) outdate() {
+	if s != nil {
+		s.outdated = true
 	}
 }
 

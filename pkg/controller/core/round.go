@@ -50,8 +50,8 @@ const (
 
 	// The next phases look for a valid base, to which the search can add changes.
 
-	// withoutNewest: all changes except the newest objects that serve nothing. A leader that knows no earlier
-	// revisions searches on a pod in this way, because its baseline would lack routes that are being served.
+	// withoutNewest: all changes except one object and the newer ones that serve nothing. A leader that knows no
+	// earlier revisions searches on a pod in this way first, because its baseline would lack routes that are being served.
 	withoutNewest
 	// baseline: no changes.
 	baseline
@@ -180,6 +180,12 @@ func (r *round) start() {
 			r.held[key] = change.Old
 		}
 	}
+	// Without an accepted revision, the base would leave the pod of the search without servers.
+	for _, key := range r.suspects {
+		if change := r.changes[key]; r.onPod && change.Old == nil && isEndpoints(change.New) {
+			delete(r.held, key)
+		}
+	}
 	r.suspects = slices.DeleteFunc(r.suspects, func(key Key) bool { return !r.isHeld(key) })
 	r.baselineHeld = maps.Clone(r.held)
 	r.anyObject = r.newTemplate && r.mayOverride
@@ -261,7 +267,7 @@ func (r *round) observe(failure *build.Failure, served *routing.Table) {
 	case allChanges, withQuarantined:
 		r.observeAllChanges(failure, served)
 	case withoutNewest:
-		r.observeWithoutNewest(failure)
+		r.observeWithoutNewest(failure, served)
 	case baseline, withoutGains, withoutNamespaces, withoutSuspects:
 		r.observeBase(failure, served)
 	case withNewObject:
@@ -337,11 +343,12 @@ func (r *round) tryWithoutNewest() {
 	}
 }
 
-// observeWithoutNewest keeps an object out of the base unless that loses what is served.
-func (r *round) observeWithoutNewest(failure *build.Failure) {
+// observeWithoutNewest keeps an object out of the base if it is at fault or serves nothing.
+func (r *round) observeWithoutNewest(failure *build.Failure, served *routing.Table) {
 	newest := r.queue[0]
 	r.queue = r.queue[1:]
-	if failure == nil || failure.Reason != ReasonWouldRemoveRoutes {
+	output := r.candidate.job.output
+	if failure == nil || output == nil || routing.Lost(served, output.Table).IsEmpty() {
 		r.held[newest.key] = nil
 		r.search.pending = append(r.search.pending, newest)
 	}
@@ -413,7 +420,7 @@ func (r *round) searchUnchanged() {
 // newestObjects returns up to maxNewObjects suspects that have no accepted revision, newest first.
 func (r *round) newestObjects() []revision {
 	objects := slices.DeleteFunc(r.suspectRevisions(), func(c revision) bool {
-		return r.changes[c.key].Old != nil || r.onPod && isEndpoints(c.object)
+		return r.changes[c.key].Old != nil
 	})
 	slices.SortFunc(objects, func(a, b revision) int { return compareRevisions(b, a) })
 	return objects[:min(len(objects), maxNewObjects)]

@@ -105,6 +105,8 @@ type Status struct {
 	TemplateFailure *build.Failure
 	// Blocked is set while the newest objects have no usable output.
 	Blocked *build.Failure
+	// BlockedIsOutdated means that Blocked says nothing about the newest template, which has no verdict yet.
+	BlockedIsOutdated bool
 	// Degraded is set while the intended output lacks something that no input's owner can fix: a change has been
 	// Undecided for too long, or the template cannot render some endpoints.
 	Degraded *build.Failure
@@ -129,12 +131,14 @@ func (m *Machine) Status() Status {
 		s.Degraded = m.reportable(m.blocked)
 	} else if m.blocked != nil {
 		s.Blocked = m.blocked.failure
+		s.BlockedIsOutdated = m.blocked.outdated
 	}
 	if m.podFailure != nil && m.podFailure.failure.Undecided {
 		s.Degraded = cmp.Or(s.Degraded, m.reportable(m.podFailure))
 	}
-	if m.podFailure.needsSearch() && m.isCold() {
-		s.Blocked = cmp.Or(s.Blocked, m.podFailure.failure)
+	if m.podFailure.needsSearch() && m.isCold() && s.Blocked == nil {
+		s.Blocked = m.podFailure.failure
+		s.BlockedIsOutdated = m.podFailure.outdated
 	}
 	if r := m.round; r != nil && r.searching() {
 		s.Searching = r.failure
