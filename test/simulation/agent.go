@@ -43,16 +43,19 @@ func (w *world) newAgent(name, uid, address string) *agent {
 	a := &agent{Agent: fakeagent.New(name, uid, &w.fleetMu), name: name, address: address, mu: &w.fleetMu, unanswered: map[string]bool{}}
 	a.state = a.State
 	a.ReloadInterval = w.profile.reloadInterval
-	a.Rejects = a.rejection
+	a.Rejects = func(o fakeagent.Output) string { return a.rejection(w.output(o.PlanID)) }
 	a.FailsProbes = func(o fakeagent.Output) bool { return w.isHarmful(o.PlanID) }
 	return a
 }
 
 // rejection returns the message with which HAProxy rejects an output, or "" if it loads it.
-func (a *agent) rejection(fakeagent.Output) string {
+func (a *agent) rejection(o *output) string {
 	if a.rejects > 0 {
 		a.rejects--
 		return "simulated refusal"
+	}
+	if o.contains(routeUnloadable) {
+		return "cannot bind socket"
 	}
 	return ""
 }
@@ -182,7 +185,7 @@ func (a *agentClient) deliverApply(ctx context.Context, at *agent, target client
 		process: a.process, seenEpoch: at.seenEpoch, seenFrom: at.seenFrom, canary: m.Canary != nil,
 	}
 	at.OnApply = func(*api.Manifest) {
-		a.recordConfiguration(m.PlanID, request.Parts[api.ConfigPath])
+		a.recordOutput(request.Manifest.PlanID, request.Parts)
 		a.onApply(a.process, at.name, m)
 	}
 	at.OnLoad = func(*api.Manifest, fakeagent.Output) { a.onLoad(next) }

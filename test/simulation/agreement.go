@@ -52,7 +52,7 @@ func (a *agent) mayHaveLookedLost(process string) bool {
 // from tokens.
 func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
 	has, loaded := c.w.output(a.state.AppliedPlanID), c.w.output(l.plan)
-	if has == nil || loaded == nil || has.template != loaded.template || !maps.Equal(has.routes, loaded.routes) {
+	if has == nil || loaded == nil || has.template != loaded.template || !maps.Equal(has.tenants, loaded.tenants) {
 		return false
 	}
 	history, intent := c.w.leases.intents, c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)

@@ -81,7 +81,7 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 	if next.PlanID == before.PlanID || recorded == nil || previous == recorded.template || c.w.restored {
 		return
 	}
-	if !slices.Contains(passed, recorded.template) && !p.sawStrictMode && !p.sawNothingServed && !slices.Contains(c.w.overridden, recorded.template) {
+	if !slices.Contains(passed, recorded.template) && !p.sawStrictMode && !p.sawNothingServed {
 		c.w.violate(invariantCanary, "%s recorded %v, whose template has not passed a canary", p.name, recorded)
 	}
 }
@@ -129,7 +129,7 @@ func (a *agent) ranCanary() bool { return a.CanaryPlan != "" && a.CanaryPlan == 
 // newestIsRejected reports whether the intent rejects the current template.
 func (s *schedule) newestIsRejected() bool {
 	record := s.leases.intent().Canary
-	return record.IsRejected() && !s.overriding && s.output(record.PlanID).template == s.inputs
+	return record.IsRejected() && s.output(record.PlanID).template == s.inputs
 }
 
 // editRejectedTemplate edits a harmless template whose canary failed because of an injected fault,

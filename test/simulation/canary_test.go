@@ -35,8 +35,8 @@ func TestCanary_SurvivesAgentCrashAtEveryStep(t *testing.T) {
 						s.settleUntil(func() bool { return s.counter.Canaries > 0 })
 						s.must(s.crashAgentsInCanary(""))
 					})
-					// Only a pod that has committed the canary can prove that it passed.
-					if want := state == inputsHarmful || step != crashAfterCommit; (s.counter.Rejections == 1) != want {
+					// A canary without a result is repeated.
+					if want := state == inputsHarmful; (s.counter.Rejections == 1) != want {
 						t.Errorf("%d rejections, want a rejection: %t", s.counter.Rejections, want)
 					}
 					return ok
@@ -80,6 +80,22 @@ func TestCanary_PodIsResetAfterRevert(t *testing.T) {
 		ok := s.rest()
 		if got := s.leases.intent().Epoch; got != epoch {
 			t.Errorf("resetting the canary pod raised the epoch from %d to %d", epoch, got)
+		}
+		return ok
+	})
+}
+
+func TestCanary_ResultDoesNotApplyToNextRevision(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.held = (*item).isCanary
+		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		s.settleUntil(s.canaryIsWaiting)
+		s.must(s.setInputState(inputsHarmful))
+		s.deliver(time.Second, never)
+		s.held = nil
+		ok := s.rest()
+		if !s.newestIsRejected() {
+			t.Errorf("the harmful template was not rejected; the intent is %v", s.output(s.leases.intent().PlanID))
 		}
 		return ok
 	})

@@ -50,11 +50,12 @@ const (
 	invariantDrain      = "invariant 6 (drain and lost leases)"
 	invariantEpochs     = "invariant 7 (epochs)"
 	invariantRestart    = "invariant 8 (a leader change alone changes nothing)"
-	invariantRoutes     = "invariant 9 (no route is removed for the fault of another input)"
+	invariantLosses     = "invariant 9 (every loss is explained)"
 	invariantInputs     = "stored inputs"
 	invariantRefused    = "invariant 10 (no refused output is recorded or applied)"
 	invariantSearch     = "invariant 11 (a refused input delays others by bounded checks)"
 	invariantCanary     = "invariant 12 (a new template passes a canary first)"
+	invariantIsolation  = "invariant 13 (no namespace delays another)"
 	invariantLiveness   = "liveness"
 	invariantLatch      = "latch (no publication while blocked)"
 	invariantRetention  = "retention"
@@ -68,11 +69,13 @@ func newCheckers(w *world) []checker {
 	w.drains = &drainChecker{w: w, acked: map[string]map[string]bool{}, refused: map[string]map[string]bool{}}
 	pointers := newPointerChecker(w)
 	w.counter = &coverageCounter{leases: leases, pointers: pointers}
-	w.serving = &servingChecker{w: w, pods: map[string]served{}, accepted: map[inputs]string{}}
+	w.serving = &servingChecker{w: w, pods: map[string]served{}}
+	w.losses = newLossChecker(w)
 	w.stored = &storedInputsChecker{w: w, secrets: map[string]inputSecret{}, tampered: map[string]bool{}}
 	return []checker{
 		leases,
 		w.serving,
+		w.losses,
 		w.stored,
 		&fleetChecker{w: w, leases: leases},
 		pointers,

@@ -27,6 +27,7 @@ func (s *schedule) heal() {
 		a.CrashInCanary = ""
 		a.mu.Unlock()
 	}
+	s.must(s.hangChecks("0"))
 	if len(s.proxies()) == 0 {
 		s.addPod()
 	}
@@ -118,7 +119,8 @@ func (s *schedule) recoveryProblem() string {
 // why, or returns "".
 func (s *schedule) unservedWhileBlocked() string {
 	// A restore can lose an Event, and strict mode does not repeat it within a term.
-	reported := s.strict && s.restored
+	// Pods report an intended output that they cannot load in the template's conditions.
+	reported := s.strict && s.restored || s.isUnloadable(s.leases.intent().PlanID)
 	var reasons []string
 	for _, event := range s.server.Objects("events") {
 		reason, _ := event["reason"].(string)

@@ -19,7 +19,9 @@
 // trace, which replays the run.
 //
 // One schedule in three starts in strict mode. One in four has tenants: watched objects that
-// change, conflict and depend on each other, and an EndpointSlice.
+// change, conflict and depend on each other, and an EndpointSlice. Some tenants pass HAProxy's check
+// but cannot be loaded, some make the check time out, and some are dormant until an object in another
+// namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
 //
 // A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
 //
@@ -57,19 +59,25 @@
 //     claim that it replaces.
 //  8. A leader change or controller restart alone never changes what is served. No pod goes back
 //     to an older revision of the template, of an object or of the endpoints.
-//  9. A route that is being served is never removed because the template, or an object in another
-//     namespace, is invalid. It may be removed if it was deleted, if a deletion in its own
-//     namespace broke it, if it became invalid while no leader saw its served revision, or if the
-//     operator set the override.
+//  9. Every route, TLS name or last server that a pod loses is explained. The explanations are a
+//     valid edit or a deletion; a deletion in the route's own namespace that broke it; a change that
+//     is invalid or whose check times out, if no leader knows the served revision; a new template
+//     that removes no more than the gate allows; and an override that has not been used before. An
+//     object counts as changed until the intent's resourceVersions cover it. While a new leader
+//     searches for an object that pods reject, one pod may also lack other changed objects. The
+//     checker reads the files that the pod receives, and shares no code with the gate.
 //  10. An output that HAProxy's configuration check rejects is never recorded as the intent or sent
 //     to a pod.
 //  11. The search for an invalid input ends. One tenant's invalid object delays the others by a
 //     bounded number of configuration checks, and endpoint changes keep arriving meanwhile.
 //  12. A new template becomes the intent only after a pod has passed its canary, except in strict
-//     mode, with the override, or if no Ready pod has a configuration. A canary goes only to the pod
-//     that the intent names for it, and a claim preserves that record. A rejected template is not
-//     tried again. Rules 2 and 8 do not apply to the canary's own output, and recovery may ignore a
+//     mode or if no Ready pod has a configuration. A canary goes only to the pod that the intent
+//     names for it, and a claim preserves that record. A rejected template is not tried again without
+//     the override. Rules 2 and 8 do not apply to the canary's own output, and recovery may ignore a
 //     pod that runs it.
+//  13. No namespace delays a change in another by more than 30 s. This is checked after the faults
+//     have stopped. The exception is an object whose configuration check hangs: other changes that
+//     need a check wait for the timeouts that it takes to find that object.
 //
 // Six more rules are reported by name:
 //
@@ -84,7 +92,7 @@
 //   - liveness: within ten virtual minutes after the last fault, a controller leads, every pod
 //     runs the intent, and the newest checkpoint and the stored inputs are intact. The intent has
 //     the newest revision of every input that is valid. Rendering may be blocked only in the cases
-//     that package quarantine documents. Then every bootstrap pod is recovered or an Event
+//     that package core documents. Then every bootstrap pod is recovered or an Event
 //     explains why not, and a repair of the inputs ends the outage. Outside strict mode, a
 //     crash at any moment while only endpoints change still lets a new pod start.
 //   - rehearsal: the leader's prediction of whether recovery would work is correct. One schedule
@@ -97,5 +105,5 @@
 // All processes share one clock. A clock that jumps ahead is simulated by showing that process an
 // expired Lease. Pausing a process stops only its network traffic; its timers keep running.
 // Pods are not compared with their earlier outputs after a restore of the store, which takes all
-// inputs back. The template has no HTTP resources.
+// inputs back. The template has no HTTP resources, and is never recreated.
 package simulation

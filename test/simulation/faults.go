@@ -31,8 +31,9 @@ const (
 // Names of the faults that other code refers to. changeInputs also repairs broken inputs. loseFile
 // deletes a checkpoint's file as another client might.
 const (
-	changeInputs = "change inputs"
-	loseFile     = "lose file"
+	changeInputs     = "change inputs"
+	loseFile         = "lose file"
+	renewCertificate = "renew certificate"
 )
 
 // fault is an event that a schedule can inject. Traces and scenarios refer to it by name.
@@ -55,6 +56,8 @@ func faults() []fault {
 		{name: "break inputs", weight: 6, inputWeight: 1, subjects: always, inject: func(s *schedule, _ string) error { return s.setInputState(inputsBroken) }},
 		{name: "refuse inputs", weight: 3, inputWeight: 1, subjects: always, inject: func(s *schedule, _ string) error { return s.setInputState(inputsRefused) }},
 		{name: "harm inputs", weight: 5, inputWeight: 1, subjects: always, inject: func(s *schedule, _ string) error { return s.setInputState(inputsHarmful) }},
+		{name: "make inputs unloadable", weight: 2, inputWeight: 1, subjects: always, inject: func(s *schedule, _ string) error { return s.setInputState(inputsUnloadable) }},
+		{name: "hang checks", weight: 2, subjects: oneOf("1", "2", "3"), inject: (*schedule).hangChecks},
 		{name: "crash agents in canary", weight: 2, subjects: oneOf(agentCrashSteps...), inject: (*schedule).crashAgentsInCanary},
 		{name: "crash", weight: 7, subjects: (*schedule).activeProcesses, inject: (*schedule).crashNamed},
 		{name: "stop", weight: 7, subjects: (*schedule).activeProcesses, inject: (*schedule).stopNamed},
@@ -82,10 +85,13 @@ func faults() []fault {
 	for _, f := range []fault{
 		{name: "change tenant", weight: 24, inputWeight: 14, subjects: tenantChanges, inject: (*schedule).changeTenant},
 		{name: "change endpoint", weight: 6, inputWeight: 2, subjects: always, inject: (*schedule).changeEndpoint},
-		{name: "break routes", weight: 8, inputWeight: 5, subjects: oneOf(inputsTypo, inputsPartial), inject: (*schedule).setInputState},
+		{name: "break routes", weight: 8, inputWeight: 5, subjects: oneOf(inputsTypo, inputsPartial, inputsLargeTypo), inject: (*schedule).setInputState},
+		{name: "lose routes", weight: 6, inputWeight: 3, subjects: oneOf(inputsWrongClass, inputsNarrow), inject: (*schedule).setInputState},
+		{name: "scale endpoints", weight: 4, inputWeight: 2, subjects: always, inject: (*schedule).scaleEndpoints},
+		{name: renewCertificate, weight: 16, inputWeight: 12, subjects: (*schedule).renewals, inject: (*schedule).renew},
 		{name: "toggle dependency", weight: 6, inputWeight: 5, subjects: oneOf(dependencyKeys...), inject: (*schedule).toggleDependency},
 		{name: "conflict", weight: 3, inputWeight: 1, subjects: always, inject: (*schedule).createConflict},
-		{name: "override", weight: 2, subjects: always, inject: (*schedule).override},
+		{name: "override", weight: 8, subjects: (*schedule).ifOverrideOffered, inject: (*schedule).override},
 		{name: "upgrade haproxy", weight: 2, subjects: (*schedule).ifNotUpgraded, inject: (*schedule).upgradeHAProxy},
 		{name: "change between leaders", weight: 4, subjects: always, inject: (*schedule).changeBetweenLeaders},
 		// Let the controllers run undisturbed for a while. Finding an invalid object takes more

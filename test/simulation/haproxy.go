@@ -2,7 +2,8 @@ package simulation
 
 import (
 	"context"
-	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,9 @@ const (
 	// The simulated HAProxy rejects a configuration that contains one of these.
 	invalidLine      = "  refuse"
 	misspelledOption = "timeout sever 5s"
+
+	// checkTimeout is the time after which the real checker gives up.
+	checkTimeout = 30 * time.Second
 
 	// maxChecksAtRest limits the configuration checks after the last input change. The search for
 	// invalid inputs must end, whichever inputs are invalid.
@@ -31,7 +35,7 @@ func rejectedLine(configuration string, upgraded bool) int {
 			seen[route] = true
 		}
 		if strings.HasPrefix(line, invalidLine) || strings.Contains(line, misspelledOption) ||
-			seen[routeBad] || seen[routeLeft] && seen[routeRight] || seen[routeLegacy] && upgraded {
+			seen[routeBad] || seen[routeDormant] || seen[routeLeft] && seen[routeRight] || seen[routeLegacy] && upgraded {
 			return number
 		}
 	}
@@ -47,9 +51,17 @@ type fakeHAProxy struct {
 
 func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ haproxycheck.Priority) (haproxycheck.Verdict, error) {
 	w := h.world
+	o := w.recordOutput(output.Plan.ID, filesOf(output))
 	w.mu.Lock()
 	duration := w.checkDuration
-	w.lastActivity = time.Now().Add(duration)
+	hangs := w.hangingChecks > 0 || o.contains(routeSlow)
+	if hangs {
+		w.hangingChecks = max(w.hangingChecks-1, 0)
+		duration = checkTimeout
+	}
+	if !hangs {
+		w.lastActivity = time.Now().Add(duration)
+	}
 	w.mu.Unlock()
 	timer := time.NewTimer(duration)
 	defer timer.Stop()
@@ -58,7 +70,13 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	case <-ctx.Done():
 		return haproxycheck.Verdict{}, ctx.Err()
 	}
-	w.recordConfiguration(output.Plan.ID, output.Configuration)
+	if hangs {
+		w.note("   check of %v timed out", o)
+		w.mu.Lock()
+		w.timedOut = slices.AppendSeq(w.timedOut, maps.Values(o.tenants))
+		w.mu.Unlock()
+		return haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
+	}
 	w.mu.Lock()
 	w.checks++
 	w.mu.Unlock()
@@ -70,7 +88,7 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	}
 	line := rejectedLine(string(output.Configuration), h.upgraded)
 	if w.verbose {
-		w.note("   check of %v: rejected line %d", w.output(output.Plan.ID), line)
+		w.note("   check of %v: rejected line %d", o, line)
 	}
 	if line == 0 {
 		return haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "3.0"}, nil
@@ -80,6 +98,22 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 		verdict.File, verdict.Line = output.ConfigurationPath, line
 	}
 	return verdict, nil
+}
+
+// hasTimedOut reports whether a check of an output with this revision has timed out.
+func (w *world) hasTimedOut(r revision) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.timedOut, r)
+}
+
+// hangChecks makes the given number of upcoming checks time out, whatever they contain.
+func (s *schedule) hangChecks(count string) error {
+	n, err := strconv.Atoi(count)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hangingChecks = n
+	return err
 }
 
 // upgradeHAProxy replaces all controllers with ones whose HAProxy rejects routeLegacy.
@@ -93,59 +127,4 @@ func (s *schedule) ifNotUpgraded() []string {
 		return nil
 	}
 	return []string{""}
-}
-
-// output describes a rendered configuration by the inputs that it was rendered from.
-type output struct {
-	template inputs
-	routes   map[string]revision
-	// endpoint is 0 if the configuration has none.
-	endpoint int
-	text     string
-}
-
-func (o *output) String() string {
-	return fmt.Sprintf("{template %v, routes %v, endpoint %d}", o.template, o.routes, o.endpoint)
-}
-
-func parseOutput(configuration string) *output {
-	o := &output{routes: map[string]revision{}, text: configuration}
-	number := func(text string) int {
-		n, _ := strconv.Atoi(text) // The simulation's own template printed it.
-		return n
-	}
-	for line := range strings.Lines(configuration) {
-		switch f := strings.Fields(line); {
-		case len(f) == 3 && f[0] == "log-tag":
-			o.template = inputs{number(f[1]), f[2]}
-		case len(f) == 5 && f[1] == "route":
-			o.routes[f[2]] = revision{number(f[3]), f[4]}
-		case len(f) >= 3 && f[0] == "server":
-			_, port, _ := strings.Cut(f[2], ":")
-			o.endpoint = number(port)
-		}
-	}
-	return o
-}
-
-// recordConfiguration records the configuration of a plan that was checked or sent to a pod.
-func (w *world) recordConfiguration(plan string, configuration []byte) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.outputs[plan] == nil {
-		w.outputs[plan] = parseOutput(string(configuration))
-	}
-}
-
-// output returns the output of a plan, or nil if it was neither checked nor sent to a pod.
-func (w *world) output(plan string) *output {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.outputs[plan]
-}
-
-// isRefused reports whether the HAProxy of a process rejects a plan.
-func (w *world) isRefused(process, plan string) bool {
-	o, p := w.output(plan), w.process(process)
-	return o != nil && rejectedLine(o.text, p != nil && p.upgraded) > 0
 }

@@ -2,8 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -32,6 +30,14 @@ const (
 	inputsTypo = "typo"
 	// inputsPartial fails only for tenants with routeV2.
 	inputsPartial = "partial"
+	// inputsLargeTypo has a typo in a branch that only a backend with several servers takes.
+	inputsLargeTypo = "large-typo"
+	// inputsUnloadable renders an output that passes HAProxy's check, but that no pod can load.
+	inputsUnloadable = "unloadable"
+	// inputsWrongClass is valid, but selects no tenant and no Ingress, like a misspelled class.
+	inputsWrongClass = "wrong-class"
+	// inputsNarrow is valid, but does not select the tenants with routeV2.
+	inputsNarrow = "narrow"
 )
 
 // breaks reports whether the template has an error that affects this route.
@@ -39,24 +45,66 @@ func (i inputs) breaks(route string) bool {
 	return i.state == inputsTypo || i.state == inputsPartial && route == routeV2
 }
 
-// tenantsTemplate renders one backend per route and one for the endpoint. Its argument is inserted
-// into the loop over the routes. parseOutput reads the result.
-const tenantsTemplate = `{{ range resources "tenants" }}{{ if ne .data.route "none" }}
+// ignores reports whether the template does not select the tenants with this route.
+func (i inputs) ignores(route string) bool {
+	return i.state == inputsWrongClass || i.state == inputsNarrow && route == routeV2
+}
+
+// selector returns a template expression that is true if the tenant in dot gets a route.
+func (i inputs) selector() string {
+	const active = `(ne .data.route "none") (not (and (eq .data.route "dormant") (resource "tenants" "n0" "holder")))`
+	switch i.state {
+	case inputsWrongClass:
+		return "false"
+	case inputsNarrow:
+		return `and (ne .data.route "v2") ` + active
+	}
+	return "and " + active
+}
+
+// tenantsTemplate renders a comment for each tenant, a backend for each selected tenant, and a
+// backend for the endpoints. Its arguments are the selector, the text for the loop over the
+// selected tenants, and the text for a large backend. parseOutput reads the result.
+const tenantsTemplate = `{{ range resources "tenants" }}{{ if ne .data.route "none" -}}
+# tenant {{ .metadata.namespace }}/{{ .metadata.name }} {{ .data.serial }} {{ .data.route }}
+{{ end }}{{ end -}}
+frontend web
+  use_backend %%[req.hdr(host),map_str({{ mapPath "routes.map" }})]
+{{ range resources "tenants" }}{{ if %s }}
 {{- $options := list (print "description " .data.route) }}
 {{- if and (eq .data.route "local") (not (resource "tenants" .metadata.namespace "settings")) }}{{ fail "no settings" }}{{ end }}
 {{- if and (eq .data.route "shared") (not (resource "tenants" "edge" "shared")) }}{{ fail "no shared settings" }}{{ end }}
 {{- "" }}%s
-{{- $comment := print "route " .metadata.namespace "/" .metadata.name " " .data.serial " " .data.route }}
-{{- backend (dict "name" (print .metadata.namespace "_" .metadata.name) "options" $options "comments" (list $comment)) }}
+{{- backend (dict "name" (print .metadata.namespace "_" .metadata.name) "options" $options) }}
 {{ end }}{{ end }}
-{{- range resources "endpoints" }}
-{{- $server := dict "name" "app" "address" (first (first .endpoints).addresses) "port" (first .ports).port }}
-{{- backend (dict "name" "app" "servers" (list $server)) }}
-{{ end }}`
+{{- $servers := list }}{{ $options := list }}
+{{- range resources "endpoints" }}{{ range get . "endpoints" | default list }}
+{{- $servers = append $servers (dict "name" (first .addresses) "address" (first .addresses) "port" 80) }}
+{{- end }}{{ end }}
+{{- if gt (len $servers) 1 }}%s{{ end }}
+{{- backend (dict "name" "app" "options" $options "servers" $servers) }}
+`
+
+// routesTemplate renders the map from host to backend. The host of a tenant is its key. The argument
+// is the selector.
+const routesTemplate = `app app
+{{ range resources "tenants" }}{{ if %s -}}
+{{ .metadata.namespace }}/{{ .metadata.name }} {{ .metadata.namespace }}_{{ .metadata.name }}
+{{ end }}{{ end }}`
+
+// typo is template text that adds an invalid option to a backend.
+const typo = `{{ $options = append $options "` + misspelledOption + `" }}`
+
+// largeBackendError returns the template text for a backend with several servers.
+func (i inputs) largeBackendError() string {
+	if i.state == inputsLargeTypo {
+		return typo
+	}
+	return ""
+}
 
 // routeError returns template text that fails for every route for which i.breaks returns true.
 func (i inputs) routeError() string {
-	const typo = `{{ $options = append $options "` + misspelledOption + `" }}`
 	switch {
 	case i.state == inputsTypo:
 		return typo
@@ -81,21 +129,30 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	if i.state == inputsRefused {
 		spec.HAProxyConfig.Template += invalidLine + "\n"
 	}
+	if i.state == inputsUnloadable {
+		spec.HAProxyConfig.Template += "  description " + routeUnloadable + "\n"
+	}
+	spec.Maps = map[string]v1alpha1.Template{"hosts.map": template("host v%d\n", i.version%3)}
+	spec.Files = map[string]v1alpha1.Template{"error.http": template("HTTP/1.0 503 v%d\n", i.version%2)}
 	if p.tenants {
 		spec.WatchedResources = map[string]v1alpha1.WatchedResource{
 			"tenants":   {APIVersion: "v1", Resources: resourceTenants, Namespaces: []string{"*"}},
 			"endpoints": {APIVersion: "discovery.k8s.io/v1", Resources: resourceEndpoints, Namespaces: []string{"*"}},
 		}
-		spec.HAProxyConfig.Template += fmt.Sprintf(tenantsTemplate, i.routeError())
+		spec.HAProxyConfig.Template += fmt.Sprintf(tenantsTemplate, i.selector(), i.routeError(), i.largeBackendError())
+		spec.Maps[routesMap] = template(routesTemplate, i.selector())
 	}
-	spec.Maps = map[string]v1alpha1.Template{"hosts.map": template("host v%d\n", i.version%3)}
-	spec.Files = map[string]v1alpha1.Template{"error.http": template("HTTP/1.0 503 v%d\n", i.version%2)}
+	if p.certificates {
+		i.addCertificates(&spec)
+	}
 	spec.SSLCertificates = map[string]v1alpha1.Template{"site.pem": template("certificate %d\n", i.version%2)}
 	spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: p.publishInterval}
 	switch {
 	case i.state == inputsBroken && i.version%2 == 0:
 		spec.HAProxyConfig = template(`{{ fail "broken" }}`)
 	case i.state == inputsBroken:
+		delete(spec.Maps, routesMap)
+		delete(spec.Files, certificateList)
 		// This revision has no watchedResources. The controller must keep the watches that the last
 		// known good template needs.
 		spec.HAProxyConfig, spec.WatchedResources = template(`{{ if }}`), nil
@@ -117,6 +174,9 @@ func (w *world) setInputs(next inputs) {
 		w.repaired = time.Now()
 	}
 	w.inputs, w.templates = next, append(w.templates, next)
+	if w.strict {
+		w.strictTemplates = append(w.strictTemplates, next)
+	}
 	w.note("    the template is now %v, strict %t", next, w.strict)
 	w.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) { t.Spec = next.spec(w.profile, w.strict) })
 }
@@ -126,15 +186,6 @@ func (s *schedule) switchMode(string) error {
 	s.strict = !s.strict
 	s.noteMode()
 	s.setInputs(s.inputs)
-	return nil
-}
-
-// override sets the operator's override for the current generation of the template.
-func (s *schedule) override(string) error {
-	s.overridden = append(s.overridden, s.inputs)
-	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) {
-		metav1.SetMetaDataAnnotation(&t.ObjectMeta, v1alpha1.AnnotationOverride, t.Status.Override)
-	})
 	return nil
 }
 
@@ -153,9 +204,7 @@ func (w *world) updateTemplate(change func(*v1alpha1.HAProxyTemplateConfig)) {
 			return err
 		}
 		change(stored)
-		if stored, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{}); err == nil {
-			w.overriding = strings.HasPrefix(stored.Annotations[v1alpha1.AnnotationOverride], strconv.FormatInt(stored.Generation, 10)+"-")
-		}
+		_, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{})
 		return err
 	}))
 }

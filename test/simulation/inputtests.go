@@ -36,14 +36,17 @@ func (s *schedule) testInputs() bool {
 			return false
 		}
 	}
-	if s.mayBeBlocked() && rng.IntN(3) == 0 {
-		s.note("override")
+	if s.offeredOverride() != "" && rng.IntN(3) == 0 {
 		s.must(s.override(""))
 		return s.rest()
 	}
 	tests := []func() bool{
 		s.testRestart, s.testRestart, s.testQuarantinedRestart, s.testBrokenTemplate, s.testSearch, s.testConflict,
 		s.testStaleFollower, s.testQuota, s.testSharedDeletion, s.testLocalDeletion, s.testRecreation, s.testCanary,
+		s.testIsolation, s.testIsolation, s.testIsolation, s.testWrongClass, s.testLargeTypo, s.testOverriddenTemplate, s.testSpentOverride,
+	}
+	if s.profile.certificates && rng.IntN(2) == 0 {
+		return s.testRenewals()
 	}
 	return tests[rng.IntN(len(tests))]()
 }
@@ -114,7 +117,7 @@ func (s *schedule) repair() bool {
 	if s.inputs.state != inputsGood {
 		s.setInputs(inputs{version: s.livenessRNG.IntN(s.profile.versions), state: inputsGood})
 	}
-	return s.converge(s.convergenceProblem)
+	return s.converge(func() string { return cmp.Or(s.convergenceProblem(), s.unprovenTenant()) })
 }
 
 // testRestart replaces all controllers and adds a pod. Nothing that is served may change, whichever
@@ -298,7 +301,7 @@ func (s *schedule) testConflict() bool {
 	if !s.rest() {
 		return false
 	}
-	if o := s.output(s.leases.intent().PlanID); o.routes[olderTenant] != s.objects.current(olderTenant) {
+	if o := s.output(s.leases.intent().PlanID); o.tenants[olderTenant] != s.objects.current(olderTenant) {
 		s.violate(invariantLiveness, "%s was created before %s, which conflicts with it, but the output is %v", olderTenant, newerTenant, o)
 	}
 	return len(s.currentViolations()) == 0

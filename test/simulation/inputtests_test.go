@@ -17,15 +17,27 @@ func runConverged(t *testing.T, strict bool, test func(*schedule) bool) {
 	}
 }
 
+func directedProfile(strict bool) profile {
+	return profile{tenants: true, warmStart: true, strict: strict, versions: 6, publishInterval: 2 * time.Second}
+}
+
 func runSeed(t *testing.T, seed uint64, strict bool, test func(*schedule) bool) {
+	t.Helper()
+	runProfile(t, seed, directedProfile(strict), test)
+}
+
+func runProfile(t *testing.T, seed uint64, p profile, test func(*schedule) bool) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &schedule{world: newWorld(t, true), rng: newDecisionRNG(seed), livenessRNG: rand.New(rand.NewPCG(seed, 0))}
-		s.profile = profile{tenants: true, warmStart: true, strict: strict, versions: 6, publishInterval: 2 * time.Second}
+		s.profile = p
 		defer s.tearDown()
 		s.setUp()
 		if !test(s) || !s.repair() {
-			end := s.history.lines[max(0, len(s.history.lines)-historyLines):]
+			end := s.history.lines
+			if !*verbose {
+				end = end[max(0, len(end)-historyLines):]
+			}
 			t.Fatalf("seed %d: %s\n%s", seed, strings.Join(s.currentViolations(), "\n"), strings.Join(end, "\n"))
 		}
 	})

@@ -23,6 +23,8 @@ type recordedIntent struct {
 	held bool
 	// restored is true if this version came from a restore of the store.
 	restored bool
+	// withoutCheckpoint is true if this version is a claim, and no checkpoint could restore its output.
+	withoutCheckpoint bool
 }
 
 // leaseHistory tracks the holder of the leader-election Lease and every recorded intent, and

@@ -69,8 +69,7 @@ func (i *item) isRecovery() bool {
 // isInformerTraffic reports whether the item only updates a process's informer caches.
 func (i *item) isInformerTraffic() bool {
 	return i.class == classEvent || strings.HasPrefix(i.target, "watch ") ||
-		i.target == "list pods " || i.target == "list haproxytemplateconfigs " ||
-		i.target == "list "+resourceTenants+" " || i.target == "list "+resourceEndpoints+" "
+		i.target == "list pods " || i.target == "list haproxytemplateconfigs " || strings.HasSuffix(i.target, " "+allNamespaces)
 }
 
 type itemClass int
@@ -403,8 +402,11 @@ func targetOf(request *http.Request) string {
 	}[request.Method]
 	path := request.URL.Path
 	_, rest, ok := strings.Cut(path, "/namespaces/")
-	if last := path[strings.LastIndex(path, "/"):]; last == "/"+resourceTenants || last == "/"+resourceEndpoints {
-		rest, ok = last, true // The request is for all namespaces.
+	switch last := path[strings.LastIndex(path, "/")+1:]; last {
+	case resourceTenants, resourceEndpoints, resourceIngresses, resourceSecrets:
+		if !ok {
+			return readVerb(request) + " " + last + " " + allNamespaces
+		}
 	}
 	if !ok {
 		return "discover " + path + " "
@@ -418,10 +420,18 @@ func targetOf(request *http.Request) string {
 		resource += "/" + parts[2]
 	}
 	if verb == "get" && name == "" {
-		verb = "list"
-		if query := request.URL.Query(); query.Get("watch") == "true" || query.Get("watch") == "1" {
-			verb = "watch"
-		}
+		verb = readVerb(request)
 	}
 	return verb + " " + resource + " " + name
+}
+
+// allNamespaces takes the place of the name in the target of a request for all namespaces.
+const allNamespaces = "*"
+
+// readVerb returns the verb of a GET request for a collection.
+func readVerb(request *http.Request) string {
+	if watch := request.URL.Query().Get("watch"); watch == "true" || watch == "1" {
+		return "watch"
+	}
+	return "list"
 }

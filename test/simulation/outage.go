@@ -11,6 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -50,9 +52,11 @@ func (c *latchChecker) onChange(change fakeapi.Change) {
 	if state := c.w.inputs.state; c.w.profile.tenants && state != inputsBroken && state != inputsRefused {
 		return
 	}
-	// Skip InputUnavailable, because the input can become available again while the template stays
-	// the same.
-	if validated.Reason != string(render.ReasonInputUnavailable) && template.Spec.Recovery.Strict {
+	switch validated.Reason {
+	case string(render.ReasonInputUnavailable), build.ReasonCheckUnknown, core.ReasonLoadFailed, core.ReasonWouldRemoveRoutes:
+		return // These failures can end while the template stays the same.
+	}
+	if template.Spec.Recovery.Strict {
 		c.blocked[change.Client] = c.w.step
 	}
 }

@@ -51,7 +51,12 @@ func (s *schedule) runLivenessPhase() {
 // converge delivers all items until problem returns "", and reports a liveness violation if that
 // takes too long. It returns false if any invariant was violated.
 func (s *schedule) converge(problem func() string) bool {
-	if !s.settle(livenessLimit, func() bool { s.editRejectedTemplate(); return problem() == "" }) {
+	converged := s.settle(livenessLimit, func() bool {
+		s.editRejectedTemplate()
+		s.confirmDeletions()
+		return problem() == ""
+	})
+	if !converged {
 		s.violate(invariantLiveness, "not converged %s after faults stopped: %s", livenessLimit, problem())
 	}
 	return len(s.currentViolations()) == 0

@@ -29,6 +29,8 @@ type profile struct {
 	checkDuration time.Duration
 	// tenants makes the template watch one ConfigMap per tenant, and an EndpointSlice.
 	tenants bool
+	// certificates adds an Ingress and its TLS Secret to the tenants.
+	certificates bool
 	// churn changes the endpoint steadily during the safety phase.
 	churn bool
 	// warmStart lets the fleet converge before the first random decision.
@@ -53,6 +55,7 @@ func newProfile(rng *rand.Rand) profile {
 		reloadInterval:  time.Duration(among(0, 0, 3)) * time.Second,
 		tenants:         rng.IntN(4) == 0,
 	}
+	p.certificates = p.tenants && rng.IntN(4) == 0
 	for _, f := range faults() {
 		if p.tenants || !f.needsTenants {
 			p.faults[f.name] = among(0, 1, 1, 4)
@@ -60,6 +63,11 @@ func newProfile(rng *rand.Rand) profile {
 	}
 	for _, needed := range []string{changeInputs, "start", "resume", "reconnect"} {
 		p.faults[needed] = max(1, p.faults[needed])
+	}
+	if p.certificates {
+		p.faults[renewCertificate] = max(1, p.faults[renewCertificate])
+	} else {
+		p.faults[renewCertificate] = 0
 	}
 	p.checkDuration = time.Duration(among(0, 0, 1, 4)) * time.Second
 	p.outageFirst = rng.IntN(6) == 0

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -25,7 +26,7 @@ func (s *schedule) checkRetained() bool {
 
 func (s *schedule) retainedProblem() string {
 	intent := s.leases.intent()
-	if !intent.HasPlan() || s.isStored(intent.Checksum) || !s.strict && intent.Delta != nil && s.isStored(intent.Delta.Base.Checksum) {
+	if !intent.HasPlan() || s.isRecoverable(intent) {
 		return ""
 	}
 	// A term that has not noticed a restore believes that its own output is still the intent.
@@ -34,8 +35,8 @@ func (s *schedule) retainedProblem() string {
 	}
 	// ADR-0033 allows an intent without a checkpoint in two cases: the term that rendered the
 	// output has ended, or strict mode blocks its publication. In all other cases the pods, which
-	// have no faults now, acknowledge the output, so it must be stored.
-	if s.leases.author != "" && (!s.strict || !s.mayBeBlocked()) {
+	// have no faults now, acknowledge an output that they can load, so it must be stored.
+	if s.leases.author != "" && !s.isUnloadable(intent.PlanID) && (!s.strict || !s.mayBeBlocked()) {
 		return fmt.Sprintf("%s has recorded plan %s, which no checkpoint can restore", s.leases.author, intent.PlanID)
 	}
 	template, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(s.t.Context(), templateName, metav1.GetOptions{})
@@ -46,9 +47,14 @@ func (s *schedule) retainedProblem() string {
 	return ""
 }
 
+// isRecoverable reports whether a checkpoint can restore the intended output.
+func (w *world) isRecoverable(intent fencing.Intent) bool {
+	return w.isStored(intent.Checksum) || !w.strict && intent.Delta != nil && w.isStored(intent.Delta.Base.Checksum)
+}
+
 // isStored reports whether an intact, promoted checkpoint has the checksum.
-func (s *schedule) isStored(checksum string) bool {
-	return slices.ContainsFunc(s.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == checksum && s.pointers.isIntact(p) })
+func (w *world) isStored(checksum string) bool {
+	return slices.ContainsFunc(w.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == checksum && w.pointers.isIntact(p) })
 }
 
 // strictAndDamaged reports whether strict mode must refuse recovery because a promoted checkpoint

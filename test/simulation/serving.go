@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,15 +10,12 @@ import (
 )
 
 // servingChecker compares each output that a pod loads with the pod's previous one. No input
-// may go back to an older revision (invariant 8), and a route may disappear only for the
-// reasons that invariant 9 lists. It stops checking once the store is restored from a backup,
-// because that reverts the inputs.
+// may go back to an older revision (invariant 8). It stops checking once the store is restored from
+// a backup, because that reverts the inputs.
 type servingChecker struct {
 	noopChecker
 	w    *world
 	pods map[string]served
-	// accepted maps the template of each recorded output to the first term that recorded it.
-	accepted map[inputs]string
 	// frozen, if set, is the only plan that may be recorded or loaded.
 	frozen string
 }
@@ -25,35 +23,22 @@ type servingChecker struct {
 // served is what a pod has loaded.
 type served struct {
 	*output
-	term string
 	// templateIndex is the earliest position in world.templates that the template can have.
 	templateIndex int
 }
 
 func (c *servingChecker) onChange(change fakeapi.Change) {
-	if change.Name != retainedName {
-		return
-	}
-	plan := c.w.leases.intent().PlanID
-	if o := c.w.output(plan); o != nil && c.accepted[o.template] == "" {
-		c.accepted[o.template] = c.w.leases.intent().Claim
-	}
-	if c.frozen != "" && plan != c.frozen {
+	if plan := c.w.leases.intent().PlanID; change.Name == retainedName && c.frozen != "" && plan != c.frozen {
 		c.w.violate(invariantRestart, "only the leader changed, but %s recorded %v in place of %v", change.Client, c.w.output(plan), c.w.output(c.frozen))
 	}
 }
 
 func (c *servingChecker) onLoad(l load) {
-	before, next := c.pods[l.pod], served{output: c.w.output(l.plan), term: l.term}
 	if c.w.restored || l.canary { // A canary pod may go back to the last known good template.
 		return
 	}
-	if l.token.RenderSeq == 0 {
-		next.term = "" // Recovery loads the output of an earlier term.
-	} else if c.accepted[next.template] == "" {
-		// An output that needed no check of its own was still unknown when it was recorded.
-		c.accepted[next.template] = l.term
-	}
+	before := c.pods[l.pod]
+	next := served{output: c.w.output(l.plan)}
 	distance := slices.Index(c.w.templates[before.templateIndex:], next.template)
 	next.templateIndex = before.templateIndex + max(distance, 0)
 	c.pods[l.pod] = next
@@ -63,58 +48,19 @@ func (c *servingChecker) onLoad(l load) {
 	if distance < 0 {
 		c.w.violate(invariantRestart, "%s took pod %s from template %v back to %v", l.process, l.pod, before.template, next.template)
 	}
-	if next.endpoint < before.endpoint {
+	if next.endpoint > 0 && next.endpoint < before.endpoint {
 		c.w.violate(invariantRestart, "%s took pod %s from endpoint %d back to %d", l.process, l.pod, before.endpoint, next.endpoint)
 	}
-	for _, key := range slices.Sorted(maps.Keys(before.routes)) {
-		was := before.routes[key]
-		if now, kept := next.routes[key]; kept && now.serial < was.serial {
-			c.w.violate(invariantRestart, "%s took route %s on pod %s from revision %v back to %v", l.process, key, l.pod, was, now)
-		} else if !kept && !c.mayRemove(key, was, before.term, l.term) {
-			c.w.violate(invariantRoutes, "%s removed route %s %v from pod %s with template %v", l.process, key, was, l.pod, next.template)
+	for _, key := range slices.Sorted(maps.Keys(before.tenants)) {
+		if now, kept := next.tenants[key]; kept && now.serial < before.tenants[key].serial {
+			c.w.violate(invariantRestart, "%s took tenant %s on pod %s from revision %v back to %v", l.process, key, l.pod, before.tenants[key], now)
 		}
 	}
-}
-
-// mayRemove reports whether a route that was served in this revision may be omitted.
-// servedBy and omittedBy are terms.
-func (c *servingChecker) mayRemove(key string, was revision, servedBy, omittedBy string) bool {
-	w, later := c.w, c.w.objects.after(key, was.serial)
-	isDeletion := func(r revision) bool { return r.route == deleted }
-	if slices.ContainsFunc(later, isDeletion) {
-		return true
-	}
-	for _, r := range append(later, was) {
-		// A deletion in the route's own namespace broke it.
-		if r.route == routeLocal && slices.ContainsFunc(w.objects[settingsKey(key)], isDeletion) {
-			return true
-		}
-		// The operator's override allowed the removal.
-		if slices.ContainsFunc(w.overridden, func(t inputs) bool { return c.canFail(t, r.route) }) {
-			return true
-		}
-		// The route itself became invalid, and the new leader never saw the served revision. Only
-		// templates that an earlier leader accepted count.
-		for template, term := range c.accepted {
-			if r != was && servedBy != omittedBy && term != omittedBy && c.canFail(template, r.route) {
-				return true
-			}
+	for _, name := range tlsNames {
+		if now, kept := next.certificates[name]; kept && now.serial < before.certificates[name].serial {
+			c.w.violate(invariantRestart, "%s took %s on pod %s from certificate %v back to %v", l.process, name, l.pod, before.certificates[name], now)
 		}
 	}
-	return false
-}
-
-// canFail reports whether a route can have been invalid with a template at some time in this run.
-func (c *servingChecker) canFail(template inputs, route string) bool {
-	switch {
-	case template.breaks(route):
-		return true
-	case route == routeShared:
-		return len(c.w.objects[sharedKey]) > 1
-	case route == routeLegacy:
-		return c.w.upgraded > 0
-	}
-	return route == routeBad || route == routeLeft || route == routeRight
 }
 
 // staleInput describes an input that is outdated in the plan, or returns "" if there is none. An
@@ -125,24 +71,59 @@ func (s *schedule) staleInput(plan string) string {
 	switch {
 	case o == nil:
 		return fmt.Sprintf("plan %q was never deployed", plan)
-	case !s.isValid(o.template, o.routes):
+	case !s.isValid(o.template, o.tenants):
 		return fmt.Sprintf("the served output %v is no longer valid", o)
-	case o.template != s.inputs && s.isValid(s.inputs, o.routes) && !s.newestIsRejected():
+	case o.template != s.inputs && s.isValid(s.inputs, o.tenants) && s.rendersEndpoints(s.inputs) && !s.newestIsRejected() && !s.removesTooMuch(o):
 		return fmt.Sprintf("the valid template %v is not used in %v", s.inputs, o)
-	case o.endpoint != s.endpoint:
-		return fmt.Sprintf("endpoint %d is not in %v", s.endpoint, o)
 	}
 	for _, key := range tenantKeys {
-		was, isServed := o.routes[key]
-		if isServed && !slices.Contains(s.objects.sinceCreation(key), was) {
-			return fmt.Sprintf("the deleted route %s is in %v", key, o)
+		was, isUsed := o.tenants[key]
+		if isUsed && !slices.Contains(s.objects.sinceCreation(key), was) {
+			return fmt.Sprintf("the deleted tenant %s is in %v", key, o)
 		}
-		updated := maps.Clone(o.routes)
-		if updated[key] = s.objects.current(key); s.objects.exists(key) && updated[key] != was && s.isValid(o.template, updated) {
-			return fmt.Sprintf("the valid route %s %v is not in %v", key, updated[key], o)
+		updated := maps.Clone(o.tenants)
+		updated[key] = s.objects.current(key)
+		if s.objects.exists(key) && updated[key] != was && s.isValid(o.template, updated) {
+			return fmt.Sprintf("the valid tenant %s %v is not in %v", key, updated[key], o)
 		}
 	}
-	return ""
+	return cmp.Or(s.staleEndpoints(o), s.staleCertificate(o))
+}
+
+// removesTooMuch reports whether the newest template must be refused in place of that of the output.
+// The fleet is so small that the percentage allows no more than the single removal that is always
+// allowed.
+func (s *schedule) removesTooMuch(o *output) bool {
+	removed := 0
+	for key, r := range o.tenants {
+		if o.routes[key] && s.inputs.ignores(r.route) {
+			removed++
+		}
+	}
+	losesNames := s.inputs.state == inputsWrongClass && len(o.certificates) > 0
+	return !s.strict && (removed > 1 || losesNames)
+}
+
+// isChargedWithLosses reports whether the leader may not know the last known good template, and may
+// therefore refuse the newest one for routes that their owners have removed.
+func (s *schedule) isChargedWithLosses() bool {
+	if s.strict || !s.stored.isLost() && s.leases.intent().Inputs.Template != "" {
+		return false
+	}
+	// A checkpoint can outlive the pods that ran its output.
+	for _, o := range s.losses.pods {
+		removed := 0
+		for key := range o.tenants {
+			route := s.objects.current(key).route
+			if o.routes[key] && (route == deleted || route == routeDormant || s.inputs.ignores(route)) {
+				removed++
+			}
+		}
+		if removed > 1 || s.removesTooMuch(o.output) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayBeBlocked reports whether the inputs are in a state in which the leader may have no usable
@@ -151,9 +132,10 @@ func (s *schedule) mayBeBlocked() bool {
 	intent, routes := s.leases.intent(), s.objects.routes()
 	switch {
 	case s.newestIsRejected(): // A template whose canary failed counts as invalid.
+	case !s.rendersEndpoints(s.inputs):
+	case s.output(intent.PlanID) != nil && s.removesTooMuch(s.output(intent.PlanID)):
+	case s.inputs.state != inputsGood && s.isChargedWithLosses():
 	case s.isValid(s.inputs, routes):
-		return false
-	case s.isValid(s.inputs, nil) && s.overriding:
 		return false
 	case s.isValid(s.inputs, nil) && !intent.HasPlan() && s.counter.Loads == 0:
 		return false // A first installation has no routes to lose.
@@ -161,7 +143,13 @@ func (s *schedule) mayBeBlocked() bool {
 	if s.stored.isLost() {
 		return true
 	}
-	if o := s.output(intent.PlanID); o == nil || s.strict && o.template != s.inputs {
+	// A rejected first output of a term stays the intent. It may have had a new template in strict mode,
+	// or the gate may protect what it would have to leave out.
+	if s.isUnloadable(intent.PlanID) && s.counter.Loads > 0 && (s.strict || s.stored.lostInTerm) {
+		return true
+	}
+	// If the intended template is unloadable, no term that recorded it had one to go back to.
+	if o := s.output(intent.PlanID); o == nil || s.strict && o.template != s.inputs || o.template.state == inputsUnloadable {
 		return true
 	}
 	return slices.ContainsFunc(tenantKeys, s.brokeWithoutChange)

@@ -44,6 +44,8 @@ type storedInputsChecker struct {
 	intent   fencing.Intent
 	// complete is false if the current leader may have started without all of the stored inputs.
 	complete bool
+	// lostInTerm is true if the inputs were incomplete at any time since the current claim.
+	lostInTerm bool
 	// warmClaim is the claim of the last term that is known to have accepted an output.
 	warmClaim string
 }
@@ -90,6 +92,7 @@ func (c *storedInputsChecker) changedSecret(change fakeapi.Change) {
 	reference := c.secrets[change.Name].reference
 	delete(c.secrets, change.Name)
 	if change.Client == fakeapi.Admin {
+		c.lostInTerm = true
 		c.tampered[reference], c.complete = true, false
 	} else if slices.Contains(c.missing(), reference) && !c.w.restored {
 		c.w.violate(invariantInputs, "%s deleted Secret %s, which the intent references", change.Client, change.Name)
@@ -104,6 +107,7 @@ func (c *storedInputsChecker) changedIntent(process string) {
 	case next.Claim == "":
 		c.complete = false
 	case next.Claim != before.Claim:
+		c.lostInTerm = !c.isStored()
 		if changed && next.PlanID == before.PlanID {
 			c.w.violate(invariantInputs, "%s claimed the retained-state Lease with the inputs %+v instead of preserving %+v", process, next.Inputs, before.Inputs)
 		}
@@ -146,6 +150,7 @@ func (c *storedInputsChecker) isLost() bool {
 
 func (c *storedInputsChecker) onRestore() {
 	clear(c.secrets)
+	c.lostInTerm = true
 	for _, tree := range c.w.server.Objects(resourceSecrets) {
 		if raw := encode(tree); isInputSecret(raw) {
 			c.secrets[decode[corev1.Secret](raw).Name] = parseInputSecret(raw)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
 // A tenant is a watched ConfigMap that describes one route. Its key is "namespace/name". The value
@@ -26,18 +26,23 @@ const (
 	routeLocal  = "local"
 	routeShared = "shared"
 	routeLegacy = "legacy" // Invalid after HAProxy was upgraded.
+	// routeDormant has no effect while holderKey exists, and is invalid otherwise.
+	routeDormant = "dormant"
+	// routeUnloadable passes HAProxy's check, but no pod can load it, like a port that is in use.
+	routeUnloadable = "unloadable"
+	// routeSlow makes HAProxy's check time out.
+	routeSlow = "slow"
 	// noRoute marks a ConfigMap that routes depend on.
 	noRoute = "none"
 	deleted = ""
 
 	sharedKey = namespace + "/shared"
-	// churnInterval is the time between two endpoint changes during steady churn.
-	churnInterval = 2 * time.Second
+	holderKey = "n0/holder"
 )
 
 var (
 	tenantKeys     = []string{"n0/t0", "n0/t1", "n1/t0", "n1/t1"}
-	dependencyKeys = []string{"n0/settings", "n1/settings", sharedKey}
+	dependencyKeys = []string{"n0/settings", "n1/settings", sharedKey, holderKey}
 	validRoutes    = []string{routeV1, routeV2, routeLocal, routeShared, routeLegacy}
 )
 
@@ -90,17 +95,29 @@ func (o objects) routes() map[string]revision {
 	return routes
 }
 
-// isValid reports whether a template renders the routes to an output that HAProxy accepts now.
-func (w *world) isValid(template inputs, routes map[string]revision) bool {
+// isValid reports whether a template renders the tenants to an output that HAProxy accepts and loads
+// now. It does not consider the endpoints.
+func (w *world) isValid(template inputs, tenants map[string]revision) bool {
 	used := map[string]bool{}
-	for key, r := range routes {
-		if used[r.route] = true; template.breaks(r.route) || r.route == routeLocal && !w.objects.exists(settingsKey(key)) {
+	for key, r := range tenants {
+		if template.ignores(r.route) || r.route == routeDormant && w.objects.exists(holderKey) {
+			continue
+		}
+		used[r.route] = true
+		if template.breaks(r.route) || r.route == routeLocal && !w.objects.exists(settingsKey(key)) {
 			return false
 		}
 	}
-	return template.state != inputsBroken && template.state != inputsRefused &&
-		!used[routeBad] && !(used[routeLeft] && used[routeRight]) &&
-		!(used[routeShared] && !w.objects.exists(sharedKey)) && !(used[routeLegacy] && w.upgraded > 0)
+	switch {
+	case template.state == inputsBroken, template.state == inputsRefused, template.state == inputsUnloadable:
+	case used[routeBad], used[routeDormant], used[routeUnloadable], used[routeSlow]:
+	case used[routeLeft] && used[routeRight]:
+	case used[routeShared] && !w.objects.exists(sharedKey):
+	case used[routeLegacy] && w.upgraded > 0:
+	default:
+		return true
+	}
+	return false
 }
 
 // createTenants creates the initial objects. Rarely, one of them is invalid from the start.
@@ -115,12 +132,15 @@ func (s *schedule) createTenants() {
 		s.must(s.setRoute(tenantKeys[3], routeBad))
 	}
 	s.must(s.changeEndpoint(""))
+	if s.profile.certificates {
+		s.createSite()
+	}
 }
 
 // tenantChanges returns the subjects of the "change tenant" fault, as "key route".
 func tenantChanges(*schedule) (out []string) {
 	for _, key := range tenantKeys {
-		for _, route := range append([]string{routeBad, routeBad, routeLeft, routeRight, deleted}, validRoutes...) {
+		for _, route := range append([]string{routeBad, routeBad, routeLeft, routeRight, routeDormant, routeUnloadable, routeSlow, deleted}, validRoutes...) {
 			out = append(out, key+" "+route)
 		}
 	}
@@ -139,9 +159,7 @@ func (s *schedule) setRoute(key, route string) error {
 	if route == deleted && !existed {
 		return nil
 	}
-	serial := s.inputsChanged()
-	s.note("    %s is now %q, revision %d", key, route, serial)
-	s.objects[key] = append(slices.Clip(s.objects[key]), revision{serial, route}) // A backup shares the slice.
+	serial := s.addRevision(key, route)
 	object := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: ns},
 		Data:       map[string]string{"route": route, "serial": fmt.Sprint(serial)},
@@ -152,11 +170,43 @@ func (s *schedule) setRoute(key, route string) error {
 		s.deletedUnder[key] = s.stored.warmClaim
 		err = client.Delete(ctx, name, metav1.DeleteOptions{})
 	case existed:
-		_, err = client.Update(ctx, object, metav1.UpdateOptions{})
+		object, err = client.Update(ctx, object, metav1.UpdateOptions{})
 	default:
-		_, err = client.Create(ctx, object, metav1.CreateOptions{})
+		object, err = client.Create(ctx, object, metav1.CreateOptions{})
 	}
+	if err != nil || route == deleted {
+		return err
+	}
+	version, err := strconv.ParseUint(object.ResourceVersion, 10, 64)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.resourceVersions[serial] = version
 	return err
+}
+
+// isProven reports whether the resourceVersions of an intent cover a revision of a tenant.
+func (w *world) isProven(r revision, intent fencing.Intent) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.resourceVersions[r.serial] <= intent.Inputs.ResourceVersions["tenants"]
+}
+
+// unprovenTenant describes a tenant that a new leader would take for changed, or returns "".
+func (w *world) unprovenTenant() string {
+	for _, key := range tenantKeys {
+		if !w.restored && !w.isProven(w.objects.current(key), w.leases.intent()) {
+			return "the intent's resourceVersions do not cover " + key
+		}
+	}
+	return ""
+}
+
+// addRevision notes a change of an object, and returns the serial number of the new revision.
+func (w *world) addRevision(key, route string) int {
+	serial := w.inputsChanged()
+	w.note("    %s is now %q, revision %d", key, route, serial)
+	w.objects[key] = append(slices.Clip(w.objects[key]), revision{serial, route}) // A backup shares the slice.
+	return serial
 }
 
 // toggleDependency deletes a ConfigMap that routes depend on, or creates it again.
@@ -177,36 +227,6 @@ func (s *schedule) createConflict(string) error {
 		s.setRoute(olderTenant, routeLeft), s.setRoute(newerTenant, routeRight))
 }
 
-// changeEndpoint moves the only endpoint to the next port. It shares a namespace with tenants, so
-// that it is affected if the controller omits too much of that namespace.
-func (s *schedule) changeEndpoint(string) error {
-	s.inputsChanged()
-	s.endpoint, s.endpointChanged = s.endpoint+1, time.Now()
-	s.note("    the endpoint is now %d", s.endpoint)
-	slice := &discoveryv1.EndpointSlice{
-		ObjectMeta:  metav1.ObjectMeta{Name: "app", Namespace: "n0"},
-		AddressType: discoveryv1.AddressTypeIPv4,
-		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{"10.1.0.1"}}},
-		Ports:       []discoveryv1.EndpointPort{{Port: new(int32(s.endpoint))}},
-	}
-	client := s.core.DiscoveryV1().EndpointSlices(slice.Namespace)
-	_, err := client.Update(s.t.Context(), slice, metav1.UpdateOptions{})
-	if apierrors.IsNotFound(err) {
-		_, err = client.Create(s.t.Context(), slice, metav1.CreateOptions{})
-	}
-	return err
-}
-
-// churn changes the endpoint if steady churn is on and the next change is due. It reports whether
-// it did.
-func (s *schedule) churn() bool {
-	due := s.churning && time.Since(s.endpointChanged) >= churnInterval
-	if due {
-		s.must(s.changeEndpoint(""))
-	}
-	return due
-}
-
 // repairObjects does what the owners of the objects would do: it recreates deleted dependencies and
 // replaces every route that is invalid or in conflict.
 func (s *schedule) repairObjects() {
@@ -220,7 +240,7 @@ func (s *schedule) repairObjects() {
 	}
 	routes := s.objects.routes()
 	for _, key := range slices.Sorted(maps.Keys(routes)) {
-		if routes[key].route == routeRight || !s.isValid(inputs{state: inputsGood}, map[string]revision{key: routes[key]}) {
+		if routes[key].route == routeRight || routes[key].route == routeDormant || !s.isValid(inputs{state: inputsGood}, map[string]revision{key: routes[key]}) {
 			s.must(s.setRoute(key, routeV1))
 		}
 	}

@@ -32,6 +32,7 @@ const (
 	// The template watches these resources in all namespaces.
 	resourceTenants   = "configmaps"
 	resourceEndpoints = "endpointslices"
+	resourceIngresses = "ingresses"
 )
 
 var (
@@ -63,14 +64,18 @@ type world struct {
 	starts    map[string]int
 	backup    *backup
 	inputState
-	// templates lists every revision of the template, and overridden those that had the override.
-	templates, overridden []inputs
+	// templates lists every revision of the template. strictTemplates lists those that were in strict
+	// mode.
+	templates, strictTemplates []inputs
+	overrides                  []*override
 	// serial is the serial number of the last input change, and upgraded that of the HAProxy
 	// upgrade, if any.
 	serial, upgraded int
 	// deletedUnder maps each deleted object to the claim of the term that is known to have seen the
 	// deletion.
 	deletedUnder map[string]string
+	// resourceVersions holds those of the tenants' revisions, by serial number.
+	resourceVersions map[int]uint64
 	// outputs is keyed by plan ID.
 	outputs map[string]*output
 	// checks counts the configuration checks since the last input change. lastActivity is the time
@@ -78,8 +83,12 @@ type world struct {
 	checks        int
 	lastActivity  time.Time
 	checkDuration time.Duration
-	repaired      time.Time // When the inputs were last repaired.
-	profile       profile
+	// hangingChecks is the number of upcoming checks that time out.
+	hangingChecks int
+	// timedOut holds the tenants of the outputs whose checks have timed out.
+	timedOut []revision
+	repaired time.Time // When the inputs were last repaired.
+	profile  profile
 	// step counts decisions and deliveries.
 	step       int
 	violations []string
@@ -88,6 +97,7 @@ type world struct {
 	pointers   *pointerChecker
 	drains     *drainChecker
 	serving    *servingChecker
+	losses     *lossChecker
 	stored     *storedInputsChecker
 	counter    *coverageCounter
 }
@@ -95,12 +105,13 @@ type world struct {
 // inputState describes the inputs in the store.
 type inputState struct {
 	inputs inputs
-	// strict is spec.recovery.strict. overriding is true if the override names the template's
-	// current generation.
-	strict, overriding bool
-	objects            objects
-	// endpoint is the port of the only endpoint. It increases with every change.
+	// strict is spec.recovery.strict.
+	strict  bool
+	objects objects
+	// endpoint numbers the address of the first endpoint. It increases with every change. large adds
+	// a second endpoint, whose address never changes.
 	endpoint int
+	large    bool
 }
 
 func newWorld(t testing.TB, verbose bool) *world {
@@ -109,6 +120,7 @@ func newWorld(t testing.TB, verbose bool) *world {
 		t: t, server: fakeapi.New(fakeapi.Options{TrackFromApply: true}), network: newNetwork(), verbose: verbose,
 		history: history{start: time.Now()}, fleet: map[string]*agent{}, starts: map[string]int{},
 		inputState: inputState{objects: objects{}}, deletedUnder: map[string]string{}, outputs: map[string]*output{},
+		resourceVersions: map[int]uint64{},
 	}
 	w.core = kubernetes.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
 	w.haptic = versioned.NewForConfigOrDie(w.server.Config(fakeapi.Admin))

@@ -10,6 +10,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -115,6 +116,10 @@ func builtInKinds() ([]*kind, error) {
 		},
 		{
 			kind: "EndpointSlice", gvr: discoveryv1.SchemeGroupVersion.WithResource("endpointslices"), singular: "endpointslice",
+			rules: rules{validate: validateMeta}, unconditional: true,
+		},
+		{
+			kind: "Ingress", gvr: networkingv1.SchemeGroupVersion.WithResource("ingresses"), singular: "ingress", shortNames: []string{"ing"},
 			rules: rules{validate: validateMeta}, unconditional: true,
 		},
 		{

@@ -148,7 +148,7 @@ func runMutant(ctx context.Context, t trial) result {
 	command := exec.CommandContext(ctx, t.binary, "-test.run=^TestUntilViolation$", "-test.timeout=0", "-until", strconv.Itoa(t.schedules))
 	directed := t.directed
 	if directed != "" {
-		command.Args = []string{t.binary, "-test.run=^" + directed + "$"}
+		command.Args = []string{t.binary, "-test.failfast", "-test.run=^" + directed + "$"}
 	} else if strings.HasPrefix(t.name, tenantsPrefix) {
 		command.Args = append(command.Args, "-tenants")
 	}

@@ -5,7 +5,7 @@ steps:
 - until: rest
 - fault: outage
 - when: "fleet get leases web-leader #2"
-- hold: fleet get leases
+- hold: "fleet get leases web-leader #2"
 - fault: change inputs
   subject: "1"
 - until: new intent

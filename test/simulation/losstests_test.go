@@ -1,0 +1,70 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+)
+
+func TestRenewal_UnusableCertificateKeepsServedOne(t *testing.T) {
+	for _, content := range []string{renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed} {
+		for _, betweenLeaders := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, between leaders %t", content, betweenLeaders), func(t *testing.T) {
+				p := directedProfile(false)
+				p.certificates = true
+				runProfile(t, 0, p, func(s *schedule) bool {
+					return s.runRenewal(content, betweenLeaders) && s.testRestart() && s.runRenewal(deleted, false)
+				})
+			})
+		}
+	}
+}
+
+func TestLargeTypo_BackendKeepsOnlyCurrentEndpoints(t *testing.T) {
+	for _, largeFirst := range []bool{true, false} {
+		t.Run(fmt.Sprint("large first ", largeFirst), func(t *testing.T) {
+			runSeed(t, 0, false, func(s *schedule) bool { return s.runLargeTypo(largeFirst) })
+		})
+	}
+}
+
+func TestWrongClass_RemovesNoRoute(t *testing.T) {
+	runConverged(t, false, (*schedule).testWrongClass)
+}
+
+func TestIsolation_NoNamespaceDelaysAnother(t *testing.T) {
+	for _, d := range disturbances() {
+		t.Run(d.name, func(t *testing.T) {
+			for seed := range uint64(2) {
+				runSeed(t, seed, false, func(s *schedule) bool { return s.runIsolation(d) })
+			}
+		})
+	}
+}
+
+func TestOverride_DeploysRefusedTemplate(t *testing.T) {
+	runConverged(t, false, (*schedule).testOverriddenTemplate)
+}
+
+func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
+	runConverged(t, false, (*schedule).testSpentOverride)
+}
+
+func TestLeaderChange_InvalidChangeHarmsOnlyItsOwner(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.restartControllers(func() { s.must(errors.Join(s.setRoute("n1/t0", routeBad), s.changeEndpoint(""))) })
+		return s.rest()
+	})
+}
+
+func TestTimeouts_RejectNothing(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.must(s.hangChecks("3"))
+		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		if !s.rest() {
+			return false
+		}
+		s.must(errors.Join(s.hangChecks("3"), s.setRoute("n1/t1", routeLeft)))
+		return s.rest()
+	})
+}
