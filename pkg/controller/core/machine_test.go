@@ -96,6 +96,20 @@ func TestMachine_LateReceiptProvesFirstOutput(t *testing.T) {
 	h.wantServed("a/route:1", "b/route:2")
 }
 
+func TestMachine_QuarantinedObjectThatBecomesUnloadableIsRecordedOnce(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1", "c/route:1")
+	h.settle()
+	h.set("a/route:bad", "b/route:bad")
+	h.settle()
+	h.transcript = &strings.Builder{}
+	h.set("a/route:unloadable", "b/route:2")
+	h.wait(time.Minute)
+	h.wantServed("a/route:1", "b/route:2", "c/route:1")
+	if n := strings.Count(h.transcript.String(), "the pod rejects it"); n != 1 {
+		t.Errorf("%d recorded outputs were rejected, want 1:\n%s", n, h.transcript)
+	}
+}
+
 func TestMachine_RetriesRejectedTemplate(t *testing.T) {
 	tests := []struct {
 		name, template string

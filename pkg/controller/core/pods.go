@@ -1,6 +1,7 @@
 package core
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 
@@ -123,6 +124,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 		m.emit(Observe{})
 	}
 	proven := *m.proven
+	proven.quarantined = m.suspectReleased()
 	m.sequence++
 	proven.sequence = m.sequence
 	m.proven = &proven
@@ -132,6 +134,20 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	}
 	m.schedule.nothingToTry = false
 	m.recordSoon() // after the endpoints have been brought up to date
+}
+
+// suspectReleased returns the proven quarantine list. The objects that the rejected output had released may be what
+// the pods cannot load, so their next retry goes to one pod first.
+func (m *Machine) suspectReleased() map[Key]Entry {
+	entries := maps.Clone(m.proven.quarantined)
+	for key, e := range entries {
+		if _, stayed := m.intended.quarantined[key]; !stayed {
+			e.Reason = ReasonLoadFailed
+			entries[key] = e
+			m.retries[key] = new(immediately)
+		}
+	}
+	return entries
 }
 
 // resumeRejected undoes returnToProven for a term that had no proven output of its own. The rejected output has
