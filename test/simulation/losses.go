@@ -74,7 +74,7 @@ func (c *lossChecker) onLoad(l load) {
 	for _, name := range tlsNames {
 		was, had := before.certificates[name]
 		now, has := next.certificates[name]
-		if had && !was.expired && (!has || now.expired) && !c.mayLoseCertificate(was, next.template, since) {
+		if had && !was.expired && (!has || now.expired || now.serial < was.serial) && !c.mayLoseCertificate(was, next.template, since) {
 			c.w.violate(invariantLosses, "%s removed the valid certificate of %s from pod %s after the renewals %v", l.process, name, l.pod, c.w.objects.after(secretKey, was.serial))
 		}
 	}
@@ -205,7 +205,7 @@ func (c *lossChecker) mayLoseServers(before, next *output) bool {
 	return next.template.state == inputsLargeTypo && before.endpoint < c.w.endpoint
 }
 
-// mayLoseCertificate reports whether a TLS name may lose a valid certificate.
+// mayLoseCertificate reports whether a TLS name may lose a valid certificate, or go back to an older one.
 func (c *lossChecker) mayLoseCertificate(was certificate, template inputs, since []recordedIntent) bool {
 	later := c.w.objects.after(secretKey, was.serial)
 	switch {

@@ -56,11 +56,6 @@ func (c *servingChecker) onLoad(l load) {
 			c.w.violate(invariantRestart, "%s took tenant %s on pod %s from revision %v back to %v", l.process, key, l.pod, before.tenants[key], now)
 		}
 	}
-	for _, name := range tlsNames {
-		if now, kept := next.certificates[name]; kept && now.serial < before.certificates[name].serial {
-			c.w.violate(invariantRestart, "%s took %s on pod %s from certificate %v back to %v", l.process, name, l.pod, before.certificates[name], now)
-		}
-	}
 }
 
 // staleInput describes an input that is outdated in the plan, or returns "" if there is none. An
@@ -119,7 +114,8 @@ func (s *schedule) isChargedWithLosses() bool {
 				removed++
 			}
 		}
-		if removed > 1 || s.removesTooMuch(o.output) {
+		revoked := len(o.certificates) > 0 && slices.ContainsFunc(s.objects[secretKey], isDeletion)
+		if removed > 1 || revoked || s.removesTooMuch(o.output) {
 			return true
 		}
 	}
