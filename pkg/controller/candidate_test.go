@@ -139,7 +139,8 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 
 // abandonedLease returns a Lease that an earlier Holdfast controller left behind.
 func abandonedLease(transitions, seconds int32) *coordinationv1.Lease {
-	holder, now := election.NewIdentity("c0"), metav1.NowMicro()
+	holder := election.NewIdentity("c0")
+	now := metav1.NowMicro()
 	return &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Name: "web-leader", Namespace: namespace},
 		Spec: coordinationv1.LeaseSpec{

@@ -35,7 +35,8 @@ func BenchmarkCapacity(b *testing.B) {
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	for _, shape := range []applicationShape{{1, 2, true}, {1, 10, true}, {1, 2, false}, {1, 10, false}, {10, 2, false}} {
 		b.Run(fmt.Sprintf("paths=%d,endpoints=%d,tls=%t", shape.paths, shape.endpoints, shape.tls), func(b *testing.B) {
-			mark, count := capacity.Limit(publish.MaxCheckpointBytes).LowestMark(), 1000
+			mark := capacity.Limit(publish.MaxCheckpointBytes).LowestMark()
+			count := 1000
 			for range 3 { // the size is nearly linear in the count
 				count = count * mark / measureUsedBytes(b, template, shape.objects(b, template, count))
 			}
@@ -72,7 +73,9 @@ type applicationShape struct {
 
 // objects returns count applications, ten in each namespace, with random addresses in one /16.
 func (a applicationShape) objects(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, count int) render.Snapshot {
-	snapshot, random, authority := render.Snapshot{}, rand.New(rand.NewPCG(1, 1)), certificates.NewAuthority(b, "authority")
+	snapshot := render.Snapshot{}
+	random := rand.New(rand.NewPCG(1, 1))
+	authority := certificates.NewAuthority(b, "authority")
 	for name := range template.Spec.WatchedResources {
 		snapshot[name] = render.Kind{}
 	}
@@ -80,7 +83,8 @@ func (a applicationShape) objects(b *testing.B, template *v1alpha1.HAProxyTempla
 	for i := range count {
 		name := fmt.Sprint("app-", i)
 		add := func(resource, apiVersion, kind string, o fields) {
-			o["apiVersion"], o["kind"] = apiVersion, kind
+			o["apiVersion"] = apiVersion
+			o["kind"] = kind
 			o["metadata"] = fields{"namespace": fmt.Sprint("team-", i/10), "name": name, "labels": fields{"kubernetes.io/service-name": name}}
 			snapshot[resource] = render.Kind{Objects: append(snapshot[resource].Objects, &unstructured.Unstructured{Object: o})}
 		}

@@ -100,7 +100,8 @@ func TestCrash_WaitingPodStartsBeforeResourcesAreListed(t *testing.T) {
 			runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 				s.churn(3) // only the server delta has these endpoints
 				s.crash()
-				intent, served := s.intent(), s.pod.loaded()
+				intent := s.intent()
+				served := s.pod.loaded()
 				pod := s.addPod()
 				pod.setDelay(4 * time.Second)
 				c := s.startAfter("restarted", status)

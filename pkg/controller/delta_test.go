@@ -37,7 +37,8 @@ func runChurnScenario(t *testing.T, strict bool, test func(t *testing.T, s *chur
 	t.Helper()
 	runScenario(t, func(t *testing.T, base *scenario) {
 		s := &churnScenario{scenario: base}
-		s.spec.Recovery.Strict, s.spec.Maps = strict, version(1).Maps
+		s.spec.Recovery.Strict = strict
+		s.spec.Maps = version(1).Maps
 		s.spec.Files = version(1).Files
 		s.spec.HAProxyConfig.Template += "# {{ http \"list\" }}\n"
 		s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {URL: "https://lists.example.org/list", Critical: true, Retain: new(false)}}
@@ -149,7 +150,8 @@ func TestServerDelta_StaysRecoverableWithFewCheckpoints(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		var checkpoints []string
 		s.churn(170, func() {
-			newest, delta := s.newest(), s.intent().Delta
+			newest := s.newest()
+			delta := s.intent().Delta
 			if newest.Checksum != s.intent().Checksum && (delta == nil || delta.Base.Checksum != newest.Checksum) {
 				t.Fatalf("change %d: the newest checkpoint is %s, but the intent is %+v", s.changes, newest.Checksum, s.intent())
 			}

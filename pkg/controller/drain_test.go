@@ -93,8 +93,10 @@ func TestGracefulLeaderStopLeavesTheNextLeaderAUsableCheckpoint(t *testing.T) {
 func (in *installation) takeLease() {
 	in.t.Helper()
 	lease := in.lease("web-leader")
-	other, transitions := "c9_other", *lease.Spec.LeaseTransitions+1
-	lease.Spec.HolderIdentity, lease.Spec.LeaseTransitions = &other, &transitions
+	other := "c9_other"
+	transitions := *lease.Spec.LeaseTransitions + 1
+	lease.Spec.HolderIdentity = &other
+	lease.Spec.LeaseTransitions = &transitions
 	l := convert.ElectionLease(lease)
 	in.update(convert.WithEpoch(lease, l.Epoch+1, l.Template))
 }
@@ -104,7 +106,9 @@ func (in *installation) claimRetained() {
 	in.t.Helper()
 	lease := in.lease(retainedName)
 	intent := convert.RetainedLease(lease).Intent.Intent
-	intent.Epoch, intent.Claim, intent.Holder = intent.Epoch+1, "another", "c9_other"
+	intent.Epoch = intent.Epoch + 1
+	intent.Claim = "another"
+	intent.Holder = "c9_other"
 	in.update(convert.WithIntent(lease, intent))
 }
 

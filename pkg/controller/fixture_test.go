@@ -107,7 +107,8 @@ func (in *installation) start(name string) *process {
 		c.sizeLimit = in.sizeLimit
 	}
 	if in.objects != nil {
-		c.dynamic, c.discovery = in.objects.client, objectDiscovery{c.discovery, in.objects}
+		c.dynamic = in.objects.client
+		c.discovery = objectDiscovery{c.discovery, in.objects}
 	}
 	logger := klog.Logger{}
 	if os.Getenv("HOLDFAST_TEST_LOG") != "" {
@@ -173,7 +174,8 @@ func (in *installation) set(spec v1alpha1.HAProxyTemplateConfigSpec) {
 func (in *installation) addPod() *proxyPod {
 	in.t.Helper()
 	in.pods++
-	name, ip := fmt.Sprintf("p%d", in.pods), fmt.Sprintf("10.244.0.%d", in.pods)
+	name := fmt.Sprintf("p%d", in.pods)
+	ip := fmt.Sprintf("10.244.0.%d", in.pods)
 	pod, err := in.core.CoreV1().Pods(namespace).Create(in.t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: map[string]string{"app": "proxy"}},
 		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},

@@ -184,7 +184,9 @@ func TestLastKnownGood_LostSecretRemovesNoRoute(t *testing.T) {
 					for _, secret := range s.inputSecrets() {
 						s.must(secrets.Delete(t.Context(), secret.Name, metav1.DeleteOptions{}))
 						if damaged {
-							secret.UID, secret.ResourceVersion, secret.Data = "", "", map[string][]byte{"content.gz": []byte("garbage")}
+							secret.UID = ""
+							secret.ResourceVersion = ""
+							secret.Data = map[string][]byte{"content.gz": []byte("garbage")}
 							_, err := secrets.Create(t.Context(), &secret, metav1.CreateOptions{})
 							s.must(err)
 						}

@@ -108,7 +108,8 @@ func TestController_ExitsAfterEtcdRestore(t *testing.T) {
 		in.set(version(1))
 		processes := []*process{in.start("c1"), in.start("c2")}
 		pass(time.Minute)
-		restored, backup := in.intent().PlanID, in.server.Snapshot()
+		restored := in.intent().PlanID
+		backup := in.server.Snapshot()
 		in.set(version(2))
 		pass(time.Minute)
 		in.server.Restore(backup)

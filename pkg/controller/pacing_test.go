@@ -38,8 +38,10 @@ func (in *installation) countWrites() *storedWrites {
 func (w *storedWrites) take() (writes, bytes map[string]int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	writes, bytes = w.writes, w.bytes
-	w.writes, w.bytes = map[string]int{}, map[string]int{}
+	writes = w.writes
+	bytes = w.bytes
+	w.writes = map[string]int{}
+	w.bytes = map[string]int{}
 	return writes, bytes
 }
 
@@ -53,7 +55,8 @@ func (in *installation) ordinaryOutput() *v1alpha1.HAProxyCfg {
 // expectShown checks that the ordinary output and the entries of all pods show the intended output.
 func (s *churnScenario) expectShown(when string) {
 	s.t.Helper()
-	ordinary, want := s.ordinaryOutput(), s.intent().Checksum
+	ordinary := s.ordinaryOutput()
+	want := s.intent().Checksum
 	if ordinary.Spec.Checksum != want || len(ordinary.Status.DeployedToPods) != s.pods {
 		s.t.Errorf("%s, the ordinary output is %s with %d entries, want %s with %d", when, ordinary.Spec.Checksum, len(ordinary.Status.DeployedToPods), want, s.pods)
 	}

@@ -164,7 +164,8 @@ func FuzzCheckCRDSchemas(f *testing.F) {
 	f.Add([]byte(`{"components":null}`))
 	served := []metav1.APIResource{{Name: "haproxycfgs", Kind: "HAProxyCfg"}}
 	f.Fuzz(func(t *testing.T, document []byte) {
-		first, second := checkCRDSchemas(served, document), checkCRDSchemas(served, document)
+		first := checkCRDSchemas(served, document)
+		second := checkCRDSchemas(served, document)
 		if (first == nil) != (second == nil) || first != nil && first.Error() != second.Error() {
 			t.Errorf("checkCRDSchemas() = %v, then %v", first, second)
 		}

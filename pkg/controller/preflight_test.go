@@ -61,7 +61,8 @@ func (d openAPIEditor) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(changed)), int64(len(changed))
+	resp.Body = io.NopCloser(bytes.NewReader(changed))
+	resp.ContentLength = int64(len(changed))
 	return resp, nil
 }
 
@@ -79,7 +80,8 @@ func (d openAPIEditor) index(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	index := fmt.Sprintf(`{"paths": {"apis/haproxy-haptic.org/v1alpha1": {"serverRelativeURL": "%s?hash=%X"}}}`, openAPIPath, sha256.Sum256(document))
-	resp.Body, resp.ContentLength = io.NopCloser(strings.NewReader(index)), int64(len(index))
+	resp.Body = io.NopCloser(strings.NewReader(index))
+	resp.ContentLength = int64(len(index))
 	return resp, nil
 }
 

@@ -134,7 +134,8 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 					s.spec.Recovery.Strict = strict
 					s.setSite("a/site", "one")
 					s.restart()
-					good, before := s.spec.DeepCopy(), s.intent()
+					good := s.spec.DeepCopy()
+					before := s.intent()
 					tc.fail(s)
 					pass(time.Second)
 					s.expectCondition(v1alpha1.ConditionValidated, "False "+tc.want[0], tc.want[1:]...)
@@ -220,7 +221,8 @@ func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
 func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.spec.Recovery.Strict = true
-		s.spec.Maps, s.spec.Files = version(1).Maps, version(1).Files
+		s.spec.Maps = version(1).Maps
+		s.spec.Files = version(1).Files
 		s.setSite("a/site", "one")
 		s.restart()
 		good := s.spec.HAProxyConfig.Template
@@ -474,11 +476,13 @@ func TestQuarantine_RetriesObjectWhenConflictEnds(t *testing.T) {
 // Every valid object is accepted, whether the others are invalid alone or conflict in pairs.
 func TestQuarantine_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		rng, values := rand.New(rand.NewPCG(1, 1)), map[string]string{}
+		rng := rand.New(rand.NewPCG(1, 1))
+		values := map[string]string{}
 		s.restart()
 		for round := range 12 {
 			for n := range 1 + rng.IntN(12) {
-				key, value := fmt.Sprintf("ns%d/site%d", rng.IntN(4), rng.IntN(4)), fmt.Sprint("v", round, "-", n)
+				key := fmt.Sprintf("ns%d/site%d", rng.IntN(4), rng.IntN(4))
+				value := fmt.Sprint("v", round, "-", n)
 				if rng.IntN(4) == 0 {
 					value = []string{"faulty", "faulty", "left", "right"}[rng.IntN(4)]
 				}

@@ -16,7 +16,8 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6
 	spec := func(v int) v1alpha1.HAProxyTemplateConfigSpec {
 		s := version(v)
-		s.Files, s.Maps = nil, map[string]v1alpha1.Template{}
+		s.Files = nil
+		s.Maps = map[string]v1alpha1.Template{}
 		for i := range maps {
 			s.Maps[fmt.Sprint(i, ".map")] = v1alpha1.Template{Template: fmt.Sprint("key", i, " value\n")}
 		}

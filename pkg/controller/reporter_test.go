@@ -35,7 +35,10 @@ type fakeTemplateAPI struct {
 
 func newFakeTemplateAPI() *fakeTemplateAPI {
 	s := &fakeTemplateAPI{object: &v1alpha1.HAProxyTemplateConfig{}}
-	s.object.Name, s.object.UID, s.object.ResourceVersion, s.object.Generation = "edge", "u", "1", 3
+	s.object.Name = "edge"
+	s.object.UID = "u"
+	s.object.ResourceVersion = "1"
+	s.object.Generation = 3
 	return s
 }
 

@@ -47,7 +47,8 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 		}
 		in.server.ResetRequests()
 		pass(time.Hour)
-		writes, writers := map[string]int{}, map[string]bool{}
+		writes := map[string]int{}
+		writers := map[string]bool{}
 		for _, r := range in.server.Requests() {
 			if r.Writes() {
 				writes[text(r)]++
@@ -81,7 +82,8 @@ func (in *installation) lead(client string, do func(ctx context.Context, term *e
 	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(in.t.Context(), tplName, metav1.GetOptions{})
 	in.must(err)
 	config := in.server.Config(client)
-	core, haptic := kubernetes.NewForConfigOrDie(config), versioned.NewForConfigOrDie(config)
+	core := kubernetes.NewForConfigOrDie(config)
+	haptic := versioned.NewForConfigOrDie(config)
 	ctx, stop := context.WithCancel(in.t.Context())
 	defer stop()
 	e, err := election.New(election.SettingsFor(template, client),

@@ -67,7 +67,8 @@ func (p pruningTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	req = req.Clone(req.Context())
-	req.Body, req.ContentLength = io.NopCloser(bytes.NewReader(pruned)), int64(len(pruned))
+	req.Body = io.NopCloser(bytes.NewReader(pruned))
+	req.ContentLength = int64(len(pruned))
 	return p.next.RoundTrip(req)
 }
 

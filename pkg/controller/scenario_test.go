@@ -64,7 +64,9 @@ func runScenario(t *testing.T, test func(t *testing.T, s *scenario)) {
 	t.Helper()
 	install(t, func(t *testing.T, in *installation) {
 		s := &scenario{installation: in, haproxy: &scriptedChecker{}, web: &webServer{bodies: map[string]string{}}}
-		in.checker, in.documents, in.objects = s.haproxy, s.web, newWatchedObjects()
+		in.checker = s.haproxy
+		in.documents = s.web
+		in.objects = newWatchedObjects()
 		s.spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 		s.spec.HAProxyConfig.Template = configHead + siteTags + siteBackends
 		s.spec.WatchedResources = map[string]v1alpha1.WatchedResource{
@@ -131,7 +133,8 @@ func (s *scenario) setEndpoint(address string) {
 // put creates or updates a watched object.
 func (s *scenario) put(kind, key string, fields map[string]any) {
 	s.t.Helper()
-	gvr, tracker := watchedKinds[kind], s.objects.client.Tracker()
+	gvr := watchedKinds[kind]
+	tracker := s.objects.client.Tracker()
 	namespace, name, _ := strings.Cut(key, "/")
 	o := &unstructured.Unstructured{Object: fields}
 	o.SetGroupVersionKind(gvr.GroupVersion().WithKind(kind))
@@ -257,7 +260,9 @@ func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, 
 	verdict := haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.0"}
 	for i, line := range strings.Split(config, "\n") {
 		if strings.Contains(line, "faulty") || strings.Contains(line, "sever ") {
-			verdict.Message, verdict.File, verdict.Line = "unknown keyword in "+strings.TrimSpace(line), plan.ConfigPath, i+1
+			verdict.Message = "unknown keyword in " + strings.TrimSpace(line)
+			verdict.File = plan.ConfigPath
+			verdict.Line = i + 1
 			return verdict, nil
 		}
 	}

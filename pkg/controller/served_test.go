@@ -510,7 +510,8 @@ func TestTemplateError_ForNewEndpointsServesOnlyCurrentAddresses(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 				good := s.spec.HAProxyConfig.Template
 				line := s.addLargeBackendError(mistake)
-				gone, kept := s.newAddress("blog"), s.newAddress("blog")
+				gone := s.newAddress("blog")
+				kept := s.newAddress("blog")
 				s.setAddresses("blog", gone, kept)
 				s.restart()
 				s.keepUp("shop")

@@ -17,7 +17,10 @@ func (in *installation) leaveAsEarlierRelease(intent fencing.Intent, stale *fenc
 	in.t.Helper()
 	lease := in.lease("web-leader")
 	l := convert.ElectionLease(lease)
-	intent.Epoch, intent.Claim, intent.Holder, intent.Active = l.Epoch+1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ", "", nil
+	intent.Epoch = l.Epoch + 1
+	intent.Claim = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	intent.Holder = ""
+	intent.Active = nil
 	// That release writes the epoch without the template's name.
 	older := convert.WithEpoch(convert.WithIntent(lease, intent), intent.Epoch, l.Template)
 	delete(older.Annotations, convert.AnnotationLeaderTemplate)

@@ -33,7 +33,8 @@ func renderChart(t *testing.T, dir, values string, flags ...string) ([]byte, err
 	var stderr bytes.Buffer
 	args := []string{"template", "holdfast", dir, "--namespace=holdfast-system", "--kube-version=1.30.0", "--values=-"}
 	command := exec.CommandContext(t.Context(), bin+"/helm", append(args, flags...)...)
-	command.Stdin, command.Stderr = strings.NewReader(values), &stderr
+	command.Stdin = strings.NewReader(values)
+	command.Stderr = &stderr
 	out, err := command.Output()
 	if err != nil {
 		return nil, fmt.Errorf("helm template: %w: %s", err, stderr.Bytes())

@@ -12,7 +12,8 @@ import (
 // Grype finds no Debian package in a layer that has the status files but no entry for their
 // directory. A scan would then pass without having checked HAProxy or OpenSSL.
 func TestLayer_ListsPackageDirectoryForScanners(t *testing.T) {
-	cache, empty := t.TempDir(), []byte(ar.GLOBAL_HEADER)
+	cache := t.TempDir()
+	empty := []byte(ar.GLOBAL_HEADER)
 	if err := os.WriteFile(filepath.Join(cache, "empty.deb"), empty, 0o644); err != nil {
 		t.Fatal(err)
 	}

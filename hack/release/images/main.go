@@ -113,11 +113,13 @@ func (o options) run() error {
 
 // image builds a non-root image whose entrypoint is the command of the same name.
 func (o options) image(name, arch string, layers []v1.Layer) (v1.Image, error) {
-	command, stopSignal := name, ""
+	command := name
+	stopSignal := ""
 	if name == "holdfast-haproxy" {
 		// HAProxy closes all connections on SIGTERM, the default stop signal. On
 		// SIGUSR1 it stops listening and lets requests in flight finish.
-		command, stopSignal = "haproxy", "SIGUSR1"
+		command = "haproxy"
+		stopSignal = "SIGUSR1"
 	}
 	image, err := mutate.ConfigFile(mutate.MediaType(empty.Image, types.OCIManifestSchema1), &v1.ConfigFile{
 		OS: "linux", Architecture: arch, Created: v1.Time{Time: time.Unix(o.created, 0).UTC()},

@@ -11,7 +11,8 @@ import (
 // TestSigning_ReleaseVerifiesOnlyWithItsKey runs the commands of docs/tasks/verify-a-release.md.
 func TestSigning_ReleaseVerifiesOnlyWithItsKey(t *testing.T) {
 	repository := startRegistry(t)
-	key, otherKey := filepath.Join(t.TempDir(), "cosign"), filepath.Join(t.TempDir(), "cosign")
+	key := filepath.Join(t.TempDir(), "cosign")
+	otherKey := filepath.Join(t.TempDir(), "cosign")
 	t.Setenv("COSIGN_PASSWORD", "test")
 	t.Setenv("COSIGN_KEY", key+".key")
 	run(t, repository, "cosign", "generate-key-pair", "--output-key-prefix", key)

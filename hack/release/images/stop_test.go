@@ -23,7 +23,8 @@ import (
 // image's stop signal, and expects the request in flight to complete.
 func testGracefulStop(t *testing.T, root string, config v1.Config) {
 	signals := map[string]syscall.Signal{"SIGTERM": syscall.SIGTERM, "SIGUSR1": syscall.SIGUSR1}
-	arrived, respond := make(chan struct{}), make(chan struct{})
+	arrived := make(chan struct{})
+	respond := make(chan struct{})
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		close(arrived)
 		select {

@@ -52,7 +52,8 @@ func generate(valuesFile, pageFile string) error {
 // sections returns a table for each top-level group, after one for the other top-level values.
 func sections(values *yaml.Node) (string, error) {
 	const header = "\n\n| Value | Default | Description |\n|---|---|---|\n"
-	general, groups := "\n## General"+header, ""
+	general := "\n## General" + header
+	groups := ""
 	for i := 0; i < len(values.Content); i += 2 {
 		table, err := rows("", &yaml.Node{Content: values.Content[i : i+2]})
 		if err != nil {
@@ -71,7 +72,8 @@ func sections(values *yaml.Node) (string, error) {
 func rows(prefix string, mapping *yaml.Node) (string, error) {
 	var table strings.Builder
 	for i := 0; i < len(mapping.Content); i += 2 {
-		key, value := mapping.Content[i], mapping.Content[i+1]
+		key := mapping.Content[i]
+		value := mapping.Content[i+1]
 		var text string
 		var err error
 		switch name := prefix + key.Value; {

@@ -146,7 +146,8 @@ func (a *Agent) readUpload(target client.Target, request *client.ApplyRequest) (
 
 // activate makes HAProxy run an upload in the cheapest possible way.
 func (a *Agent) activate(up *upload) (*api.Result, error) {
-	m, s := up.manifest, a.State
+	m := up.manifest
+	s := a.State
 	if a.Rejects != nil {
 		if message := a.Rejects(up.Output); message != "" {
 			return a.reject(m, api.StageReload, message), nil
@@ -183,7 +184,8 @@ func (a *Agent) isRunning(up *upload) bool {
 
 // runCanary always reloads. It ignores probes that failed before unless they are required, like the real agent.
 func (a *Agent) runCanary(up *upload) (*api.Result, error) {
-	crash, probes := a.CrashInCanary, up.manifest.Canary.Probes
+	crash := a.CrashInCanary
+	probes := up.manifest.Canary.Probes
 	a.CrashInCanary = ""
 	if a.FailsProbes != nil && (a.State.Phase != api.PhaseConfigured || a.FailsProbes(a.Applied)) {
 		probes = slices.DeleteFunc(slices.Clone(probes), func(p api.Probe) bool { return !p.Required })

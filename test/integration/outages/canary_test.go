@@ -173,11 +173,14 @@ func (s *scenario) requestEveryProxy(request proxyRequest) (stop func() map[stri
 }
 
 func (l *requestLog) record(began time.Time, err error) {
-	if l.sent++; err == nil {
+	l.sent++
+	if err == nil {
 		return
 	}
-	if l.failed++; l.failed == 1 {
-		l.firstFailure, l.err = began, err
+	l.failed++
+	if l.failed == 1 {
+		l.firstFailure = began
+		l.err = err
 	}
 	l.lastFailure = time.Now()
 }

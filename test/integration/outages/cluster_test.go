@@ -83,7 +83,8 @@ func connect(t *testing.T) *cluster {
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(
 		clientcmd.NewDefaultClientConfigLoadingRules(), &clientcmd.ConfigOverrides{CurrentContext: *kubeContext}).ClientConfig()
 	must(t, err)
-	config.QPS, config.Timeout = -1, 30*time.Second
+	config.QPS = -1
+	config.Timeout = 30 * time.Second
 	return &cluster{
 		core:      corev1client.NewForConfigOrDie(config),
 		dynamic:   dynamic.NewForConfigOrDie(config),

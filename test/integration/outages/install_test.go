@@ -229,7 +229,8 @@ func (s *scenario) useMissingImages(broken ...workload) (undo func()) {
 		wrong := slices.Clone(right)
 		for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 			tagged, _, _ := strings.Cut(c.Image, "@")
-			right, wrong = append(right, c.Name+"="+c.Image), append(wrong, c.Name+"="+tagged+"-typo")
+			right = append(right, c.Name+"="+c.Image)
+			wrong = append(wrong, c.Name+"="+tagged+"-typo")
 		}
 		restore = append(restore, right)
 		kubectl(s.t, "", wrong...)

@@ -39,7 +39,8 @@ frontend port_{{ . }}
 {{- end }}
 `
 	})
-	shop, greedy := s.newSite(bystander, "shop"), s.newSite(tenant, "greedy")
+	shop := s.newSite(bystander, "shop")
+	greedy := s.newSite(tenant, "greedy")
 	s.serve(shop)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	greedy.annotations = map[string]string{portAnnotation: agentMetricsPort}
@@ -83,7 +84,9 @@ func checkHangs(s *scenario) (repair func()) {
 		s.t.Skip("the controller's image has no shell")
 	}
 	s.useChecker(fmt.Sprintf(slowChecker, os.Getenv("PATH")))
-	shop, old, slow := s.newSite(bystander, "shop"), s.newSite(bystander, "old"), s.newSite(tenant, "slow")
+	shop := s.newSite(bystander, "shop")
+	old := s.newSite(bystander, "old")
+	slow := s.newSite(tenant, "slow")
 	s.put(ingresses, old.manifest())
 	s.serve(shop)
 	s.await(old.host()+" is served", s.served(old))
@@ -151,7 +154,9 @@ func (s *scenario) recreateTemplate(edits ...func(*v1alpha1.HAProxyTemplateConfi
 // Certificates are renewed with ones that clients would reject, also while no controller runs. The
 // served ones stay, even if the template is recreated.
 func unusableRenewals(s *scenario) (repair func()) {
-	foreign, expired, unseen := s.newHTTPSSite(tenant, "foreign"), s.newHTTPSSite(tenant, "expired"), s.newHTTPSSite(tenant, "unseen")
+	foreign := s.newHTTPSSite(tenant, "foreign")
+	expired := s.newHTTPSSite(tenant, "expired")
+	unseen := s.newHTTPSSite(tenant, "unseen")
 	s.serve(foreign, expired, unseen)
 	certificate, key := s.authority.Issue("other.example", nil)
 	s.putSecret(tenant, foreign.secret, certificate, key)
@@ -184,7 +189,8 @@ func addTypoForLargeBackends(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 // The template has a typo in a branch that only large backends take. It is reported for the
 // template, and no backend loses its servers, even if the last known good template is lost.
 func typoForLargeBackends(s *scenario) (repair func()) {
-	shop, large := s.newSite(bystander, "shop"), s.newSite(tenant, "large")
+	shop := s.newSite(bystander, "shop")
+	large := s.newSite(tenant, "large")
 	s.editTemplate(addTypoForLargeBackends)
 	s.serve(shop, large)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
@@ -234,7 +240,8 @@ func dormantIngressesActivated(s *scenario) (repair func()) {
 	s.newApplication(s.t, bystander, "app")
 	s.newApplication(s.t, tenant, "app")
 	putIngress(bystander, "owner", nil)
-	shop, old := s.newSite(bystander, "shop"), s.newSite(bystander, "old")
+	shop := s.newSite(bystander, "shop")
+	old := s.newSite(bystander, "old")
 	s.put(ingresses, old.manifest())
 	s.serve(shop)
 	time.Sleep(time.Second) // the oldest Ingress owns a host, and creation times are in seconds

@@ -169,9 +169,11 @@ func (f *nodeFleet) requestAll(ctx context.Context, proxies []corev1.Pod) (resul
 func (f *nodeFleet) request(ctx context.Context, nodeIP string, site *site) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	scheme, port := "http", "80"
+	scheme := "http"
+	port := "80"
 	if site.https {
-		scheme, port = "https", "443"
+		scheme = "https"
+		port = "443"
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+site.host()+"/", nil)
 	if err != nil {

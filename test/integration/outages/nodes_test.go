@@ -92,7 +92,8 @@ func (s *scenario) leaderOf(w workload, leaseName string) (leader, standby *core
 		if i < 0 {
 			return fmt.Errorf("the holder is %q", holder)
 		}
-		leader, standby = &pods[i], &pods[1-i]
+		leader = &pods[i]
+		standby = &pods[1-i]
 		return nil
 	})
 	return leader, standby
@@ -259,7 +260,8 @@ func (s *scenario) deployApplication(node string) *site {
 	const name = "moving"
 	backend, err := s.core.Pods(suiteNamespace).Get(s.t.Context(), "backend", metav1.GetOptions{})
 	must(s.t, err)
-	spec, labels := backend.Spec, object{"app": name}
+	spec := backend.Spec
+	labels := object{"app": name}
 	spec.NodeName = ""
 	spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute, TolerationSeconds: new(int64)}}
 	spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{

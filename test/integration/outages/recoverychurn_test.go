@@ -75,7 +75,8 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 	}
 	// A new route needs a new checkpoint, so no minimum percentage is required while routes change.
 	run("RecoverableWithNewRoutes", func(s *scenario) {
-		app, routes := s.newApplication(s.t, tenant, "app"), 0
+		app := s.newApplication(s.t, tenant, "app")
+		routes := 0
 		stop := inBackground(s.t, func(ctx context.Context) {
 			wait.NonSlidingUntilWithContext(ctx, func(ctx context.Context) {
 				routes++
@@ -94,14 +95,18 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 func (s *scenario) sampleRecoverable(rate float64) float64 {
 	s.churn.setRate(rate)
 	time.Sleep(time.Duration(float64(time.Second) / defaultChurnRate)) // the rate applies after the next change
-	samples, recoverable, causes := 0, 0, map[string]int{}
-	began, changes := time.Now(), s.churn.count()
+	samples := 0
+	recoverable := 0
+	causes := map[string]int{}
+	began := time.Now()
+	changes := s.churn.count()
 	ticker := time.NewTicker(sampleInterval)
 	defer ticker.Stop()
 	for ; time.Since(began) < *sampleFor; <-ticker.C {
 		samples++
 		if err := s.checkRecoverable(s.t.Context()); err != nil {
-			if causes[err.Error()]++; samples-recoverable <= maxExamples {
+			causes[err.Error()]++
+			if samples-recoverable <= maxExamples {
 				s.t.Logf("%s: %v", time.Now().Format(time.TimeOnly), err)
 			}
 			continue
@@ -126,9 +131,11 @@ func (s *scenario) sampleRecoverable(rate float64) float64 {
 // endpoints.
 func (s *scenario) killLeaders(count int, kill func() bool) {
 	s.dependOnHTTPResource()
-	recovered, slowest := 0, time.Duration(0)
+	recovered := 0
+	slowest := time.Duration(0)
 	for i := range count {
-		rate, delay := churnRates[i%len(churnRates)], rand.N(*killWithin)
+		rate := churnRates[i%len(churnRates)]
+		delay := rand.N(*killWithin)
 		s.t.Logf("kill %d of %d: after %.1f s at %v endpoint changes per second", i+1, count, delay.Seconds(), rate)
 		s.churn.setRate(rate)
 		// Do not wait for the Recoverable condition. Killing the leader only while it is True would
@@ -139,7 +146,8 @@ func (s *scenario) killLeaders(count int, kill func() bool) {
 
 		began := time.Now()
 		if kill() {
-			recovered, slowest = recovered+1, max(slowest, time.Since(began))
+			recovered = recovered + 1
+			slowest = max(slowest, time.Since(began))
 		}
 
 		s.switchHTTPResource("on")

@@ -206,7 +206,8 @@ func badObjectsAmongMany(s *scenario) (repair func()) {
 // While no controller runs, a tenant adds two Ingresses that are too large to be stored together.
 // The search ends, and spares an edited Ingress that has the same name as its Service.
 func oversizedObjectsBetweenLeaders(s *scenario) (repair func()) {
-	shop, evil := s.newSite(bystander, "shop"), s.newApplication(s.t, tenant, "evil")
+	shop := s.newSite(bystander, "shop")
+	evil := s.newApplication(s.t, tenant, "evil")
 	s.serve(shop, s.newSite(bystander, "blog"))
 	names := []string{"large-1", "large-2"}
 	s.restartControllers(func() {
@@ -242,7 +243,8 @@ func (s *scenario) awaitOnlyTenantQuarantined() {
 // The previous certificate stays, whether HAProxy or the controller rejects its successor
 // (projectcontour/contour#2019).
 func rejectedRenewalAndRestart(s *scenario) (repair func()) {
-	weak, mismatched := s.newHTTPSSite(tenant, "weak"), s.newHTTPSSite(tenant, "mismatched")
+	weak := s.newHTTPSSite(tenant, "weak")
+	mismatched := s.newHTTPSSite(tenant, "mismatched")
 	s.serve(weak, mismatched)
 	s.renewWithWeakKey(weak)
 	certificate, _ := s.authority.Issue(mismatched.host(), nil)
@@ -271,7 +273,8 @@ func requiredConfigMapDeleted(s *scenario) (repair func()) {
 {{- end }}
 {{- end }}`)
 	})
-	wiki, shop := s.newSite(tenant, "wiki"), s.newSite(bystander, "shop")
+	wiki := s.newSite(tenant, "wiki")
+	shop := s.newSite(bystander, "shop")
 	s.put(ingresses, wiki.manifest())
 	s.serve(shop)
 	s.await("the tenant's site is served", s.served(wiki))
@@ -326,7 +329,8 @@ func (s *scenario) createTemplate(edits ...func(*v1alpha1.HAProxyTemplateConfigS
 // A new leader's search for invalid objects ends although those objects never stop changing.
 func badObjectsKeepChanging(s *scenario) (repair func()) {
 	const count, interval = 20, 50 * time.Millisecond
-	app, valid := s.newApplication(s.t, tenant, "app"), s.newSite(bystander, "valid")
+	app := s.newApplication(s.t, tenant, "app")
+	valid := s.newSite(bystander, "valid")
 	var stop func()
 	s.restartControllers(func() {
 		changes := 0
@@ -389,7 +393,8 @@ func inputSecretsDamaged(s *scenario) (repair func()) {
 		for _, value := range deleted.Data {
 			value[len(value)/2] ^= 0xff
 		}
-		deleted.UID, deleted.ResourceVersion = "", ""
+		deleted.UID = ""
+		deleted.ResourceVersion = ""
 		_, err := s.core.Secrets(fleetNamespace).Create(s.t.Context(), deleted, metav1.CreateOptions{})
 		must(s.t, err)
 	})

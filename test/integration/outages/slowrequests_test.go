@@ -40,7 +40,8 @@ func (b *slowBody) Read(p []byte) (int, error) {
 	if b.left == 0 {
 		return 0, io.EOF
 	}
-	b.next, b.left = b.next.Add(time.Second), b.left-1
+	b.next = b.next.Add(time.Second)
+	b.left = b.left - 1
 	time.Sleep(time.Until(b.next))
 	return copy(p, "."), nil
 }

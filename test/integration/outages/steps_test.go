@@ -295,7 +295,8 @@ func (s *scenario) newSite(namespace, name string) *site {
 func (s *scenario) newHTTPSSite(namespace, name string) *site {
 	s.t.Helper()
 	site := s.newSite(namespace, name)
-	site.https, site.secret = true, name
+	site.https = true
+	site.secret = name
 	certificate, key := s.authority.Issue(site.host(), nil)
 	s.putSecret(namespace, name, certificate, key)
 	return site

@@ -156,10 +156,13 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 		row := result{name: name}
 		sc := &scenario{suite: s, t: t, traffic: &traffic{client: s.client}}
 		t.Cleanup(func() {
-			if row.sent, row.failed = sc.traffic.sent, sc.traffic.failed; row.failed > 0 {
+			row.sent = sc.traffic.sent
+			row.failed = sc.traffic.failed
+			if row.failed > 0 {
 				t.Errorf("%d of %d requests failed. The first were:\n%s", row.failed, row.sent, strings.Join(sc.traffic.examples, "\n"))
 			}
-			row.passed, row.skipped = !t.Failed(), t.Skipped()
+			row.passed = !t.Failed()
+			row.skipped = t.Skipped()
 			s.results = append(s.results, row)
 			s.reset(t)
 		})
@@ -173,7 +176,8 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 		// Give the clients time to notice damage that the repair would hide.
 		time.Sleep(4 * trafficInterval)
 
-		before, began := sc.containers(), time.Now()
+		before := sc.containers()
+		began := time.Now()
 		repair()
 		if sc.awaitNormal("everything is normal after the repair") {
 			row.recovery = time.Since(began)
@@ -222,7 +226,8 @@ func (s *suite) printResults() {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "\nSCENARIO\tRESULT\tFAILED REQUESTS\tSECONDS TO RECOVER")
 	for _, r := range s.results {
-		verdict, recovery := "FAIL", "-"
+		verdict := "FAIL"
+		recovery := "-"
 		switch {
 		case r.passed && r.skipped:
 			verdict = "skipped"

@@ -69,9 +69,11 @@ func (c *client) throughPod(proxy *corev1.Pod, port int) *http.Transport {
 func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path string) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	scheme, port := "http", httpPort
+	scheme := "http"
+	port := httpPort
 	if s.https {
-		scheme, port = "https", httpsPort
+		scheme = "https"
+		port = httpsPort
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+s.host()+path, nil)
 	if err != nil {
@@ -84,7 +86,8 @@ func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path strin
 	}
 	defer received.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(received.Body, 1024))
-	result.status, result.body = received.StatusCode, string(body)
+	result.status = received.StatusCode
+	result.body = string(body)
 	if received.TLS != nil {
 		result.certificate = received.TLS.PeerCertificates[0]
 	}
@@ -109,9 +112,11 @@ func (c *client) servedRevision(ctx context.Context, proxy *corev1.Pod, s *site)
 			err = fmt.Errorf("%s through %s: %w", s.host(), proxy.Name, err)
 		}
 	}()
-	path, want := "/", http.StatusOK
+	path := "/"
+	want := http.StatusOK
 	if s.deniedPath != "" {
-		path, want = s.deniedPath, http.StatusForbidden
+		path = s.deniedPath
+		want = http.StatusForbidden
 	}
 	got, err := c.get(ctx, proxy, s, path)
 	if err != nil {
@@ -205,10 +210,12 @@ func (tr *traffic) run(ctx context.Context) {
 func (tr *traffic) record(err error) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	if tr.sent++; err == nil {
+	tr.sent++
+	if err == nil {
 		return
 	}
-	if tr.failed++; tr.failed <= maxExamples {
+	tr.failed++
+	if tr.failed <= maxExamples {
 		tr.examples = append(tr.examples, time.Now().Format(time.TimeOnly)+" "+err.Error())
 	}
 }

@@ -36,7 +36,8 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 
 	newSuite(t).run(t, "UpgradeAndRollBack", func(s *scenario) (repair func()) {
 		// 1. The previous release quarantines one object that it has served, and one that it has not.
-		kiosk, shop := s.newHTTPSSite(tenant, "kiosk"), s.newSite(bystander, "shop")
+		kiosk := s.newHTTPSSite(tenant, "kiosk")
+		shop := s.newSite(bystander, "shop")
 		s.serve(kiosk, shop)
 		never := invalidSite(kiosk.app, "never")
 		s.put(ingresses, never.manifest())
