@@ -110,6 +110,15 @@ func TestMachine_QuarantinedObjectThatBecomesUnloadableIsRecordedOnce(t *testing
 	}
 }
 
+func TestMachine_NewLeaderFindsUnloadableObjectBesideOtherFaults(t *testing.T) {
+	for _, fault := range []string{"bad", "hangs"} {
+		h := newHarness(t, "a/route:"+fault, "b/route:1", "c/route:unloadable")
+		h.wait(5 * time.Minute)
+		h.wantServed("b/route:1")
+		h.wantQuarantined("a/route", "c/route")
+	}
+}
+
 func TestMachine_RetriesRejectedTemplate(t *testing.T) {
 	tests := []struct {
 		name, template string

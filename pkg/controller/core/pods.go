@@ -124,7 +124,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 		m.emit(Observe{})
 	}
 	proven := *m.proven
-	proven.quarantined = m.suspectReleased()
+	proven.quarantined = m.quarantineAfterRejection()
 	m.sequence++
 	proven.sequence = m.sequence
 	m.proven = &proven
@@ -136,15 +136,21 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	m.recordSoon() // after the endpoints have been brought up to date
 }
 
-// suspectReleased returns the proven quarantine list. The objects that the rejected output had released may be what
-// the pods cannot load, so their next retry goes to one pod first.
-func (m *Machine) suspectReleased() map[Key]Entry {
+// quarantineAfterRejection returns the proven quarantine list, with what the rejected output has shown.
+func (m *Machine) quarantineAfterRejection() map[Key]Entry {
 	entries := maps.Clone(m.proven.quarantined)
+	// A released object may be what the pods cannot load, so its next retry goes to one pod first.
 	for key, e := range entries {
 		if _, stayed := m.intended.quarantined[key]; !stayed {
 			e.Reason = ReasonLoadFailed
 			entries[key] = e
 			m.retries[key] = new(immediately)
+		}
+	}
+	// Omitted objects stay omitted, so that the search on the pod has only one kind of fault to find.
+	for key, e := range m.intended.quarantined {
+		if e.Accepted == nil && find(m.proven.objects, key) == nil {
+			entries[key] = e
 		}
 	}
 	return entries
