@@ -16,7 +16,8 @@ type servingChecker struct {
 	noopChecker
 	w    *world
 	pods map[string]served
-	// frozen, if set, is the only plan that may be recorded or loaded.
+	// frozen, if set, is the only plan that may be recorded, apart from those that no pod can load. A
+	// change that leads to such a plan may still have been waiting.
 	frozen string
 }
 
@@ -28,7 +29,7 @@ type served struct {
 }
 
 func (c *servingChecker) onChange(change fakeapi.Change) {
-	if plan := c.w.leases.intent().PlanID; change.Name == retainedName && c.frozen != "" && plan != c.frozen {
+	if plan := c.w.leases.intent().PlanID; change.Name == retainedName && c.frozen != "" && plan != c.frozen && !c.w.isUnloadable(plan) {
 		c.w.violate(invariantRestart, "only the leader changed, but %s recorded %v in place of %v", change.Client, c.w.output(plan), c.w.output(c.frozen))
 	}
 }
