@@ -11,7 +11,7 @@
 // # Contract test
 //
 // Script is a list of requests to which the fake must respond like kube-apiserver. A unit test
-// compares the responses with a recording from kube-apiserver 1.37.2, and an integration test
+// compares the responses with a recording from kube-apiserver 1.37.3, and an integration test
 // compares them with a running server. After changing the CRDs or the script, record the responses
 // again. This needs a development cluster with the CRDs and an empty namespace named
 // "fakeapi-contract":
