@@ -261,7 +261,7 @@ func TestPublish_RequiresTaggedSemanticVersion(t *testing.T) {
 	} {
 		t.Run(version, func(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), requires.Program(t, "make"), "-C", "../..", "publish",
-				"VERSION="+version, "REGISTRY=registry.invalid", "GITHUB_TOKEN=unused").CombinedOutput()
+				"VERSION="+version, "REGISTRY=registry.invalid", "GITHUB_TOKEN=unused", "COSIGN_KEY=unused").CombinedOutput()
 			if err == nil || !strings.Contains(string(out), want) {
 				t.Errorf("make publish returned %v, want an error with %q:\n%s", err, want, out)
 			}
