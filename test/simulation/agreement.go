@@ -51,11 +51,13 @@ func (a *agent) mayHaveLookedLost(process string) bool {
 // endpoint, and that was recorded before it. The order comes from the history of the Lease, not
 // from tokens.
 func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
-	has, loaded := c.w.output(a.state.AppliedPlanID), c.w.output(l.plan)
+	has := c.w.output(a.state.AppliedPlanID)
+	loaded := c.w.output(l.plan)
 	if has == nil || loaded == nil || has.template != loaded.template || !maps.Equal(has.tenants, loaded.tenants) {
 		return false
 	}
-	history, intent := c.w.leases.intents, c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)
+	history := c.w.leases.intents
+	intent := c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)
 	if c.w.restored && slices.ContainsFunc(history, func(r recordedIntent) bool { return r.intent.Claim == "" }) {
 		return true // The epochs restarted, so those in the backup are not comparable.
 	}
@@ -85,7 +87,8 @@ func (s *schedule) checkUnreachablePods(result *fencing.Rehearsal) {
 // noteMode records that every process may have seen the current value of spec.recovery.strict.
 func (w *world) noteMode() {
 	for _, p := range w.processes {
-		p.sawDefaultMode, p.sawStrictMode = p.sawDefaultMode || !w.strict, p.sawStrictMode || w.strict
+		p.sawDefaultMode = p.sawDefaultMode || !w.strict
+		p.sawStrictMode = p.sawStrictMode || w.strict
 	}
 }
 
@@ -115,7 +118,11 @@ func (s *schedule) addStuckPod(string) error {
 
 // reconnect makes a pod reachable and Ready, and lets its containers start.
 func (s *schedule) reconnect(pod string) error {
-	return s.changePod(pod, func(a *agent) { a.unreachable, a.imageMissing, a.notReady = false, false, time.Time{} })
+	return s.changePod(pod, func(a *agent) {
+		a.unreachable = false
+		a.imageMissing = false
+		a.notReady = time.Time{}
+	})
 }
 
 // changePod changes a pod's agent and then updates the Pod's status to match it.
@@ -138,7 +145,8 @@ func (s *schedule) changePod(name string, change func(*agent)) error {
 	if err != nil || len(conditions)+len(pod.Status.Conditions) == 0 {
 		return err
 	}
-	pod.Status.Conditions, pod.Status.ContainerStatuses = conditions, containers
+	pod.Status.Conditions = conditions
+	pod.Status.ContainerStatuses = containers
 	_, err = pods.UpdateStatus(s.t.Context(), pod, metav1.UpdateOptions{})
 	return err
 }

@@ -57,9 +57,12 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 	if change.Name != retainedName {
 		return
 	}
-	before, next := c.intent, c.w.leases.intent()
-	previous, recorded := c.template, c.w.output(next.PlanID)
-	if c.intent = next; recorded != nil {
+	before := c.intent
+	next := c.w.leases.intent()
+	previous := c.template
+	recorded := c.w.output(next.PlanID)
+	c.intent = next
+	if recorded != nil {
 		c.template = recorded.template
 	} else if !next.HasPlan() {
 		c.template = inputs{}

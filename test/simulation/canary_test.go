@@ -70,7 +70,8 @@ func TestCanary_EndpointsReachOtherPodsMeanwhile(t *testing.T) {
 
 func TestCanary_PodIsResetAfterRevert(t *testing.T) {
 	runConverged(t, false, func(s *schedule) bool {
-		before, epoch := s.inputs, s.leases.intent().Epoch
+		before := s.inputs
+		epoch := s.leases.intent().Epoch
 		s.held = (*item).isCanary
 		s.setInputs(inputs{version: (before.version + 1) % s.profile.versions, state: inputsGood})
 		s.settleUntil(s.canaryIsWaiting)

@@ -68,7 +68,8 @@ func (s *schedule) feed(process string) {
 }
 
 func (s *schedule) chooseFate(i *item) string {
-	p, roll := s.profile, s.rng.IntN(100)
+	p := s.profile
+	roll := s.rng.IntN(100)
 	if i.target == readElection && s.rng.IntN(100) < p.expire {
 		return fateExpired
 	}

@@ -60,7 +60,9 @@ func (c *coverageCounter) onChange(change fakeapi.Change) {
 	if intent.Canary.IsRejected() && !c.rejected {
 		c.Rejections++
 	}
-	c.claim, c.plan, c.rejected = intent.Claim, intent.PlanID, intent.Canary.IsRejected()
+	c.claim = intent.Claim
+	c.plan = intent.PlanID
+	c.rejected = intent.Canary.IsRejected()
 	if intent.Delta != nil && intent.Delta.Base != c.base {
 		c.base = intent.Delta.Base
 		c.Rebases++

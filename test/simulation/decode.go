@@ -84,7 +84,8 @@ func (s cachingSerializer) Decode(raw []byte, defaults *schema.GroupVersionKind,
 		}
 	}
 	// Lists differ in their resourceVersion even if their items do not, so cache them without it.
-	key, listVersion := raw, ""
+	key := raw
+	listVersion := ""
 	list, isList := into.(metav1.ListMetaAccessor)
 	if isList {
 		key, listVersion = cutListVersion(raw)
@@ -142,7 +143,8 @@ func emptyObjectFor(raw []byte) runtime.Object {
 // useEventLines makes watches rely on the server's layout of one event per line. client-go would
 // otherwise parse each event five times before it reaches the object.
 func useEventLines(stream *runtime.StreamSerializerInfo) {
-	stream.Framer, stream.Serializer = lineFramer{stream.Framer}, eventSerializer{stream.Serializer}
+	stream.Framer = lineFramer{stream.Framer}
+	stream.Serializer = eventSerializer{stream.Serializer}
 }
 
 // lineFramer reads one frame per line.
@@ -168,7 +170,8 @@ func (r *lineReader) Read(p []byte) (n int, err error) {
 		r.rest = line
 	}
 	n = copy(p, r.rest)
-	if r.rest = r.rest[n:]; len(r.rest) > 0 {
+	r.rest = r.rest[n:]
+	if len(r.rest) > 0 {
 		return n, io.ErrShortBuffer
 	}
 	return n, nil
@@ -185,6 +188,7 @@ func (s eventSerializer) Decode(raw []byte, defaults *schema.GroupVersionKind, i
 	if !isEvent || !hasType || !hasObject {
 		return s.Serializer.Decode(raw, defaults, into)
 	}
-	event.Type, event.Object.Raw = string(kind), bytes.Clone(object)
+	event.Type = string(kind)
+	event.Object.Raw = bytes.Clone(object)
 	return event, defaults, nil
 }

@@ -207,7 +207,9 @@ func (s *schedule) crashNamed(name string) error {
 
 func (s *schedule) stopNamed(name string) error {
 	p := s.process(name)
-	p.stopping, p.stopped, p.disturbed = true, time.Now(), p.paused
+	p.stopping = true
+	p.stopped = time.Now()
+	p.disturbed = p.paused
 	p.stop()
 	return nil
 }
@@ -253,12 +255,14 @@ func (s *schedule) overtake(name string) error {
 	for _, other := range s.running() {
 		other.disturbed = other.disturbed || other != p
 	}
-	s.clockAhead, s.held = name, func(i *item) bool { return i.process != name }
+	s.clockAhead = name
+	s.held = func(i *item) bool { return i.process != name }
 	s.deliver(overtakeLimit, func(bool) bool {
 		holder := s.leases.election.Holder
 		return p.owns(holder) && s.leases.intent().Holder == holder
 	})
-	s.clockAhead, s.held = "", nil
+	s.clockAhead = ""
+	s.held = nil
 	return nil
 }
 
@@ -280,7 +284,8 @@ func (s *schedule) podNames() []string {
 // ifRecoverable allows a fault only if the inputs are valid, and the newest checkpoint matches the
 // intent or the intent has a server delta.
 func (s *schedule) ifRecoverable() []string {
-	intent, newest := s.leases.intent(), s.pointers.newest()
+	intent := s.leases.intent()
+	newest := s.pointers.newest()
 	if newest.Checksum == "" || newest.Checksum != intent.Checksum && intent.Delta == nil || s.inputs.state != inputsGood {
 		return nil
 	}
@@ -306,7 +311,8 @@ func (s *schedule) chooseFileLoss() (Decision, bool) {
 
 // loseFile deletes a file, as a user with delete permission might by mistake.
 func (s *schedule) loseFile(name string) error {
-	ctx, stored := s.t.Context(), s.haptic.HapticV1alpha1()
+	ctx := s.t.Context()
+	stored := s.haptic.HapticV1alpha1()
 	for _, remove := range []func(context.Context, string, metav1.DeleteOptions) error{
 		stored.HAProxyMapFiles(namespace).Delete, stored.HAProxyGeneralFiles(namespace).Delete, s.core.CoreV1().Secrets(namespace).Delete,
 	} {
@@ -343,7 +349,8 @@ func (s *schedule) createLegacyIntent(withPlan bool) {
 	s.must(err)
 	intent := fencing.Intent{UID: string(template.UID), Epoch: 3, Claim: "OLDCLAIM"}
 	if withPlan {
-		intent.PlanID, intent.Checksum = "00000000000000aa", "00000000000000bb"
+		intent.PlanID = "00000000000000aa"
+		intent.Checksum = "00000000000000bb"
 	}
 	lease := convert.WithEpoch(&coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: electionName, Namespace: namespace}}, 3, fencing.TemplateRef{})
 	lease.Annotations[v1alpha1.AnnotationDeploymentIntent] = intent.Encode()

@@ -28,7 +28,8 @@ const (
 
 // rejectedLine returns the number of the first line that the simulated HAProxy rejects, or 0.
 func rejectedLine(configuration string, upgraded bool) int {
-	number, seen := 0, map[string]bool{}
+	number := 0
+	seen := map[string]bool{}
 	for line := range strings.Lines(configuration) {
 		number++
 		if route, ok := strings.CutPrefix(strings.TrimSpace(line), "description "); ok {
@@ -95,7 +96,8 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	}
 	verdict := haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "simulated refusal", Version: "3.0"}
 	if w.profile.errorPositions {
-		verdict.File, verdict.Line = output.ConfigurationPath, line
+		verdict.File = output.ConfigurationPath
+		verdict.Line = line
 	}
 	return verdict, nil
 }

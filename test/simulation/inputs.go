@@ -155,7 +155,8 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 		delete(spec.Files, certificateList)
 		// This revision has no watchedResources. The controller must keep the watches that the last
 		// known good template needs.
-		spec.HAProxyConfig, spec.WatchedResources = template(`{{ if }}`), nil
+		spec.HAProxyConfig = template(`{{ if }}`)
+		spec.WatchedResources = nil
 	}
 	return spec
 }
@@ -164,7 +165,9 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 func (w *world) inputsChanged() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.serial, w.checks, w.lastActivity = w.serial+1, 0, time.Now()
+	w.serial = w.serial + 1
+	w.checks = 0
+	w.lastActivity = time.Now()
 	return w.serial
 }
 
@@ -173,7 +176,8 @@ func (w *world) setInputs(next inputs) {
 	if next.state == inputsGood && w.inputs.state != inputsGood && w.inputs.state != "" {
 		w.repaired = time.Now()
 	}
-	w.inputs, w.templates = next, append(w.templates, next)
+	w.inputs = next
+	w.templates = append(w.templates, next)
 	if w.strict {
 		w.strictTemplates = append(w.strictTemplates, next)
 	}

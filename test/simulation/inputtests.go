@@ -127,7 +127,8 @@ func (s *schedule) testRestart() bool {
 		return true // The leader is blocked, so an earlier change may be pending.
 	}
 	s.note("restart")
-	s.serving.frozen, s.checks = s.leases.intent().PlanID, 0
+	s.serving.frozen = s.leases.intent().PlanID
+	s.checks = 0
 	defer func() { s.serving.frozen = "" }()
 	s.restartControllers(func() { s.addPod() })
 	return s.rest()
@@ -150,7 +151,8 @@ func (s *schedule) testStaleFollower() bool {
 		return false
 	}
 	s.note("leader change to a follower with stale caches")
-	leader, stalled := s.process(s.leases.claimant), []string{"haproxytemplateconfigs", resourceTenants}[s.livenessRNG.IntN(2)]
+	leader := s.process(s.leases.claimant)
+	stalled := []string{"haproxytemplateconfigs", resourceTenants}[s.livenessRNG.IntN(2)]
 	if s.restored {
 		return true // After a restore, the leader is not known.
 	}
@@ -165,7 +167,8 @@ func (s *schedule) testStaleFollower() bool {
 	s.must(s.stopNamed(leader.name))
 	s.settleUntil(func() bool { return s.leases.claimant != leader.name })
 	s.deliver(s.profile.checkDuration+restTime, never)
-	s.held, leader.stopping = nil, false
+	s.held = nil
+	leader.stopping = false
 	s.resumeAll()
 	return s.rest()
 }
@@ -205,7 +208,8 @@ func (s *schedule) testQuota() bool {
 		plan := s.leases.intent().PlanID
 		return cmp.Or(s.staleInput(plan), s.podNotRunning(plan))
 	})
-	if s.quotaExceeded = false; !deployed {
+	s.quotaExceeded = false
+	if !deployed {
 		return false
 	}
 	s.restartControllers(func() {
@@ -270,8 +274,10 @@ func (s *schedule) testSearch() bool {
 	for _, key := range tenantKeys {
 		s.must(s.setRoute(key, routeBad))
 	}
-	first, began := s.endpoint, time.Now()
-	s.churning, s.endpointChanged = true, began
+	first := s.endpoint
+	began := time.Now()
+	s.churning = true
+	s.endpointChanged = began
 	s.settle(takeoverLimit, func() bool {
 		due := first + int((time.Since(began)-maxEndpointDelay)/churnInterval)
 		if o := s.output(s.proxies()[0].runningPlan()); o.endpoint < due {

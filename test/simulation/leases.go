@@ -53,10 +53,12 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 	switch c.Name {
 	case electionName:
 		if gone {
-			h.election, h.topEpoch = fencing.ElectionLease{}, 0
+			h.election = fencing.ElectionLease{}
+			h.topEpoch = 0
 			return
 		}
-		before, holder := h.election.LegacyIntent, h.election.Holder
+		before := h.election.LegacyIntent
+		holder := h.election.Holder
 		h.election = convert.ElectionLease(lease)
 		if p := h.w.process(c.Client); p != nil && holder != "" && h.election.Holder == "" && !p.owns(holder) {
 			h.w.violate(invariantDrain, "%s released the Lease that %s holds", c.Client, holder)
@@ -74,7 +76,8 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		h.topEpoch = h.election.Epoch
 	case retainedName:
 		if gone {
-			h.intents, h.rehearsal = append(h.intents, recordedIntent{}), nil
+			h.intents = append(h.intents, recordedIntent{})
+			h.rehearsal = nil
 			return
 		}
 		stored := convert.RetainedLease(lease)
@@ -93,7 +96,8 @@ func (h *leaseHistory) checkRecord(process string, next fencing.Intent) {
 	before := h.intent()
 	switch {
 	case next.Claim != before.Claim:
-		h.author, h.claimant = "", process // A new claim preserves the output that another term recorded.
+		h.author = ""
+		h.claimant = process // A new claim preserves the output that another term recorded.
 	case next.PlanID != before.PlanID:
 		h.author = process
 	}

@@ -295,7 +295,9 @@ func (w *transport) withUniqueName(body []byte) []byte {
 
 // forward delivers a request to the server and returns its response, subject to their fates.
 func (w *transport) forward(ctx context.Context, request *http.Request, i *item) (*http.Response, error) {
-	target, body, reply := i.target, i.body, i.key+" reply"
+	target := i.target
+	body := i.body
+	reply := i.key + " reply"
 	fate := fateDeliver
 	if !bypassesSchedule(target) {
 		fate = w.park(ctx, i)
@@ -308,7 +310,8 @@ func (w *transport) forward(ctx context.Context, request *http.Request, i *item)
 	}
 	forward := request.WithContext(ctx)
 	if body != nil {
-		forward.Body, forward.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		forward.Body = io.NopCloser(bytes.NewReader(body))
+		forward.ContentLength = int64(len(body))
 	}
 	response, err := w.server.RoundTrip(forward)
 	if err != nil {
@@ -339,7 +342,8 @@ func (w *transport) forward(ctx context.Context, request *http.Request, i *item)
 	if w.onReply != nil {
 		w.onReply(w.process, target, raw)
 	}
-	response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(raw)), int64(len(raw))
+	response.Body = io.NopCloser(bytes.NewReader(raw))
+	response.ContentLength = int64(len(raw))
 	return response, nil
 }
 
@@ -412,7 +416,8 @@ func targetOf(request *http.Request) string {
 		return "discover " + path + " "
 	}
 	parts := strings.Split(rest, "/")[1:] // Skip the namespace.
-	resource, name := parts[0], ""
+	resource := parts[0]
+	name := ""
 	if len(parts) > 1 {
 		name = parts[1]
 	}

@@ -97,7 +97,8 @@ type retentionChecker struct {
 }
 
 func (c *retentionChecker) onChange(change fakeapi.Change) {
-	before, now := c.before, c.pointers.pointers
+	before := c.before
+	now := c.pointers.pointers
 	c.before = now
 	// A restore can take back a promotion under a running leader.
 	if delta := c.leases.intent().Delta; delta != nil && !c.w.restored &&

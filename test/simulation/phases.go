@@ -36,7 +36,9 @@ func (s *schedule) runLivenessPhase() {
 	}
 	for _, p := range s.running() {
 		s.note("stop %s gracefully", p.name)
-		p.stopping, p.stopped, p.disturbed = true, time.Now(), false
+		p.stopping = true
+		p.stopped = time.Now()
+		p.disturbed = false
 		p.stop()
 		if !s.settle(stopLimit, p.ended) {
 			s.violate(invariantLiveness, "%s did not exit within %s of a graceful stop", p.name, stopLimit)

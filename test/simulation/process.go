@@ -50,7 +50,8 @@ func (p *process) owns(holder string) bool { return strings.HasPrefix(holder, p.
 func (w *world) start(pod string) *process {
 	w.starts[pod]++
 	p := &process{name: fmt.Sprintf("%s.%d", pod, w.starts[pod]), pod: pod, done: make(chan struct{}), upgraded: w.upgraded > 0}
-	p.sawDefaultMode, p.sawStrictMode = !w.strict, w.strict
+	p.sawDefaultMode = !w.strict
+	p.sawStrictMode = w.strict
 	config := w.server.Config(p.name)
 	c, err := controller.Assemble(controller.Options{
 		Namespace: namespace, Template: templateName, Identity: pod, AgentPort: agentPort,

@@ -74,7 +74,9 @@ func newProfile(rng *rand.Rand) profile {
 	p.loseFiles = rng.IntN(4) == 0
 	p.strict = rng.IntN(3) == 0
 	if p.tenants {
-		p.churn, p.warmStart, p.errorPositions = rng.IntN(3) == 0, rng.IntN(4) > 0, rng.IntN(2) == 0
+		p.churn = rng.IntN(3) == 0
+		p.warmStart = rng.IntN(4) > 0
+		p.errorPositions = rng.IntN(2) == 0
 	}
 	return p
 }

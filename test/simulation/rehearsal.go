@@ -36,15 +36,18 @@ func (s *schedule) rehearsalInputs() string {
 // replaces all controllers and adds a pod, while unreachable pods stay unreachable. It returns
 // false if any invariant was violated.
 func (s *schedule) testRehearsal() bool {
-	fingerprint, since := "", time.Now()
+	fingerprint := ""
+	since := time.Now()
 	current := func() bool {
 		if now := s.rehearsalInputs(); now != fingerprint {
-			fingerprint, since = now, time.Now()
+			fingerprint = now
+			since = time.Now()
 		}
 		return s.leases.election.Holder != "" && time.Since(since) > rehearsalSettleTime
 	}
 	responded := s.settle(livenessLimit, current)
-	result, before := s.leases.rehearsal, s.inputs
+	result := s.leases.rehearsal
+	before := s.inputs
 	switch {
 	case len(s.currentViolations()) > 0:
 		return false
@@ -56,7 +59,8 @@ func (s *schedule) testRehearsal() bool {
 	}
 	s.note("the rehearsal says %s, %s", result.Answer, result.Reason)
 	s.checkUnreachablePods(result)
-	plan, pod := s.leases.intent().PlanID, s.replaceControllers()
+	plan := s.leases.intent().PlanID
+	pod := s.replaceControllers()
 	served := s.settle(takeoverLimit, func() bool {
 		pod.mu.Lock()
 		defer pod.mu.Unlock()

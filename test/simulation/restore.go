@@ -120,7 +120,10 @@ func (s *schedule) restartFailed() {
 // onRestore reloads both Leases from the store. It keeps the earlier intents, because applies for
 // them may still be in flight.
 func (h *leaseHistory) onRestore() {
-	h.election, h.topEpoch, h.rehearsal, h.author = fencing.ElectionLease{}, 0, nil, ""
+	h.election = fencing.ElectionLease{}
+	h.topEpoch = 0
+	h.rehearsal = nil
+	h.author = ""
 	now := recordedIntent{restored: true}
 	for _, tree := range h.w.server.Objects("leases") {
 		switch lease := decode[coordinationv1.Lease](encode(tree)); lease.Name {
@@ -129,7 +132,8 @@ func (h *leaseHistory) onRestore() {
 			h.topEpoch = h.election.Epoch
 		case retainedName:
 			r := convert.RetainedLease(lease)
-			now.intent, h.rehearsal = r.Intent.Intent, r.Rehearsal
+			now.intent = r.Intent.Intent
+			h.rehearsal = r.Rehearsal
 		}
 	}
 	h.intents = append(h.intents, now)

@@ -108,7 +108,9 @@ func (p *player) play(step Step) error {
 
 func (p *player) fault(step Step) error {
 	synctest.Wait()
-	p.leader, p.plan, p.subject = p.leases.election.Holder, p.leases.intent().PlanID, step.Subject
+	p.plan = p.leases.intent().PlanID
+	p.leader = p.leases.election.Holder
+	p.subject = step.Subject
 	for _, process := range p.running() {
 		if step.Subject == "paused" && process.paused {
 			p.subject = process.name

@@ -102,7 +102,8 @@ type schedule struct {
 }
 
 func (s *schedule) setUp() {
-	s.strict, s.checkDuration = s.profile.strict, s.profile.checkDuration
+	s.strict = s.profile.strict
+	s.checkDuration = s.profile.checkDuration
 	if s.profile.tenants {
 		s.createTenants()
 	}
@@ -224,12 +225,14 @@ func never(bool) bool { return false }
 
 func (s *schedule) deliver(limit time.Duration, done func(quiet bool) bool) bool {
 	deadline := time.Now().Add(limit)
-	instant, moved := time.Now(), 0
+	instant := time.Now()
+	moved := 0
 	for {
 		synctest.Wait()
 		s.restartFailed()
 		if now := time.Now(); now != instant {
-			instant, moved = now, 0
+			instant = now
+			moved = 0
 		}
 		if moved++; moved > maxPerInstant {
 			s.violate(invariantLiveness, "%d network items were delivered without virtual time advancing", moved)

@@ -126,7 +126,8 @@ func (s *schedule) isChargedWithLosses() bool {
 // mayBeBlocked reports whether the inputs are in a state in which the leader may have no usable
 // output. In every other state it must deploy.
 func (s *schedule) mayBeBlocked() bool {
-	intent, routes := s.leases.intent(), s.objects.routes()
+	intent := s.leases.intent()
+	routes := s.objects.routes()
 	switch {
 	case s.newestIsRejected(): // A template whose canary failed counts as invalid.
 	case !s.rendersEndpoints(s.inputs):

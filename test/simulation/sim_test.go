@@ -125,7 +125,8 @@ func runWorker(n int) workerResult {
 	// stacks only makes them grow again.
 	command.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GODEBUG=gcshrinkstackoff=1")
 	output := &progressFilter{}
-	command.Stdout, command.Stderr = output, output
+	command.Stdout = output
+	command.Stderr = output
 	err := command.Run()
 	outcome := workerResult{output: output.kept.String(), err: err}
 	for line := range strings.Lines(outcome.output) {
@@ -233,7 +234,8 @@ func TestRepeats(t *testing.T) {
 	same := 0
 	for n := range *repeats {
 		seed := *firstSeed + uint64(n)
-		first, second := runOne(t, Options{Seed: seed}), runOne(t, Options{Seed: seed})
+		first := runOne(t, Options{Seed: seed})
+		second := runOne(t, Options{Seed: seed})
 		if fmt.Sprint(first.Trace.Decisions) == fmt.Sprint(second.Trace.Decisions) {
 			same++
 		}

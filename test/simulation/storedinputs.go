@@ -93,14 +93,16 @@ func (c *storedInputsChecker) changedSecret(change fakeapi.Change) {
 	delete(c.secrets, change.Name)
 	if change.Client == fakeapi.Admin {
 		c.lostInTerm = true
-		c.tampered[reference], c.complete = true, false
+		c.tampered[reference] = true
+		c.complete = false
 	} else if slices.Contains(c.missing(), reference) && !c.w.restored {
 		c.w.violate(invariantInputs, "%s deleted Secret %s, which the intent references", change.Client, change.Name)
 	}
 }
 
 func (c *storedInputsChecker) changedIntent(process string) {
-	before, next := c.intent, c.w.leases.intent()
+	before := c.intent
+	next := c.w.leases.intent()
 	c.intent = next
 	changed := !reflect.DeepEqual(before.Inputs, next.Inputs)
 	switch {
@@ -117,7 +119,8 @@ func (c *storedInputsChecker) changedIntent(process string) {
 				c.w.violate(invariantInputs, "%s recorded the reference %s, which no Secret has", process, reference)
 			}
 		}
-		c.warmClaim, c.complete = next.Claim, c.isStored()
+		c.complete = c.isStored()
+		c.warmClaim = next.Claim
 	}
 }
 
@@ -129,9 +132,11 @@ func (c *storedInputsChecker) onLoad(l load) {
 
 // missing returns the intent's references that have no intact Secret.
 func (c *storedInputsChecker) missing() []string {
-	wanted, found := []string{c.intent.Inputs.Template, c.intent.Inputs.Quarantine}, map[string]bool{"": true}
+	wanted := []string{c.intent.Inputs.Template, c.intent.Inputs.Quarantine}
+	found := map[string]bool{"": true}
 	for _, secret := range c.secrets {
-		if found[secret.reference] = true; secret.reference == c.intent.Inputs.Quarantine {
+		found[secret.reference] = true
+		if secret.reference == c.intent.Inputs.Quarantine {
 			wanted = slices.AppendSeq(wanted, maps.Values(secret.revisions))
 		}
 	}
@@ -156,7 +161,9 @@ func (c *storedInputsChecker) onRestore() {
 			c.secrets[decode[corev1.Secret](raw).Name] = parseInputSecret(raw)
 		}
 	}
-	c.intent, c.complete, c.warmClaim = c.w.leases.intent(), false, ""
+	c.intent = c.w.leases.intent()
+	c.complete = false
+	c.warmClaim = ""
 }
 
 // inputSecretFaults returns the subjects of the "lose inputs" fault: "delete NAME" or "damage NAME".
@@ -170,7 +177,8 @@ func (s *schedule) inputSecretFaults() (out []string) {
 // loseInputSecret deletes a Secret. To damage it, it then recreates it, because it is immutable.
 func (s *schedule) loseInputSecret(subject string) error {
 	how, name, _ := strings.Cut(subject, " ")
-	client, ctx := s.core.CoreV1().Secrets(namespace), s.t.Context()
+	client := s.core.CoreV1().Secrets(namespace)
+	ctx := s.t.Context()
 	secret, err := client.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return err
@@ -178,7 +186,9 @@ func (s *schedule) loseInputSecret(subject string) error {
 	if err := client.Delete(ctx, name, metav1.DeleteOptions{}); err != nil || how == "delete" {
 		return err
 	}
-	secret.UID, secret.ResourceVersion, secret.Data[inputSecretKey] = "", "", []byte("damaged")
+	secret.UID = ""
+	secret.ResourceVersion = ""
+	secret.Data[inputSecretKey] = []byte("damaged")
 	_, err = client.Create(ctx, secret, metav1.CreateOptions{})
 	return err
 }

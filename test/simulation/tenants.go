@@ -155,7 +155,9 @@ func (s *schedule) changeTenant(subject string) error {
 // setRoute creates, updates or deletes a ConfigMap.
 func (s *schedule) setRoute(key, route string) error {
 	ns, name, _ := strings.Cut(key, "/")
-	client, ctx, existed := s.core.CoreV1().ConfigMaps(ns), s.t.Context(), s.objects.exists(key)
+	client := s.core.CoreV1().ConfigMaps(ns)
+	ctx := s.t.Context()
+	existed := s.objects.exists(key)
 	if route == deleted && !existed {
 		return nil
 	}

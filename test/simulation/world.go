@@ -244,7 +244,8 @@ func (w *world) addPod() *agent {
 	w.pods++
 	n := w.pods
 	w.mu.Unlock()
-	name, ip := fmt.Sprintf("p%d", n), fmt.Sprintf("10.244.0.%d", n)
+	name := fmt.Sprintf("p%d", n)
+	ip := fmt.Sprintf("10.244.0.%d", n)
 	pod, err := w.core.CoreV1().Pods(namespace).Create(w.t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: podLabels},
 		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},

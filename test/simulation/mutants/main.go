@@ -157,7 +157,9 @@ func runMutant(ctx context.Context, t trial) result {
 	output, err := command.CombinedOutput()
 	r := result{took: time.Since(began)}
 	if directed != "" && strings.Contains(string(output), "--- FAIL: "+directed) {
-		r.caught, r.invariant, r.detail = 1, directed, "the test failed"
+		r.caught = 1
+		r.invariant = directed
+		r.detail = "the test failed"
 		return r
 	}
 	if found := violationLine.FindSubmatch(output); found != nil {
@@ -188,7 +190,9 @@ func build(ctx context.Context, root, dir, pkg string) error {
 		return err
 	}
 	command := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", file, "-o", binaryOf(dir, pkg), "./"+pkg)
-	command.Dir, command.Stdout, command.Stderr = root, os.Stdout, os.Stderr
+	command.Dir = root
+	command.Stdout = os.Stdout
+	command.Stderr = os.Stderr
 	if err := command.Run(); err != nil {
 		return fmt.Errorf("building the mutated tests of %s: %w", pkg, err)
 	}

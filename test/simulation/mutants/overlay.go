@@ -35,7 +35,8 @@ func writeOverlay(root, dir string) (map[string]string, error) {
 			texts[e.file] = strings.Replace(text, e.old, strings.ReplaceAll(e.new, "MUTANT", on), 1)
 		}
 	}
-	overlay, packages := map[string]string{}, map[string]bool{}
+	overlay := map[string]string{}
+	packages := map[string]bool{}
 	n := 0
 	write := func(original, text string) error {
 		n++
