@@ -107,9 +107,10 @@ func (o *observer) OnCheckpointRepaired(stored *v1alpha1.HAProxyCfg, note string
 func (o *observer) OnCheckpointResult(err error) { o.reporter.reportRetention(errorText(err)) }
 
 // OnStoredOutputChecked reports whether a rehearsal could restore the intended output. It updates the Retained
-// condition only while the publisher is inactive, because an active publisher reports that itself.
+// condition only while the publisher is inactive or the leader is blocked. An active publisher reports that itself,
+// but it has nothing to report if the pods have rejected the intended output.
 func (o *observer) OnStoredOutputChecked(problem string) {
-	if !o.publisher.IsActive() {
+	if !o.publisher.IsActive() || o.reporter.blocked.Load() {
 		o.reporter.reportRetention(problem)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -148,6 +149,9 @@ type reporter struct {
 	usageOutput *build.Output
 	usageAt     time.Time
 
+	// blocked is true while the last reported state has no usable output.
+	blocked atomic.Bool
+
 	// retentionMu guards retention, the last message about checkpoints.
 	retentionMu sync.Mutex
 	retention   string
@@ -178,6 +182,7 @@ func (r *reporter) isNew(conditionType, text string) bool {
 
 func (r *reporter) report(ctx context.Context, s termState) {
 	r.metrics.observeState(s)
+	r.blocked.Store(s.Blocked != nil)
 	if s.Output != nil && s.Output != r.lastOutput {
 		r.lastOutput = s.Output
 		r.metrics.observeIngressProblems(s.Output.Ingresses)

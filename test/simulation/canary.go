@@ -84,6 +84,10 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 	if next.PlanID == before.PlanID || recorded == nil || previous == recorded.template || c.w.restored {
 		return
 	}
+	// An output that needed no check and reached no pod is unknown to the simulation, so compare the references too.
+	if before.Inputs.Template != "" && before.Inputs.Template == next.Inputs.Template {
+		return
+	}
 	if !slices.Contains(passed, recorded.template) && !p.sawStrictMode && !p.sawNothingServed {
 		c.w.violate(invariantCanary, "%s recorded %v, whose template has not passed a canary", p.name, recorded)
 	}

@@ -567,3 +567,14 @@ func TestMachine_ObjectsThatHangDoNotHoldOtherNamespaces(t *testing.T) {
 	h.wait(15 * time.Minute)
 	h.wantServed("a/route:1", "z/route:1")
 }
+
+func TestMachine_NewLeaderFindsUnloadableObjectBesideOneThatHangs(t *testing.T) {
+	h := newHarness(t, "a/route:1")
+	h.settle()
+	h.set("b/route:unloadable")
+	h.restart()
+	h.step()
+	h.set("c/route:hangs", "d/route:1")
+	h.wait(10 * time.Minute)
+	h.wantServed("a/route:1", "d/route:1")
+}

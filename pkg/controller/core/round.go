@@ -296,9 +296,10 @@ func (r *round) endsRound(failure *build.Failure) bool {
 	case build.Valid:
 		return false
 	case build.Undecided:
-		// An object can make a check time out, so a round that bisects timeouts continues. Nothing else does.
+		// An object can make a check time out, so a round that bisects timeouts continues, unless the attempt had
+		// none of the changes that are still in question.
 		byCheck := r.candidate.step == stepBuild
-		return !r.bisectsUndecided || !byCheck || r.phase != allChanges && r.phase != bisect
+		return !r.bisectsUndecided || !byCheck || r.phase != allChanges && r.phase != withoutNewest && r.phase != bisect
 	}
 	// A new template may leave out objects for lack of room, but for no other reason.
 	return r.searching() && r.newTemplate && !r.mayOverride && failure.NoRoom == nil
