@@ -100,6 +100,18 @@ func (s *schedule) removesTooMuch(o *output) bool {
 	return !s.strict && (removed > 1 || losesNames)
 }
 
+// ignoresTooMany is like removesTooMuch for tenants that may not be served yet. They count too, because
+// both templates are rendered with the same objects.
+func (s *schedule) ignoresTooMany(tenants map[string]revision) bool {
+	ignored := 0
+	for _, r := range tenants {
+		if s.inputs.ignores(r.route) {
+			ignored++
+		}
+	}
+	return !s.strict && ignored > 1
+}
+
 // isChargedWithLosses reports whether the leader may not know the last known good template, and may
 // therefore refuse the newest one for routes that their owners have removed.
 func (s *schedule) isChargedWithLosses() bool {
@@ -132,6 +144,7 @@ func (s *schedule) mayBeBlocked() bool {
 	case s.newestIsRejected(): // A template whose canary failed counts as invalid.
 	case !s.rendersEndpoints(s.inputs):
 	case s.output(intent.PlanID) != nil && s.removesTooMuch(s.output(intent.PlanID)):
+	case s.ignoresTooMany(routes):
 	case s.inputs.state != inputsGood && s.isChargedWithLosses():
 	case s.isValid(s.inputs, routes):
 		return false
