@@ -578,3 +578,15 @@ func TestMachine_NewLeaderFindsUnloadableObjectBesideOneThatHangs(t *testing.T) 
 	h.wait(10 * time.Minute)
 	h.wantServed("a/route:1", "d/route:1")
 }
+
+// The round that follows a canary must reach the same result as the one before it.
+func TestMachine_UnknownTemplateThatNeedsQuarantinedObjectEndsItsCanary(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:bad")
+	h.settle()
+	h.set("b/route:fixed")
+	h.template = "v2 needs=b/route"
+	h.record.Template = ""
+	h.restart()
+	h.wait(time.Minute)
+	h.wantServed("a/route:1", "b/route:fixed")
+}

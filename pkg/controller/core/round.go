@@ -299,6 +299,9 @@ func (r *round) endsRound(failure *build.Failure) bool {
 		// An object can make a check time out, so a round that bisects timeouts continues, unless the attempt had
 		// none of the changes that are still in question.
 		byCheck := r.candidate.step == stepBuild
+		if r.phase == withQuarantined && byCheck {
+			return false // the search continues with the failure of allChanges
+		}
 		return !r.bisectsUndecided || !byCheck || r.phase != allChanges && r.phase != withoutNewest && r.phase != bisect
 	}
 	// A new template may leave out objects for lack of room, but for no other reason.
@@ -318,7 +321,7 @@ func (r *round) observeAllChanges(failure *build.Failure, served *routing.Table)
 	}
 	r.failure = cmp.Or(r.failure, failure)
 	switch {
-	case r.phase == allChanges && (r.newTemplate || r.wasBlocked) && len(r.held) > len(r.suspects):
+	case r.phase == allChanges && (r.newTemplate || r.wasBlocked || r.unknownTemplate && !r.onPod) && len(r.held) > len(r.suspects):
 		r.phase = withQuarantined
 	case r.failure.Override != "", r.newTemplate && !r.mayOverride && r.failure.NoRoom == nil:
 		r.phase = failed // the template is at fault
