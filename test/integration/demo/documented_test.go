@@ -24,12 +24,13 @@ func documentedCommands(t *testing.T, wanted func(docs.Command) bool) []docs.Com
 }
 
 // shellPrelude sets up what the documentation assumes: kubectl, the plugin and a kubeconfig. It
-// also copies the latest export to the backup directory that the examples use.
+// also copies the latest export and its Secrets to the backup directory that the examples use.
 const shellPrelude = `set -eu -o pipefail
 eval "$("$HOLDFAST_BIN/devcluster" env)"
 PATH=$HOLDFAST_BIN:$PATH
 less() { cat; }
 if [ -f edge.yaml ]; then mkdir -p backup && cp edge.yaml backup/; fi
+if [ -f backup/edge.yaml ] && [ -f secrets.yaml ]; then cp secrets.yaml backup/; fi
 `
 
 // commandTimeout is the timeout for one documented command.
