@@ -162,7 +162,7 @@ func (m *Machine) resumeRejected() {
 	m.dropRound()
 	m.intended = m.unproven[len(m.unproven)-1]
 	m.podFailure = nil
-	m.blocked.retryNow() // the newest template may still be invalid
+	m.blocked.retryNow()             // the newest template may still be invalid
 	m.schedule.inputsOutdated = true // they may lack the intended template
 	m.emit(Observe{})
 }
