@@ -38,7 +38,7 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	if err := a.switchToSet(ctx, act); err != nil {
 		return nil, err
 	}
-	outcome := a.reload(ctx, act.staged.nonce())
+	outcome := a.load(ctx, act.staged)
 	var result *api.Result
 	if outcome.Result != api.OutcomeReload {
 		result = a.rollback(ctx, act.staged, outcome)
@@ -55,6 +55,14 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
 	return result, nil
+}
+
+// load reloads HAProxy with the staged set, unless one of the set's addresses cannot be bound.
+func (a *agent) load(ctx context.Context, staged *fileSet) reloadResult {
+	if err := a.checkNewListeners(staged); err != nil {
+		return reloadResult{Result: api.OutcomeRejected, Before: a.observed, After: a.observed, Log: err.Error()}
+	}
+	return a.reload(ctx, staged.nonce())
 }
 
 // reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload

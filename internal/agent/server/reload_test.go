@@ -48,6 +48,8 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 		{"missing certificate", output{api.ConfigPath: good[api.ConfigPath] + "    bind 127.0.0.1:1 ssl crt absent.pem\n"}, "absent.pem"},
 		{"port in use, which haproxy -c does not detect",
 			output{api.ConfigPath: good[api.ConfigPath] + fmt.Sprintf("    bind %s\n", held.Addr())}, "in use"},
+		{"port in use, in a form that the agent does not test",
+			output{api.ConfigPath: good[api.ConfigPath] + fmt.Sprintf("    bind ipv4@%s\n", held.Addr())}, "in use"},
 		{"1,500 warnings", output{api.ConfigPath: good[api.ConfigPath] + warnings}, ""},
 		{"4 MiB map", output{api.ConfigPath: good[api.ConfigPath] +
 			"    http-request deny if { path,map(big.map) -m found }\n"}.with("big.map", bigMap.String()), ""},

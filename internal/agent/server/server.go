@@ -38,6 +38,7 @@ type Config struct {
 	Dir         string // shared with HAProxy
 	PodName     string
 	PodUID      string
+	PodIP       string // the value of ${POD_IP} in HAProxy's configuration
 	TemplateUID string
 
 	ListenAddress string
@@ -58,13 +59,13 @@ type Config struct {
 // AddFlags registers the agent's flags. Some defaults come from environment variables set through
 // the downward API, which are read with env.
 func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
-	ip := env("POD_IP")
+	c.PodIP = env("POD_IP")
 	flags.StringVar(&c.PodName, "pod-name", env("POD_NAME"), "name of this pod (default from $POD_NAME)")
 	flags.StringVar(&c.PodUID, "pod-uid", env("POD_UID"), "UID of this pod; requests for any other UID are rejected (default from $POD_UID)")
 	flags.StringVar(&c.TemplateUID, "template-uid", "",
 		"UID of the only template that may configure this pod; if empty, it is taken from the first accepted apply and a recreated template can take over")
-	flags.StringVar(&c.ListenAddress, "listen", net.JoinHostPort(ip, defaultPort), "listen address of the controller API, which requires TLS 1.3 and a client certificate (default host from $POD_IP)")
-	flags.StringVar(&c.HealthAddress, "health-listen", net.JoinHostPort(ip, defaultHealth), "listen address for /healthz, /readyz and /metrics (default host from $POD_IP)")
+	flags.StringVar(&c.ListenAddress, "listen", net.JoinHostPort(c.PodIP, defaultPort), "listen address of the controller API, which requires TLS 1.3 and a client certificate (default host from $POD_IP)")
+	flags.StringVar(&c.HealthAddress, "health-listen", net.JoinHostPort(c.PodIP, defaultHealth), "listen address for /healthz, /readyz and /metrics (default host from $POD_IP)")
 	flags.StringVar(&c.CertDir, "tls-dir", defaultCertDir, "directory with tls.crt, tls.key and ca.crt; changes are picked up without a restart")
 	flags.DurationVar(&c.PreviousTrust, "previous-trust", mtls.MaxPreviousTrust,
 		"how long the previous CA remains trusted after ca.crt changes, at most 24h; 0 revokes it immediately")

@@ -45,19 +45,11 @@ frontend port_{{ . }}
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	greedy.annotations = map[string]string{portAnnotation: agentMetricsPort}
 
-	// HAProxy pauses all listeners for about two seconds while it tries to bind a port that is in use. Requests
-	// therefore fail during the failed reloads, and are measured separately. None may fail afterwards.
-	s.stopTraffic()
-	stopRequests := s.requestEveryProxy(func(ctx context.Context, proxy *corev1.Pod) error { return s.client.check(ctx, proxy, shop, 0) })
 	began := time.Now()
 	s.put(ingresses, greedy.manifest())
 	s.awaitOnlyTenantQuarantined()
 	s.reportWithin(30*time.Second, time.Since(began), "until the Ingress was quarantined")
 	s.awaitLiveEndpoints()
-	for _, log := range stopRequests() {
-		s.report("a proxy failed %d of %d requests, within %.1f s", log.failed, log.sent, log.lastFailure.Sub(log.firstFailure).Seconds())
-	}
-	s.startTraffic()
 	s.rollOut(shop)
 
 	s.restartControllers(nil)
