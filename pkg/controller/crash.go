@@ -143,7 +143,7 @@ func (r *crashRecovery) waitingPods(ctx context.Context, before []string) []stri
 	return slices.DeleteFunc(waiting, func(uid string) bool { return uid == "" })
 }
 
-// Lead runs the same recovery, with the same checks, as a leader that cannot render.
+// Lead configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
 func (r *crashRecovery) Lead(ctx context.Context, term *election.Term) {
 	f := r.controller.newFleet(r.template, term, r, nil)
 	r.fleetMu.Lock()

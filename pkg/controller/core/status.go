@@ -60,7 +60,7 @@ type Stored struct {
 	Canary *fencing.Canary
 }
 
-// Template returns the hash of the intended template, or "" if there is none.
+// Template returns the hash of the template that the fleet should run, or "" if there is none.
 func (m *Machine) Template() string { return m.intended.template }
 
 // Templates returns the hashes of all templates that the machine may return to.
@@ -77,7 +77,7 @@ func (m *Machine) Stored() Stored {
 	d := m.intended
 	stored := Stored{
 		Template: d.template, HTTPResources: d.objects[render.DocumentResource].Objects, Override: d.override,
-		Output: d.id, Canary: m.canary.record, ResourceVersions: maps.Clone(m.proven.versions),
+		Output: d.id, Canary: m.canary.record, ResourceVersions: maps.Clone(m.proven.versions), Quarantined: d.quarantineList(),
 	}
 	// A successor must treat unproven objects as changed, or it could not blame them. Endpoints are never blamed,
 	// and waiting for their receipt would cost a second write.
@@ -86,11 +86,15 @@ func (m *Machine) Stored() Stored {
 			stored.ResourceVersions[resource] = d.versions[resource]
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(d.quarantined), Key.Compare) {
-		stored.Quarantined = append(stored.Quarantined, d.quarantined[key])
-	}
 	return stored
 }
+
+// quarantineList returns the quarantined inputs, sorted by key.
+func (d *deployment) quarantineList() []Entry {
+	return slices.SortedFunc(maps.Values(d.quarantined), compareEntries)
+}
+
+func compareEntries(a, b Entry) int { return a.Key.Compare(b.Key) }
 
 // Status is the machine's state, from which the loop derives all conditions.
 type Status struct {
@@ -143,7 +147,7 @@ func (m *Machine) Status() Status {
 	if r := m.round; r != nil && r.searching() {
 		s.Searching = r.failure
 	}
-	for _, e := range m.Stored().Quarantined {
+	for _, e := range m.intended.quarantineList() {
 		retry := m.retries[e.Key]
 		switch {
 		case e.Undecided() && retry != nil && m.now.Before(retry.reportAt()):
@@ -156,7 +160,7 @@ func (m *Machine) Status() Status {
 		s.Quarantined = append(s.Quarantined, e)
 	}
 	s.Quarantined = append(s.Quarantined, m.intended.keptCertificates()...)
-	slices.SortFunc(s.Quarantined, func(a, b Entry) int { return a.Key.Compare(b.Key) })
+	slices.SortFunc(s.Quarantined, compareEntries)
 	return s
 }
 

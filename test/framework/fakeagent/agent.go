@@ -279,7 +279,7 @@ func (a *Agent) sleep(ctx context.Context, d time.Duration) error {
 
 // wait releases the lock until done fires. It fails if ctx ends or the agent is killed first.
 func (a *Agent) wait(ctx context.Context, done <-chan time.Time) error {
-	// The Agent holds no channel of its own, because it may outlive a synctest bubble.
+	// Create the channel per call. The Agent may outlive a synctest.Test, but a channel made inside one may not.
 	killed, kill := context.WithCancel(ctx)
 	defer kill()
 	a.waiting = append(a.waiting, kill)
