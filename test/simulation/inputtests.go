@@ -123,8 +123,8 @@ func (s *schedule) repair() bool {
 // testRestart replaces all controllers and adds a pod. Nothing that is served may change, whichever
 // inputs are invalid (invariant 8).
 func (s *schedule) testRestart() bool {
-	if s.deploymentProblem() != "" {
-		return true // The leader is blocked, so an earlier change may be pending.
+	if s.deploymentProblem() != "" || s.unprovenTenant() != "" {
+		return true // The leader is blocked or still searching, so an earlier change may be pending.
 	}
 	s.note("restart")
 	s.serving.frozen = s.leases.intent().PlanID

@@ -83,7 +83,7 @@ func (m *Machine) advanceCandidate() bool {
 			m.finishCandidate(r)
 		case c.step == stepBuild:
 			m.renderCandidate(r)
-		case !r.deploysIfValid() && (!r.onPod || r.phase == undoDeletions):
+		case !r.deploysIfValid() && (!r.onPod || r.restoring || r.phase == undoDeletions):
 			c.step = stepDone // no pod will see this output
 		case r.needsNewerUpkeep():
 			m.stopUpkeep()

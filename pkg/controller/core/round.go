@@ -106,6 +106,9 @@ type round struct {
 	displaced map[Key]*Object
 	// anyObject lets the search displace the objects of all namespaces.
 	anyObject bool
+	// restoring means that a search on a pod is putting back displaced revisions. Its base is too small for a pod that
+	// serves traffic, so these attempts are only checked. The suspects follow afterwards.
+	restoring bool
 
 	// failure is the error to report if the round fails.
 	failure *build.Failure
@@ -280,7 +283,7 @@ func (r *round) observe(failure *build.Failure, served *routing.Table) {
 		}
 		r.brokenNamespaces = r.brokenNamespaces[1:]
 		if len(r.brokenNamespaces) == 0 {
-			r.phase = confirm
+			r.endSearch()
 		}
 	case confirm:
 		r.phase = succeeded
@@ -377,6 +380,10 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 		r.observeGroup(r.failure, served) // all suspects together have already failed
 	case failure == nil:
 		r.search.begin(r.search.pending)
+		r.continueSearch()
+	case r.onPod && failure.Reason == ReasonWouldRemoveRoutes && r.phase == withoutNamespaces:
+		r.restoring = true
+		r.search.begin(slices.DeleteFunc(r.search.pending, func(c revision) bool { return !c.accepted }))
 		r.continueSearch()
 	case r.onPod && failure.Reason == ReasonWouldRemoveRoutes:
 		r.phase = failed // a smaller base must not be loaded on a pod that serves traffic
@@ -625,10 +632,22 @@ func (r *round) continueSearch() {
 		broken.Insert(key.Namespace)
 	}
 	r.brokenNamespaces = sets.List(broken.Intersection(deletions))
-	r.phase = confirm
 	if len(r.brokenNamespaces) > 0 && !r.newTemplate {
 		r.phase = undoDeletions
+		return
 	}
+	r.endSearch()
+}
+
+// endSearch confirms the result of the search, unless the suspects have yet to be tried on a pod.
+func (r *round) endSearch() {
+	r.phase = confirm
+	if r.restoring && len(r.suspects) > 0 {
+		r.search = search{nearlyFull: r.search.nearlyFull}
+		r.search.begin(r.suspectRevisions())
+		r.phase = bisect
+	}
+	r.restoring = false
 }
 
 // explain adds the first rejected object to the failure of the search's result, because fixing that object
