@@ -112,10 +112,12 @@ CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls
 	./internal/util/kubeconfig ./internal/util/probes ./internal/views/viewcache ./internal/views/viewfeed \
 	./test/framework/agenttest ./test/framework/fakeapi
 
+# -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
+# of the race detector. It still finds races, because it compares the order of operations and not their timing.
 .PHONY: test-race
 test-race: ## Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/views/viewfeed -viewfeed.seeds 1000
-	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race $(GOTESTFLAGS) $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server
 
 FUZZTIME ?= 10s
