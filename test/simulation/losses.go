@@ -65,7 +65,7 @@ func (c *lossChecker) onLoad(l load) {
 			c.w.violate(invariantLosses, "%s removed route %s %v from pod %s with %v", l.process, key, was, l.pod, next)
 		}
 	}
-	if len(ignored) > c.removalsAllowed(next.template, since) {
+	if len(ignored) > c.removalsAllowed(next.template, since) && !c.firstOutputIsUnproven(before.output) {
 		c.w.violate(invariantLosses, "%s removed the routes %v from pod %s with template %v", l.process, ignored, l.pod, next.template)
 	}
 	if len(before.servers) > 0 && len(next.servers) == 0 && !c.mayLoseServers(before.output, next) {
@@ -78,6 +78,15 @@ func (c *lossChecker) onLoad(l load) {
 			c.w.violate(invariantLosses, "%s removed the valid certificate of %s from pod %s after the renewals %v", l.process, name, l.pod, c.w.objects.after(secretKey, was.serial))
 		}
 	}
+}
+
+// firstOutputIsUnproven reports whether the pod runs the fleet's first output, and no leader has recorded a receipt
+// yet. Until then, the gate has nothing to protect.
+func (c *lossChecker) firstOutputIsUnproven(loaded *output) bool {
+	intents := c.w.leases.intents
+	first := slices.IndexFunc(intents, func(r recordedIntent) bool { return r.intent.HasPlan() })
+	return first >= 0 && c.w.output(intents[first].intent.PlanID) == loaded &&
+		!slices.ContainsFunc(intents, func(r recordedIntent) bool { return len(r.intent.Inputs.ResourceVersions) > 0 })
 }
 
 // recordedAt returns the position at which the loaded output was recorded. Recovery loads the output

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -56,6 +57,8 @@ func (s *schedule) testRehearsal() bool {
 		return false
 	case result.Answer == fencing.RehearsalUnknown:
 		return true
+	case result.Reason == string(checkpoint.ReasonPodRejected) && !s.isUnloadable(s.leases.intent().PlanID):
+		return true // The fault "reject" does not repeat, but the leader cannot know that.
 	}
 	s.note("the rehearsal says %s, %s", result.Answer, result.Reason)
 	s.checkUnreachablePods(result)

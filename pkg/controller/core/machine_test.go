@@ -590,3 +590,41 @@ func TestMachine_UnknownTemplateThatNeedsQuarantinedObjectEndsItsCanary(t *testi
 	h.wait(time.Minute)
 	h.wantServed("a/route:1", "b/route:fixed")
 }
+
+func TestMachine_RetryThatHangsDoesNotHoldOtherRetries(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	h.settle()
+	h.set("a/route:bad", "b/route:bad")
+	h.wait(time.Minute)
+	h.set("a/route:hangs", "b/route:fixed")
+	h.wait(5 * time.Minute)
+	h.wantServed("a/route:1", "b/route:fixed")
+}
+
+func TestMachine_WaitsForAnswerToNewerOutput(t *testing.T) {
+	for _, tc := range []struct {
+		name       string
+		newer      int
+		wantReturn bool
+	}{
+		{name: "the newer output may load", newer: 1},
+		{name: "steady changes do not postpone the verdict forever", newer: maxAwaitedOutputs + 1, wantReturn: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			h := newHarness(t, "a/route:1")
+			h.settle()
+			m := h.machine
+			proven := m.proven
+			for range 1 + tc.newer {
+				output := *m.intended.output
+				output.ID.PlanID += "x"
+				m.intend(*m.intended, &job{output: &output}, false)
+			}
+			rejected := m.unproven[0].sequence + uint64(tc.newer) - 1
+			m.onPodsReported([]fleet.PodResult{{Ready: true, Answered: rejected, Rejected: rejected, Version: proven.output.Check.Version}})
+			if returned := m.intended.id == proven.id; returned != tc.wantReturn {
+				t.Errorf("returned to the proven output = %t, want %t", returned, tc.wantReturn)
+			}
+		})
+	}
+}

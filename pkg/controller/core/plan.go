@@ -89,6 +89,7 @@ func (m *Machine) planRound() *round {
 		r.suspects = append(r.suspects, e.Key)
 		r.onlyEndpoints = false
 		r.onPod = r.onPod || e.Reason == ReasonLoadFailed
+		r.bisectsUndecided = r.bisectsUndecided || m.retryOf(e).timedOut
 	}
 
 	released := r.stillQuarantined < len(m.intended.quarantined)
@@ -242,6 +243,7 @@ func (m *Machine) postponeRetries(r *round) {
 		if retry := m.retries[key]; retry != nil {
 			retry.fail(m.now)
 			retry.raise(later)
+			retry.timedOut = true
 		}
 	}
 }

@@ -21,6 +21,10 @@ const ReasonLoadFailed = "LoadFailed"
 // maxUnproven bounds the deployments that wait for a receipt. A receipt for a dropped one proves nothing.
 const maxUnproven = 16
 
+// maxAwaitedOutputs bounds the newer outputs whose answers a rejection waits for. Without a limit, steady changes
+// would postpone the verdict forever.
+const maxAwaitedOutputs = 8
+
 // intend makes the output of a job the intended one. next are its inputs.
 func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
 	m.stopUpkeep()
@@ -78,12 +82,14 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 		return
 	}
 
-	// 2. Undecided: a Ready pod has yet to answer, or the rejection may be due to another HAProxy version.
+	// 2. Undecided: a Ready pod has yet to answer, or the rejection may be due to another HAProxy version. A pod may
+	//    be loading a newer output, which a return to the proven inputs would undo.
 	first := m.unproven[0].firstSequence
+	awaited := min(m.intended.sequence, first+maxAwaitedOutputs)
 	var failure *build.Failure
 	answered := true
 	for _, pod := range pods {
-		answered = answered && (!pod.Ready || pod.Answered >= first)
+		answered = answered && (!pod.Ready || pod.Answered >= awaited)
 		if pod.Rejected >= first && (failure == nil || failure.Undecided) {
 			failure = loadFailure(pod.Name+" (HAProxy "+pod.Version+")", pod.Message)
 			failure.Undecided = !sameHAProxy(pod.Version, m.intended.output)

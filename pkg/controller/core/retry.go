@@ -42,6 +42,8 @@ type retry struct {
 	urgency                 urgency
 	// compared is the last revision of a quarantined object that was compared with the quarantined one.
 	compared *Object
+	// timedOut means that the last attempt was part of a round without a verdict.
+	timedOut bool
 }
 
 // immediately is a retry that is always due.
@@ -54,6 +56,7 @@ func (r *retry) fail(now time.Time) {
 	r.failures++
 	r.failedAt = now
 	r.urgency = never
+	r.timedOut = false
 }
 
 func (r *retry) raise(u urgency) { r.urgency = max(r.urgency, u) }
