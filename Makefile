@@ -109,14 +109,14 @@ test-unit: ## Run the tests that need no cluster, with the HAProxy that the imag
 # Packages that start goroutines. The race detector would only slow down the others.
 CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
 	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render \
-	./internal/util/kubeconfig ./internal/util/probes ./internal/views/viewcache ./internal/views/viewfeed \
+	./internal/util/kubeconfig ./internal/util/probes \
 	./test/framework/agenttest ./test/framework/fakeapi
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
 .PHONY: test-race
 test-race: ## Run the unit tests of concurrent packages with the race detector.
-	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/views/viewfeed -viewfeed.seeds 1000
+	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server
 
@@ -386,5 +386,5 @@ SEEDS ?= 100000
 
 .PHONY: viewcache-property
 viewcache-property: ## Run the property tests of the view cache: make viewcache-property SEEDS=100000.
-	$(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation_ClientsConverge$$' ./internal/views/viewcache -viewcache.seeds $(SEEDS)
-	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSimulation_ReplicasAndClientsConverge$$' ./internal/views/viewfeed -viewfeed.seeds $(SEEDS)
+	$(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation_ClientsConverge$$' ./internal/apiserver/viewcache -viewcache.seeds $(SEEDS)
+	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSimulation_ReplicasAndClientsConverge$$' ./internal/apiserver/viewfeed -viewfeed.seeds $(SEEDS)

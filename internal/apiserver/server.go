@@ -23,7 +23,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
-	"github.com/holdfast-project/holdfast/internal/views/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/warning"
 
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 )
 
 // Resource describes an API resource whose objects have the type V.

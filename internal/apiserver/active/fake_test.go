@@ -22,7 +22,7 @@ import (
 	applydiscoveryv1 "k8s.io/client-go/applyconfigurations/discovery/v1"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 )
 
 // The default error handlers rate-limit by comparing timestamps and sleeping for the difference.

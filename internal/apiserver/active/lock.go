@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 )
 
 // stampAnnotation is the Lease annotation that holds the version timestamp: the time part of the

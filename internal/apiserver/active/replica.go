@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 )
 
 const (

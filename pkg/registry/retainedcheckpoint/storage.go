@@ -6,7 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"

@@ -10,7 +10,7 @@
 // our server bypass the aggregator, which would forward them unchanged. Each server has its own
 // resourceVersions, so only their order is compared.
 //
-// Behavior that a client cannot provoke is tested elsewhere. internal/views/viewcache covers slow
+// Behavior that a client cannot provoke is tested elsewhere. internal/apiserver/viewcache covers slow
 // watchers, errors in the middle of a stream and leaked goroutines. internal/apiserver covers a
 // server that is not ready or is shutting down.
 //

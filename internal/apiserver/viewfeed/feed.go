@@ -9,8 +9,8 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )

@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/util/workqueue"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/internal/views/viewcache"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
