@@ -52,7 +52,8 @@ func TestList_SelectorsAndOptions(t *testing.T) {
 		{"a version from before this process", "?resourceVersion=1", 410, nil},
 		{"a version from the future", "?resourceVersion=9999999999999999999", 504, nil},
 		{"initial events on a list", "?sendInitialEvents=true", 422, nil},
-		{"a continue token", "?continue=abc", 400, nil},
+		{"a limit", "?limit=1", 200, []string{"broken"}},
+		{"a malformed continue token", "?continue=abc", 400, nil},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -72,6 +73,26 @@ func TestList_SelectorsAndOptions(t *testing.T) {
 				t.Errorf("names (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+// kubectl asks for tables in pages, and would miss rows if a table had no continue token.
+func TestList_PagesTables(t *testing.T) {
+	s := startServer(t, "127.0.0.1:0")
+	s.views.Checkpoints.Set(newCheckpoint("a", metav1.ConditionTrue))
+	s.views.Checkpoints.Set(newCheckpoint("b", metav1.ConditionTrue))
+	var pages [][]any
+	for token := ""; token != "" || pages == nil; {
+		code, _, body := s.get("tester", checkpointsPath+"?limit=1&continue="+token, "application/json;as=Table;v=v1;g=meta.k8s.io")
+		var table metav1.Table
+		if err := json.Unmarshal([]byte(body), &table); err != nil || code != 200 || len(table.Rows) != 1 {
+			t.Fatalf("code %d, error %v, want a table with one row: %s", code, err, body)
+		}
+		pages = append(pages, table.Rows[0].Cells[:1])
+		token = table.Continue
+	}
+	if diff := cmp.Diff([][]any{{"a"}, {"b"}}, pages); diff != "" {
+		t.Errorf("names on each page (-want +got):\n%s", diff)
 	}
 }
 

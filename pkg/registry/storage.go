@@ -29,8 +29,8 @@ type Resource[V any] struct {
 	SingularName string
 	// ShortNames are the abbreviations that kubectl accepts.
 	ShortNames []string
-	// NewList returns a list object with the given items and resource version.
-	NewList func(items []V, version string) runtime.Object
+	// NewList returns a list object with the given items and metadata.
+	NewList func(items []V, metadata metav1.ListMeta) runtime.Object
 	// Columns are the table columns that "kubectl get" shows.
 	Columns []metav1.TableColumnDefinition
 	// Cells returns a table row in the order of Columns. It must accept an empty view,
@@ -100,7 +100,7 @@ var (
 func (s *Storage[V, P]) New() runtime.Object { return P(new(V)) }
 
 // NewList implements rest.Lister.
-func (s *Storage[V, P]) NewList() runtime.Object { return s.resource.NewList([]V{}, "") }
+func (s *Storage[V, P]) NewList() runtime.Object { return s.resource.NewList([]V{}, metav1.ListMeta{}) }
 
 // Destroy implements rest.Storage. It does not close the cache, which the caller owns.
 func (s *Storage[V, P]) Destroy() {}
@@ -132,16 +132,16 @@ func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOp
 	return found, nil
 }
 
-// List implements rest.Lister. It returns all matching views without pagination.
+// List implements rest.Lister.
 func (s *Storage[V, P]) List(ctx context.Context, opts *metainternalversion.ListOptions) (runtime.Object, error) {
 	if err := s.checkAvailable(ctx); err != nil {
 		return nil, err
 	}
-	items, version, err := s.cache.List(genericapirequest.NamespaceValue(ctx), opts)
+	items, metadata, err := s.cache.List(genericapirequest.NamespaceValue(ctx), opts)
 	if err != nil {
 		return nil, err
 	}
-	return s.resource.NewList(items, version), nil
+	return s.resource.NewList(items, metadata), nil
 }
 
 // Watch implements rest.Watcher.
@@ -170,7 +170,10 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 	if common, err := meta.CommonAccessor(object); err == nil {
 		table.ResourceVersion = common.GetResourceVersion()
 	}
-
+	if list, err := meta.ListAccessor(object); err == nil {
+		table.Continue = list.GetContinue()
+		table.RemainingItemCount = list.GetRemainingItemCount()
+	}
 	if opts, ok := tableOptions.(*metav1.TableOptions); !ok || !opts.NoHeaders {
 		table.ColumnDefinitions = s.resource.Columns
 	}

@@ -239,7 +239,7 @@ type listWatch struct {
 func (w listWatch) IsWatchListSemanticsUnSupported() bool { return w.old }
 
 func (w listWatch) List(opts metav1.ListOptions) (runtime.Object, error) {
-	items, version, err := w.sim.route().List("", internal(opts))
+	items, version, err := withVersion(w.sim.route().List("", internal(opts)))
 	if err != nil {
 		return nil, err
 	}
@@ -275,4 +275,9 @@ func internal(opts metav1.ListOptions) *metainternalversion.ListOptions {
 		ResourceVersion: opts.ResourceVersion, ResourceVersionMatch: opts.ResourceVersionMatch,
 		AllowWatchBookmarks: opts.AllowWatchBookmarks, SendInitialEvents: opts.SendInitialEvents,
 	}
+}
+
+// withVersion reduces the metadata of a list to its resource version.
+func withVersion[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
+	return items, metadata.ResourceVersion, err
 }

@@ -73,6 +73,13 @@ type Cache[V any, P View[V]] struct {
 
 type key struct{ namespace, name string }
 
+func keyOf(obj metav1.Object) key { return key{obj.GetNamespace(), obj.GetName()} }
+
+// compare defines the order of lists.
+func (k key) compare(other key) int {
+	return cmp.Or(cmp.Compare(k.namespace, other.namespace), cmp.Compare(k.name, other.name))
+}
+
 // change is one entry of the history. before is nil for a creation, and after is nil for a
 // deletion.
 type change[V any, P View[V]] struct {
@@ -101,7 +108,7 @@ func New[V any, P View[V]](opts Options[V]) *Cache[V, P] {
 func (c *Cache[V, P]) Set(obj P) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k := key{obj.GetNamespace(), obj.GetName()}
+	k := keyOf(obj)
 	before := c.objects[k]
 	if before != nil {
 		// Exclude the resource version from the comparison.
@@ -205,17 +212,15 @@ func shallowCopy[V any, P View[V]](obj P) P {
 	return &copied
 }
 
-// snapshot returns the matching views, sorted by namespace and name. The caller must hold c.mu.
-func (c *Cache[V, P]) snapshot(selected selection) []P {
-	found := make([]P, 0, len(c.objects))
-	for _, obj := range c.objects {
+// snapshot returns the matching objects, sorted by namespace and name. The caller must hold c.mu.
+func (c *Cache[V, P]) snapshot(objects map[key]P, selected selection) []P {
+	found := make([]P, 0, len(objects))
+	for _, obj := range objects {
 		if c.matches(selected, obj) {
 			found = append(found, obj)
 		}
 	}
-	slices.SortFunc(found, func(a, b P) int {
-		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
-	})
+	slices.SortFunc(found, func(a, b P) int { return keyOf(a).compare(keyOf(b)) })
 	return found
 }
 

@@ -99,7 +99,7 @@ func selector(t *testing.T, text string) labels.Selector {
 
 func TestList_IsSortedAndNeverNil(t *testing.T) {
 	c := newTestCache(Options[testView]{})
-	items, version, err := c.List("", nil)
+	items, version, err := withVersion(c.List("", nil))
 	if err != nil || items == nil || len(items) != 0 {
 		t.Fatalf("List of an empty cache = %#v, %v, want an empty, non-nil list", items, err)
 	}
@@ -189,14 +189,14 @@ func TestList_RejectsShardSelector(t *testing.T) {
 func TestCache_ValidatesResourceVersions(t *testing.T) {
 	before := newTestCache(Options[testView]{Versions: NewVersions(start2026)})
 	before.Set(newTestView("a", "x", "1"))
-	_, old, _ := before.List("", nil)
+	_, old, _ := withVersion(before.List("", nil))
 
 	c := newTestCache(Options[testView]{Versions: NewVersions(start2026.Add(time.Millisecond)), HistoryLimit: 4})
-	_, first, _ := c.List("", nil)
+	_, first, _ := withVersion(c.List("", nil))
 	for i := range 20 {
 		c.Set(newTestView("a", "x", fmt.Sprint(i)))
 	}
-	_, last, _ := c.List("", nil)
+	_, last, _ := withVersion(c.List("", nil))
 	future := NewVersions(start2026.Add(time.Hour))
 
 	tests := []struct {
@@ -280,20 +280,13 @@ func TestVersions_IncreaseAcrossRestarts(t *testing.T) {
 	}
 }
 
-func TestList_RejectsContinueToken(t *testing.T) {
-	_, _, err := newTestCache(Options[testView]{}).List("", &metainternalversion.ListOptions{Continue: "x"})
-	if codeOf(err) != 400 {
-		t.Errorf("List with a continue token = %v, want 400", err)
-	}
-}
-
 func TestCache_NoOpWritesKeepVersion(t *testing.T) {
 	c := newTestCache(Options[testView]{})
 	c.Set(newTestView("a", "x", "1"))
-	_, version, _ := c.List("", nil)
+	_, version, _ := withVersion(c.List("", nil))
 	c.Set(newTestView("a", "x", "1"))
 	c.Delete("a", "y")
-	if _, after, _ := c.List("", nil); after != version {
+	if _, after, _ := withVersion(c.List("", nil)); after != version {
 		t.Errorf("version went from %s to %s without a change", version, after)
 	}
 }
@@ -308,4 +301,9 @@ func TestGet_ReturnsCopy(t *testing.T) {
 	if again.Kind != "" || again.ResourceVersion == "1" {
 		t.Errorf("modifying a returned object changed the cache: %v", again)
 	}
+}
+
+// withVersion reduces the metadata of a list to its resource version.
+func withVersion[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
+	return items, metadata.ResourceVersion, err
 }

@@ -49,7 +49,7 @@ func TestCache_ListAndWatchDuringConcurrentWrites(t *testing.T) {
 // version by one, so consecutive versions prove that no event was lost or duplicated.
 func listAndWatch(t *testing.T, c *testCache, rounds int, followed *atomic.Int64) {
 	for range rounds {
-		items, version, err := c.List("", nil)
+		items, version, err := withVersion(c.List("", nil))
 		if err != nil {
 			t.Error(err)
 			return

@@ -4,6 +4,7 @@
 // The cache guarantees the following:
 //
 //   - A watch that starts at a list's resource version misses no change and repeats none.
+//   - The pages of a list are consistent: each shows the views at the first page's resource version.
 //   - Resource versions increase strictly, also across process restarts.
 //   - A watch gets 410 Expired if its resource version came from another process or a standby
 //     replica, or is no longer in the history.

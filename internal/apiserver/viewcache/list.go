@@ -3,6 +3,8 @@ package viewcache
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
@@ -40,35 +42,88 @@ func (c *Cache[V, P]) matches(s selection, obj P) bool {
 		(s.fields.Empty() || s.fields.Matches(c.fieldsOf(obj)))
 }
 
-// List returns all matching views, sorted by namespace and name, and the resource version of the
-// list. An empty namespace means all namespaces.
+// List returns the matching views, sorted by namespace and name. An empty namespace means all
+// namespaces.
 //
-// List ignores opts.Limit, which the API conventions allow, and so never issues a continue token.
-// Errors are API status errors: 400 for invalid options, and otherwise as for CheckVersion.
-func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptions) ([]V, string, error) {
+// If opts.Limit cuts the list short, the metadata has a continue token. All pages of a list show the
+// views as they were at the first page's resource version. As in kube-apiserver, the limit is ignored
+// for the resource version "0". A standby replica ignores it too, because it cannot continue a list.
+//
+// Errors are API status errors: 400 for invalid options, 410 if the version of a continue token or an
+// exact version has left the history, and otherwise as for CheckVersion.
+func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptions) ([]V, metav1.ListMeta, error) {
 	opts = cmp.Or(opts, &metainternalversion.ListOptions{})
 	selected, err := c.parseSelection(namespace, opts)
 	if err != nil {
-		return nil, "", err
-	}
-	if opts.Continue != "" {
-		return nil, "", apierrors.NewBadRequest("invalid continue token: this server does not paginate lists")
+		return nil, metav1.ListMeta{}, err
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	version, err := c.checkVersionLocked(opts.ResourceVersion)
-	if err == nil && opts.ResourceVersionMatch == metav1.ResourceVersionMatchExact && version != c.current {
-		err = errExpired(version)
-	}
+	start, err := c.startOf(opts)
 	if err != nil {
-		return nil, "", err
+		return nil, metav1.ListMeta{}, err
 	}
-	found := c.snapshot(selected)
+	objects, known := c.objectsAt(start.Version)
+	if !known {
+		return nil, metav1.ListMeta{}, errExpired(start.Version)
+	}
+	found := slices.DeleteFunc(c.snapshot(objects, selected), func(obj P) bool { return !start.isBefore(obj) })
+
+	meta := metav1.ListMeta{ResourceVersion: formatVersion(start.Version)}
+	anyVersion := opts.ResourceVersion == "0" && opts.Continue == ""
+	if remaining := int64(len(found)) - opts.Limit; opts.Limit > 0 && remaining > 0 && !anyVersion && !c.opts.Versions.standby {
+		found = found[:opts.Limit]
+		last := found[len(found)-1]
+		meta.Continue = position{Version: start.Version, Namespace: last.GetNamespace(), Name: last.GetName()}.token()
+		if selected.labels.Empty() && selected.fields.Empty() { // the API conventions allow a count only without selectors
+			meta.RemainingItemCount = &remaining
+		}
+	}
 	items := make([]V, 0, len(found))
 	for _, obj := range found {
 		items = append(items, *obj)
 	}
-	return items, formatVersion(c.current), nil
+	return items, meta, nil
+}
+
+// startOf returns the position at which a list request starts. The caller must hold c.mu.
+func (c *Cache[V, P]) startOf(opts *metainternalversion.ListOptions) (position, error) {
+	if opts.Continue == "" {
+		version, err := c.checkVersionLocked(opts.ResourceVersion)
+		if opts.ResourceVersionMatch != metav1.ResourceVersionMatchExact {
+			version = c.current
+		}
+		return position{Version: version}, err
+	}
+	if opts.ResourceVersion != "" && opts.ResourceVersion != "0" {
+		return position{}, apierrors.NewBadRequest("a resource version cannot be combined with a continue token")
+	}
+	start, err := parseToken(opts.Continue)
+	if err != nil {
+		return position{}, apierrors.NewBadRequest(err.Error())
+	}
+	if c.opts.Versions.standby || start.Version > c.current {
+		return position{}, errExpired(start.Version) // another process issued the token
+	}
+	return start, nil
+}
+
+// objectsAt returns the views as they were at a version, by undoing the later changes. It returns false if
+// the history does not reach back that far. The caller must hold c.mu, and must not modify the result.
+func (c *Cache[V, P]) objectsAt(version uint64) (map[key]P, bool) {
+	later, known := c.changesSince(version, c.generation)
+	if len(later) == 0 {
+		return c.objects, known
+	}
+	objects := maps.Clone(c.objects)
+	for _, step := range slices.Backward(later) {
+		if step.before == nil {
+			delete(objects, keyOf(step.after))
+		} else {
+			objects[keyOf(step.before)] = step.before
+		}
+	}
+	return objects, true
 }
 
 // CheckVersion returns an error unless the cache is known to be at least as new as the given

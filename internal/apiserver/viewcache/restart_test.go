@@ -16,7 +16,7 @@ func versioned(version string) *metainternalversion.ListOptions {
 
 func mustList(t *testing.T, c *testCache) ([]testView, string) {
 	t.Helper()
-	items, version, err := c.List("", nil)
+	items, version, err := withVersion(c.List("", nil))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -155,7 +155,7 @@ func (c *client) disconnect() {
 
 func (c *client) relist() {
 	c.disconnect()
-	items, version, err := c.sim.server.List("", &metainternalversion.ListOptions{LabelSelector: c.labels})
+	items, version, err := withVersion(c.sim.server.List("", &metainternalversion.ListOptions{LabelSelector: c.labels}))
 	if err != nil {
 		c.sim.t.Fatalf("seed %d: list: %v", c.sim.seed, err)
 	}

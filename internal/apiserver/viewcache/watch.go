@@ -95,7 +95,7 @@ func (w *watcher[V, P]) setStart(opts *metainternalversion.ListOptions) error {
 	}
 	switch {
 	case sendInitial && err == nil:
-		w.initial = w.cache.snapshot(w.selected)
+		w.initial = w.cache.snapshot(w.cache.objects, w.selected)
 	case !sendInitial && version != 0:
 		if version > w.cache.current || version < w.cache.oldest {
 			return errExpired(version)

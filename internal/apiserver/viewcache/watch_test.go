@@ -71,7 +71,7 @@ func TestWatch_StreamingList(t *testing.T) {
 
 func TestWatch_EndBookmarkHasListVersion(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
-		_, version, _ := c.List("", nil)
+		_, version, _ := withVersion(c.List("", nil))
 		w := mustWatch(t, c, "", streamingList(version))
 		synctest.Wait()
 		if got := (<-w.ResultChan()).Object.(*testView).ResourceVersion; got != version {
@@ -112,7 +112,7 @@ func TestWatch_WithoutInitialEvents(t *testing.T) {
 func TestWatch_ResumesFromListVersion(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
 		c.Set(newTestView("a", "x", "1"))
-		_, version, _ := c.List("", nil)
+		_, version, _ := withVersion(c.List("", nil))
 		c.Set(newTestView("a", "x", "2"))
 		c.Delete("a", "x")
 		w := mustWatch(t, c, "", &metainternalversion.ListOptions{ResourceVersion: version})
@@ -241,7 +241,7 @@ func TestClose_EndsAllWatches(t *testing.T) {
 
 func TestDropHistory_ExpiresEarlierVersions(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
-		_, version, _ := c.List("", nil)
+		_, version, _ := withVersion(c.List("", nil))
 		c.Set(newTestView("a", "x", "1"))
 		c.DropHistory()
 		w := mustWatch(t, c, "", &metainternalversion.ListOptions{ResourceVersion: version})

@@ -238,7 +238,7 @@ func TestFeed_DetectsTamperedSecretAndConfiguration(t *testing.T) {
 func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		was := testutil.ToFloat64(p.feed.config.Metrics.Evaluations)
-		_, version, _ := p.views.Intents.List("", nil)
+		_, version, _ := listedAt(p.views.Intents.List("", nil))
 		for range 5 {
 			renewed := p.fixture.election.DeepCopy()
 			renewed.Spec.RenewTime = &metav1.MicroTime{Time: time.Now()}
@@ -247,7 +247,7 @@ func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was {
 			t.Errorf("renewals caused %v evaluations, want 0", now-was)
 		}
-		if _, now, _ := p.views.Intents.List("", nil); now != version {
+		if _, now, _ := listedAt(p.views.Intents.List("", nil)); now != version {
 			t.Errorf("renewals moved the version from %s to %s", version, now)
 		}
 	})

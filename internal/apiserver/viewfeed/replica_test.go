@@ -191,7 +191,7 @@ func listed[V any, P interface {
 	viewcache.View[V]
 	object
 }](cache *viewcache.Cache[V, P], opts *listOptions) ([]object, string) {
-	items, version, err := cache.List("", opts)
+	items, version, err := listedAt(cache.List("", opts))
 	if err != nil {
 		panic(err)
 	}
@@ -296,4 +296,9 @@ func selectedBy(selector fields.Selector, obj object) bool {
 		return selector.Matches(inventory.IntentFields(o))
 	}
 	return false
+}
+
+// listedAt reduces the metadata of a list to its resource version.
+func listedAt[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
+	return items, metadata.ResourceVersion, err
 }

@@ -19,8 +19,8 @@ func NewStorage(cache *viewcache.Cache[views.DeploymentIntent, *views.Deployment
 		GroupResource: views.Resource("deploymentintents"),
 		SingularName:  "deploymentintent",
 		ShortNames:    []string{"dintent"},
-		NewList: func(items []views.DeploymentIntent, version string) runtime.Object {
-			return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
+		NewList: func(items []views.DeploymentIntent, metadata metav1.ListMeta) runtime.Object {
+			return &views.DeploymentIntentList{ListMeta: metadata, Items: items}
 		},
 		Columns: columns,
 		Cells:   cells,

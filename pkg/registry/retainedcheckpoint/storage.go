@@ -21,8 +21,8 @@ func NewStorage(cache *viewcache.Cache[views.RetainedCheckpoint, *views.Retained
 		GroupResource: views.Resource("retainedcheckpoints"),
 		SingularName:  "retainedcheckpoint",
 		ShortNames:    []string{"rckpt"},
-		NewList: func(items []views.RetainedCheckpoint, version string) runtime.Object {
-			return &views.RetainedCheckpointList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}
+		NewList: func(items []views.RetainedCheckpoint, metadata metav1.ListMeta) runtime.Object {
+			return &views.RetainedCheckpointList{ListMeta: metadata, Items: items}
 		},
 		Columns: columns.Definitions,
 		Cells:   columns.Cells,

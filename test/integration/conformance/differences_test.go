@@ -7,7 +7,6 @@ import "fmt"
 // Reasons that several differences share.
 const (
 	// Views are computed from the current state of their inputs, and earlier results are not kept.
-	noSnapshots = "views keep no snapshots: Exact succeeds at the current resourceVersion and returns 410 at any other, as a built-in resource does after compaction"
 	// The inputs of a view have no common order, so each server process issues its own
 	// resourceVersions and cannot interpret any others.
 	notIssued = "a resourceVersion that this process did not issue may come from another replica or from before a restart: 410 makes clients relist instead of waiting for a version that never comes"
@@ -28,14 +27,11 @@ func differences() map[string]difference {
 		metadataOnly = `"application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json"`
 	)
 	found := map[string]difference{
-		"list exactly at an earlier version":        {"200 KINDList [a=2 b=2 c=1]", gone, noSnapshots},
-		"list exactly at the initial version":       {"200 KINDList []", gone, noSnapshots},
 		"list at version 1, which was never issued": {"200 KINDList [a=1 b=2 c=1]", gone, notIssued},
 		"watch from a future version":               {"", "ERROR " + gone, notIssued},
 		"watch from a malformed version":            {"500 ", bad, malformed},
 		"streaming list at a malformed version":     {"500 ", bad, malformed},
 		"get at a malformed version":                {"500 ", bad, malformed},
-		"list with a limit":                         {"200 KINDList [a=1] continued", "200 KINDList [a=1 b=2 c=1]", "servers may ignore the limit; ours holds everything in memory, and later pages would need a snapshot that views do not keep"},
 		"create":                                    {"422 Invalid", denied, readOnly},
 		"replace":                                   {"400 BadRequest", denied, readOnly},
 		"patch":                                     {"415 UnsupportedMediaType", denied, readOnly},
