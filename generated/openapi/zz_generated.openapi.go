@@ -2284,7 +2284,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the name, labels and creation time of the template. The UID differs from the template's.",
+							Description: "metadata has the name, labels and creation time of the template. The UID differs from the template's. The labels of deployment tools, such as Helm, are omitted.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
@@ -2866,7 +2866,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref common.ReferenceCa
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the labels and creation time of the HAProxyCfg that stores the checkpoint. The name is derived from that object's name, which is in status.storedName. The UID differs too.",
+							Description: "metadata has the labels and creation time of the HAProxyCfg that stores the checkpoint. The name is derived from that object's name, which is in status.storedName. The UID differs too. The labels of deployment tools, such as Helm, are omitted.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},

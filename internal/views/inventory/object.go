@@ -181,7 +181,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	strict, _, _ := unstructured.NestedBool(o.Object, "spec", "recovery", "strict")
 	return &Template{
 		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
-		Created: o.GetCreationTimestamp().Time, Labels: o.GetLabels(),
+		Created: o.GetCreationTimestamp().Time, Labels: viewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName, Strict: strict,
 		Elected: meta.FindStatusCondition(StoredConditions(o), v1alpha1.ConditionLeaderElected),
 	}
@@ -200,7 +200,7 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 	}
 	fact := &storedCheckpoint{
 		CheckpointSummary: checkpoint.SummarizeCheckpoint(convert.Checkpoint(o)),
-		labels:            o.Labels,
+		labels:            viewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
 	}
 	name, uid := convert.TemplateOf(o)

@@ -15,7 +15,7 @@ import (
 type DeploymentIntent struct {
 	metav1.TypeMeta `json:",inline"`
 	// metadata has the name, labels and creation time of the template. The UID differs from the
-	// template's.
+	// template's. The labels of deployment tools, such as Helm, are omitted.
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	// status is computed from the template, its Leases and its checkpoints.

@@ -18,6 +18,7 @@ type RetainedCheckpoint struct {
 	metav1.TypeMeta `json:",inline"`
 	// metadata has the labels and creation time of the HAProxyCfg that stores the checkpoint. The
 	// name is derived from that object's name, which is in status.storedName. The UID differs too.
+	// The labels of deployment tools, such as Helm, are omitted.
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
 	// status is computed from the stored objects.
