@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 )
@@ -13,6 +14,9 @@ const (
 	inputRounds = 2
 	// restTime is how long the leader must be idle before it is assumed to have reached a decision.
 	restTime = 3 * time.Second
+	// podSearchesBeforeRest is how often a blocked leader searches on a pod until its backoff exceeds restTime. It
+	// repeats such a search without a change, because another pod may load the output.
+	podSearchesBeforeRest = 3
 	// slowCheck is the duration of a configuration check in testSearch. maxEndpointDelay allows for
 	// three checks and a deferred reload, which is about half as long as the search takes.
 	slowCheck        = 2 * time.Second
@@ -104,10 +108,15 @@ func (s *schedule) rest() bool {
 }
 
 func (s *schedule) checkSearchEnded() bool {
-	if s.checks > maxChecksAtRest {
+	limit := maxChecksAtRest
+	unloadable := slices.ContainsFunc(tenantKeys, func(key string) bool { return s.objects.current(key).route == routeUnloadable })
+	if unloadable && s.deploymentProblem() != "" {
+		limit *= podSearchesBeforeRest
+	}
+	if s.checks > limit {
 		s.violate(invariantSearch, "%d configuration checks since the last input change", s.checks)
 	}
-	return s.checks <= maxChecksAtRest
+	return s.checks <= limit
 }
 
 // repair fixes the template and all objects. That alone must end any outage.

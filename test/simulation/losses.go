@@ -74,6 +74,9 @@ func (c *lossChecker) onLoad(l load) {
 	for _, name := range tlsNames {
 		was, had := before.certificates[name]
 		now, has := next.certificates[name]
+		if has && !now.expired && c.leaderChanged(since) && c.w.hasTimedOut(revision{serial: was.serial}) {
+			continue // A new leader holds a renewal whose check times out, and serves the certificate before it.
+		}
 		if had && !was.expired && (!has || now.expired || now.serial < was.serial) && !c.mayLoseCertificate(was, next.template, since) {
 			c.w.violate(invariantLosses, "%s removed the valid certificate of %s from pod %s after the renewals %v", l.process, name, l.pod, c.w.objects.after(secretKey, was.serial))
 		}
