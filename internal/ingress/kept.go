@@ -43,10 +43,17 @@ func CertificatesOf(o *checkpoint.Output) ServedCertificates {
 	if o == nil {
 		return ServedCertificates{}
 	}
-	served := &servedCertificates{byHost: map[string]*certificateFile{}}
+	return ServedCertificates{}.With(o, func(string) bool { return true })
+}
+
+// With returns a copy of s with those certificates of an output whose paths are selected. They replace the earlier
+// certificates of their TLS names.
+func (s ServedCertificates) With(o *checkpoint.Output, selected func(path string) bool) ServedCertificates {
+	served := &servedCertificates{byHost: map[string]*certificateFile{}, fallback: s.orEmpty().fallback}
+	maps.Copy(served.byHost, s.orEmpty().byHost)
 	byPath := map[string]*certificateFile{}
 	for _, a := range o.Artifacts {
-		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secretIDPrefix)) {
+		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secretIDPrefix)) || !selected(a.RuntimePath) {
 			continue
 		}
 		name := path.Base(a.RuntimePath)

@@ -97,6 +97,13 @@ type Served struct {
 	Certificates ingress.ServedCertificates
 }
 
+// WithCertificatesOf returns a copy of s that also has those certificates of an output that the fleet serves. They
+// may be newer than the last checkpoint.
+func (s *Served) WithCertificatesOf(o *Output) *Served {
+	isServed := routing.SharedFiles(s.Table, o.Table).Has
+	return &Served{Table: s.Table, Certificates: s.Certificates.With(o.Prepared.Output, isServed)}
+}
+
 // Output is a rendered output that fits into the fleet. It is never modified.
 type Output struct {
 	ID    checkpoint.OutputID

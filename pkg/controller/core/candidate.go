@@ -48,6 +48,9 @@ type candidate struct {
 	overridden string
 	// validated is the round's last output that HAProxy accepted.
 	validated *build.Output
+	// timedOut is the output whose check has timed out, if the term has none of its own. The search may hold back a
+	// Secret that the pods already serve, so its certificates are remembered.
+	timedOut *build.Output
 }
 
 // pausesUpkeep reports whether upkeep must wait for the candidate. Without this pause, steady endpoint changes
@@ -122,7 +125,8 @@ func (m *Machine) renderCandidate(r *round) {
 	m.await(Render{Job: c.job.id, Attempt: c.job.attempt})
 }
 
-func (m *Machine) onCandidateBuilt(r *round, result build.Result) {
+// onCandidateBuilt handles the result of stepBuild. checked is the output that was checked, or nil.
+func (m *Machine) onCandidateBuilt(r *round, checked *build.Output, result build.Result) {
 	c := &r.candidate
 	c.waiting = false
 	c.failure = result.Failure
@@ -133,6 +137,9 @@ func (m *Machine) onCandidateBuilt(r *round, result build.Result) {
 		c.step = stepGate
 	case result.Failure != nil && !r.newTemplate && !result.Failure.Undecided:
 		c.needsServed = true // for the search
+	case r.cold && r.bisectsUndecided && checked != nil:
+		c.timedOut = checked
+		c.needsServed = true
 	}
 }
 
@@ -267,6 +274,9 @@ func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
 // finishCandidate passes the candidate's outcome to the round, which chooses the next attempt or ends.
 func (m *Machine) finishCandidate(r *round) {
 	c := &r.candidate
+	if c.timedOut != nil {
+		m.served = m.served.WithCertificatesOf(c.timedOut)
+	}
 	var served *routing.Table
 	if s := m.currentlyServed(); s != nil {
 		served = s.Table

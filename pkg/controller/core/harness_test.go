@@ -403,7 +403,7 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 		return output, build.Result{Failure: failure}
 	}
 
-	built := &build.Output{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table()}
+	built := &build.Output{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{}}}
 	h.outputs[built.ID] = output
 	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.Output) bool {
 		return other != nil && h.outputs[other.ID].describe(false) == output.describe(false)

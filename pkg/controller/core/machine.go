@@ -290,8 +290,11 @@ func (m *Machine) onBuilt(id JobID, result build.Result) {
 			m.finishUpkeep(l, result.Failure)
 		}
 	}
-	if r := m.round; r != nil && r.candidate.job.is(id) && m.isBuilt(r.candidate.job, result) {
-		m.onCandidateBuilt(r, result)
+	if r := m.round; r != nil && r.candidate.job.is(id) {
+		checked := r.candidate.job.output
+		if m.isBuilt(r.candidate.job, result) {
+			m.onCandidateBuilt(r, checked, result)
+		}
 	}
 }
 

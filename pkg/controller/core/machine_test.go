@@ -579,7 +579,7 @@ func TestMachine_NewLeaderFindsUnloadableObjectBesideOneThatHangs(t *testing.T) 
 	h.wantServed("a/route:1", "d/route:1")
 }
 
-// The round that follows a canary must reach the same result as the one before it.
+// After a canary has passed, the next round must choose the same inputs again. Otherwise it would start another canary.
 func TestMachine_UnknownTemplateThatNeedsQuarantinedObjectEndsItsCanary(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:bad")
 	h.settle()

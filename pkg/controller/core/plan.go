@@ -280,7 +280,7 @@ func (m *Machine) rejectRound(r *round) {
 	default:
 		m.blocked = m.blocked.next(r.failure, r.source.Objects, m.now)
 		m.emit(Decided{Outcome: r.failure.Outcome(), Took: m.now.Sub(r.started)})
-		if r.onPod {
+		if r.rejectedByPod {
 			m.blocked.raise(later) // another pod may load the output
 		}
 		if !r.wasBlocked && r.stillQuarantined > 0 && !r.failure.Undecided {

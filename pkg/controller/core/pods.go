@@ -201,6 +201,7 @@ func (m *Machine) onLoadEnded(r *round, result fencing.CanaryResult) {
 	case r.phase == control:
 		c.failure = noVerdictFromPod("pod " + m.canary.record.PodName + " cannot load the last known good configuration either: " + result.Detail)
 	default:
+		r.rejectedByPod = true
 		c.failure = loadFailure(m.canary.record.PodName, result.Detail)
 		c.needsServed = true
 	}

@@ -109,6 +109,8 @@ type round struct {
 	// restoring means that a search on a pod is putting back displaced revisions. Its base is too small for a pod that
 	// serves traffic, so these attempts are only checked. The suspects follow afterwards.
 	restoring bool
+	// rejectedByPod means that a pod could not load one of the attempts.
+	rejectedByPod bool
 
 	// failure is the error to report if the round fails.
 	failure *build.Failure
