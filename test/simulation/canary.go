@@ -84,7 +84,8 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 	if next.PlanID == before.PlanID || recorded == nil || previous == recorded.template || c.w.restored {
 		return
 	}
-	// An output that needed no check and reached no pod is unknown to the simulation, so compare the references too.
+	// The simulation does not know the template of an output that was neither checked nor applied. The template is
+	// unchanged if both intents reference the same stored one.
 	if before.Inputs.Template != "" && before.Inputs.Template == next.Inputs.Template {
 		return
 	}

@@ -75,9 +75,6 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 		w.note("   check of %v timed out", o)
 		w.mu.Lock()
 		w.timedOut = slices.AppendSeq(w.timedOut, maps.Values(o.tenants))
-		for _, c := range o.certificates {
-			w.timedOut = append(w.timedOut, revision{serial: c.serial})
-		}
 		w.mu.Unlock()
 		return haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
 	}

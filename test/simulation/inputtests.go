@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 )
@@ -14,9 +13,6 @@ const (
 	inputRounds = 2
 	// restTime is how long the leader must be idle before it is assumed to have reached a decision.
 	restTime = 3 * time.Second
-	// podSearchesBeforeRest is how often a blocked leader searches on a pod until its backoff exceeds restTime. It
-	// repeats such a search without a change, because another pod may load the output.
-	podSearchesBeforeRest = 3
 	// slowCheck is the duration of a configuration check in testSearch. maxEndpointDelay allows for
 	// three checks and a deferred reload, which is about half as long as the search takes.
 	slowCheck        = 2 * time.Second
@@ -108,15 +104,10 @@ func (s *schedule) rest() bool {
 }
 
 func (s *schedule) checkSearchEnded() bool {
-	limit := maxChecksAtRest
-	unloadable := slices.ContainsFunc(tenantKeys, func(key string) bool { return s.objects.current(key).route == routeUnloadable })
-	if unloadable && s.deploymentProblem() != "" {
-		limit *= podSearchesBeforeRest
-	}
-	if s.checks > limit {
+	if s.checks > maxChecksAtRest {
 		s.violate(invariantSearch, "%d configuration checks since the last input change", s.checks)
 	}
-	return s.checks <= limit
+	return s.checks <= maxChecksAtRest
 }
 
 // repair fixes the template and all objects. That alone must end any outage.
@@ -132,8 +123,9 @@ func (s *schedule) repair() bool {
 // testRestart replaces all controllers and adds a pod. Nothing that is served may change, whichever
 // inputs are invalid (invariant 8).
 func (s *schedule) testRestart() bool {
-	if s.deploymentProblem() != "" || s.unprovenTenant() != "" {
-		return true // The leader is blocked or still searching, so an earlier change may be pending.
+	s.settle(takeoverLimit, func() bool { return s.unprovenTenant() == "" }) // A search on a pod may be in its backoff.
+	if s.deploymentProblem() != "" {
+		return true // The leader is blocked, so an earlier change may be pending.
 	}
 	s.note("restart")
 	s.serving.frozen = s.leases.intent().PlanID

@@ -65,7 +65,8 @@ func (c *lossChecker) onLoad(l load) {
 			c.w.violate(invariantLosses, "%s removed route %s %v from pod %s with %v", l.process, key, was, l.pod, next)
 		}
 	}
-	if len(ignored) > c.removalsAllowed(next.template, since) && !c.firstOutputIsUnproven(before.output) {
+	unprotected := l.canary && c.firstOutputIsUnproven(before.output)
+	if len(ignored) > c.removalsAllowed(next.template, since) && !unprotected {
 		c.w.violate(invariantLosses, "%s removed the routes %v from pod %s with template %v", l.process, ignored, l.pod, next.template)
 	}
 	if len(before.servers) > 0 && len(next.servers) == 0 && !c.mayLoseServers(before.output, next) {
@@ -74,9 +75,6 @@ func (c *lossChecker) onLoad(l load) {
 	for _, name := range tlsNames {
 		was, had := before.certificates[name]
 		now, has := next.certificates[name]
-		if has && !now.expired && c.leaderChanged(since) && c.w.hasTimedOut(revision{serial: was.serial}) {
-			continue // A new leader holds a renewal whose check times out, and serves the certificate before it.
-		}
 		if had && !was.expired && (!has || now.expired || now.serial < was.serial) && !c.mayLoseCertificate(was, next.template, since) {
 			c.w.violate(invariantLosses, "%s removed the valid certificate of %s from pod %s after the renewals %v", l.process, name, l.pod, c.w.objects.after(secretKey, was.serial))
 		}
@@ -84,7 +82,7 @@ func (c *lossChecker) onLoad(l load) {
 }
 
 // firstOutputIsUnproven reports whether the pod runs the fleet's first output, and no leader has recorded a receipt
-// yet. Until then, the gate has nothing to protect.
+// yet. The gate compares with proven outputs, so a canary that was decided before the receipt may lose anything.
 func (c *lossChecker) firstOutputIsUnproven(loaded *output) bool {
 	intents := c.w.leases.intents
 	first := slices.IndexFunc(intents, func(r recordedIntent) bool { return r.intent.HasPlan() })

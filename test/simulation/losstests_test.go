@@ -68,3 +68,20 @@ func TestTimeouts_RejectNothing(t *testing.T) {
 		return s.rest()
 	})
 }
+
+// The renewal has no checkpoint yet, so the new leader can only take it from the Secret that it holds back.
+func TestTimeouts_NewLeaderKeepsServedRenewal(t *testing.T) {
+	p := directedProfile(false)
+	p.certificates = true
+	runProfile(t, 0, p, func(s *schedule) bool {
+		served := s.leases.intent().PlanID
+		s.must(s.renew(renewalValid))
+		s.settleUntil(func() bool {
+			plan := s.proxies()[0].runningPlan()
+			return plan != served
+		})
+		s.restartControllers(func() { s.must(s.hangChecks("2")) })
+		s.deliver(4*checkTimeout, never)
+		return s.rest()
+	})
+}

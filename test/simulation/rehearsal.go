@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -27,7 +26,7 @@ func (s *schedule) rehearsalInputs() string {
 	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged())
 	for _, a := range s.proxies() {
 		a.mu.Lock()
-		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID)
+		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID, a.rejects)
 		a.mu.Unlock()
 	}
 	return text
@@ -57,8 +56,6 @@ func (s *schedule) testRehearsal() bool {
 		return false
 	case result.Answer == fencing.RehearsalUnknown:
 		return true
-	case result.Reason == string(checkpoint.ReasonPodRejected) && !s.isUnloadable(s.leases.intent().PlanID):
-		return true // The fault "reject" does not repeat, but the leader cannot know that.
 	}
 	s.note("the rehearsal says %s, %s", result.Answer, result.Reason)
 	s.checkUnreachablePods(result)

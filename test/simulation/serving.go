@@ -155,8 +155,10 @@ func (s *schedule) mayBeBlocked() bool {
 		return true
 	}
 	// A rejected first output of a term stays the intent. It may have had a new template in strict mode,
-	// or the gate may protect what it would have to leave out.
-	if s.isUnloadable(intent.PlanID) && (s.strict && (s.counter.Loads > 0 || len(s.templates) > 1) || s.counter.Loads > 0 && s.stored.lostInTerm) {
+	// which is then at fault, or the gate may protect what it would have to leave out.
+	templateAtFault := s.strict && (s.counter.Loads > 0 || len(s.templates) > 1)
+	protected := s.counter.Loads > 0 && s.stored.lostInTerm
+	if s.isUnloadable(intent.PlanID) && (templateAtFault || protected) {
 		return true
 	}
 	// If the intended template is unloadable, no term that recorded it had one to go back to.

@@ -85,7 +85,7 @@ type world struct {
 	checkDuration time.Duration
 	// hangingChecks is the number of upcoming checks that time out.
 	hangingChecks int
-	// timedOut holds the tenants and certificates of the outputs whose checks have timed out.
+	// timedOut holds the tenants of the outputs whose checks have timed out.
 	timedOut []revision
 	repaired time.Time // When the inputs were last repaired.
 	profile  profile
