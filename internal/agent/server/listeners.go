@@ -63,11 +63,12 @@ func (a *agent) listenersOf(set *fileSet) []listener {
 // than POD_IP, or with options that change how the address is bound.
 func parseListeners(config, podIP string) []listener {
 	var listeners []listener
-	expand := strings.NewReplacer(`"`, "", "${POD_IP}", podIP, "$POD_IP", podIP)
+	expand := strings.NewReplacer(`"`, "", "'", "", "${POD_IP}", podIP, "$POD_IP", podIP)
 	number := 0
 	conditions := 0
 	for line := range strings.Lines(config) {
 		number++
+		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
 		switch {
 		case strings.HasPrefix(line, ".if"):

@@ -27,6 +27,7 @@ func TestParseListeners(t *testing.T) {
 		{name: "other protocols", config: "bind unix@/run/a.sock\nbind quic4@:443"},
 		{name: "foreign address", config: "bind 192.0.2.1:80 transparent"},
 		{name: "comment and other keyword", config: "# bind :80\nbind-process 1"},
+		{name: "quotes and trailing comment", config: "bind ':80' # not disabled", want: []string{"1 0.0.0.0:80"}},
 		{name: "conditional block", config: ".if 0\n.if 1\n.endif\nbind :80\n.endif\nbind :81", want: []string{"6 0.0.0.0:81"}},
 	}
 	for _, tc := range tests {

@@ -111,7 +111,7 @@ func TestReload_OldWorkerServesAfterBindFailure(t *testing.T) {
 	held, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer held.Close()
-	// The agent does not test an address with a prefix, so HAProxy tries to bind it.
+	// The agent does not test an address that starts with "ipv4@", so HAProxy tries to bind it.
 	bad := output{api.ConfigPath: p.output("after")[api.ConfigPath] + fmt.Sprintf("    bind ipv4@%s\n", held.Addr())}
 	k := startProber(t, p.frontend())
 	for range iterations(3, 1) {
