@@ -26,7 +26,7 @@ func (s *schedule) rehearsalInputs() string {
 	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged())
 	for _, a := range s.proxies() {
 		a.mu.Lock()
-		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID, a.rejects)
+		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID, a.rejects > 0)
 		a.mu.Unlock()
 	}
 	return text
