@@ -32,6 +32,7 @@ linters:
           - "**/internal/views/inventory/*.go"
           - "**/internal/ingress/*.go"
           - "**/internal/routing/*.go"
+          - "**/internal/fleetstatus/*.go"
           - "**/pkg/controller/core/*.go"
           - "**/pkg/controller/capacity/*.go"
           - "!$test"

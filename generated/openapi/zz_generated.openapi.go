@@ -60,19 +60,25 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
 		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
+		retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_FrozenEndpoints(ref),
+		retainedv1alpha1.HeldInput{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_HeldInput(ref),
 		retainedv1alpha1.HistoryEntry{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
 		retainedv1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
+		retainedv1alpha1.Proxies{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Proxies(ref),
+		retainedv1alpha1.Proxy{}.OpenAPIModelName():                           schema_pkg_apis_retained_v1alpha1_Proxy(ref),
 		retainedv1alpha1.PublishedSet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_PublishedSet(ref),
 		retainedv1alpha1.Receipt{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Receipt(ref),
 		retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref),
 		retainedv1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
 		retainedv1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
 		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
+		retainedv1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
 		retainedv1alpha1.ServerDelta{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_ServerDelta(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
+		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
 		v1.APIGroup{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_APIGroup(ref),
 		v1.APIGroupList{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_APIGroupList(ref),
 		v1.APIResource{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_APIResource(ref),
@@ -1428,7 +1434,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the metadata.generation that was last rendered.",
+							Description: "observedGeneration is the metadata.generation that the Ready condition is about.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -1450,7 +1456,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are the latest observations of the template's state. The Validated condition indicates whether the last render succeeded and passed HAProxy's configuration check.",
+							Description: "conditions are the latest observations of the template's state. Ready, Reconciling and Stalled summarize the others, and follow the conventions of kstatus.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2265,7 +2271,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeploymentIntent shows which output (a rendered configuration with its files) a template's HAProxy fleet should run, and whether that output can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.",
+				Description: "DeploymentIntent shows whether a template's HAProxy fleet works: which output (a rendered configuration with its files) it should run, whether its proxies run that output, and whether it can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2284,14 +2290,14 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the name, labels and creation time of the template. The UID differs from the template's. The labels of deployment tools, such as Helm, are omitted.",
+							Description: "metadata has the name, labels, generation and creation time of the template. The UID differs from the template's. The labels of deployment tools, such as Helm, are omitted.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status is computed from the template, its Leases and its checkpoints.",
+							Description: "status is computed from the template, its Leases, its proxy pods and its checkpoints.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName()),
 						},
@@ -2358,21 +2364,117 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeploymentIntentStatus describes the intent and whether it can be recovered.",
+				Description: "DeploymentIntentStatus describes a fleet.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
+					"observedGeneration": {
+						SchemaProps: spec.SchemaProps{
+							Description: "observedGeneration is the template's generation that the controller last reported on.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state summarizes the conditions: Recoverable, Recovering, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
+							Description: "state says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Pending\"` means that the checkpoint of a new output is being written, and is not late. Until it is stored, the Recoverable condition is False.\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Recoverable", "Recovering", "Unknown", "Unrecoverable"},
+							Enum:        []interface{}{"Pending", "Recoverable", "Recovering", "Unknown", "Unrecoverable"},
 						},
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable or Recovering. The Recoverable condition has the details.",
+							Description: "reason is a machine-readable code for the worst problem, or empty if there is none. The condition or the warning with the same reason has the details.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"controller": {
+						SchemaProps: spec.SchemaProps{
+							Description: "controller is the product that manages the fleet: Holdfast or HAPTIC. It is empty until a controller has stored something.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"leader": {
+						SchemaProps: spec.SchemaProps{
+							Description: "leader is the identity of the leading controller. It is empty if none leads.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"proxies": {
+						SchemaProps: spec.SchemaProps{
+							Description: "proxies describes the proxy pods. It is absent if they are not known.",
+							Ref:         ref(retainedv1alpha1.Proxies{}.OpenAPIModelName()),
+						},
+					},
+					"routing": {
+						SchemaProps: spec.SchemaProps{
+							Description: "routing counts the routes and backends of the intended output. It can be 15 seconds old. It is absent if no leader has reported it, as with HAPTIC.",
+							Ref:         ref(retainedv1alpha1.Routing{}.OpenAPIModelName()),
+						},
+					},
+					"heldBack": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "heldBack lists up to 50 inputs whose newest revision is not in use.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.HeldInput{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedHeldBack": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedHeldBack is the number of further inputs that heldBack does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "warnings lists the problems that no condition reports, most severe first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.Warning{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"startFrom": {
+						SchemaProps: spec.SchemaProps{
+							Description: "startFrom is where a new proxy would get its output now: FreshRender, LastKnownGood, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"frozenEndpoints": {
+						SchemaProps: spec.SchemaProps{
+							Description: "frozenEndpoints compares the served addresses with the current endpoints. It is set only while the leader cannot render.",
+							Ref:         ref(retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName()),
+						},
+					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "override is the value of the template's override annotation that would lift the current refusal by the gate or the canary. It is empty if there is no such refusal.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2486,7 +2588,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are Recoverable, Readable, Fenced, Checkpointed, Loadable, Rehearsed, Active, UsingLastKnownGood, CanaryPassed and Published.",
+							Description: "conditions are Ready, Rendering, Serving, Recoverable, Rehearsed and Published.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2502,7 +2604,82 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_FrozenEndpoints(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "FrozenEndpoints counts the endpoint addresses in an output that is no longer updated.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"served": {
+						SchemaProps: spec.SchemaProps{
+							Description: "served is the number of distinct addresses to which the proxies send requests.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"stale": {
+						SchemaProps: spec.SchemaProps{
+							Description: "stale is the number of served addresses that are no longer endpoints.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"served", "stale"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_HeldInput(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "HeldInput is an input whose newest revision is not in use.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"input": {
+						SchemaProps: spec.SchemaProps{
+							Description: "input is \"template\", or the name of a watched resource followed by the name of an object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the cause. The input's events have the details.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"since": {
+						SchemaProps: spec.SchemaProps{
+							Description: "since is when the input was first held back.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"earlierRevision": {
+						SchemaProps: spec.SchemaProps{
+							Description: "earlierRevision is true if the last known good revision is used, and false if the input is omitted.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"input", "reason", "since"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -2747,6 +2924,135 @@ func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) c
 					},
 				},
 				Required: []string{"name"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Proxies(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Proxies describes the pods that a template selects.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"ready": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ready is the number of Ready pods that are not terminating.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"total": {
+						SchemaProps: spec.SchemaProps{
+							Description: "total is the number of pods that are not terminating.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"pods": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "pods lists up to 50 pods. Those with a problem come first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.Proxy{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omitted": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omitted is the number of further pods that are not listed.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"ready", "total"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.Proxy{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Proxy(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Proxy describes one proxy pod.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the pod.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"ready": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ready is true if the pod is Ready and not terminating.",
+							Default:     false,
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"terminating": {
+						SchemaProps: spec.SchemaProps{
+							Description: "terminating is true if the pod is being deleted.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It is empty until the leader has reported on the pod.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "checksum is the content checksum of the output that the pod runs. It can be 15 seconds old.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"recovered": {
+						SchemaProps: spec.SchemaProps{
+							Description: "recovered is true if the pod was started from a checkpoint and still runs it.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"startError": {
+						SchemaProps: spec.SchemaProps{
+							Description: "startError says why Kubernetes cannot start the pod.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"applyError": {
+						SchemaProps: spec.SchemaProps{
+							Description: "applyError says why the last attempt to apply an output to the pod failed.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"name", "ready"},
 			},
 		},
 	}
@@ -3143,6 +3449,44 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_Routing(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Routing counts what an output serves. It does not include handwritten sections of a template.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"routes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "routes is the number of map rows that refer to a backend.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"backends": {
+						SchemaProps: spec.SchemaProps{
+							Description: "backends is the number of backends.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"backendsWithoutEndpoints": {
+						SchemaProps: spec.SchemaProps{
+							Description: "backendsWithoutEndpoints is the number of backends that have no servers. Their routes respond with 503.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"routes", "backends", "backendsWithoutEndpoints"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_ServerDelta(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -3206,6 +3550,36 @@ func schema_pkg_apis_retained_v1alpha1_TemplateReference(ref common.ReferenceCal
 					},
 				},
 				Required: []string{"name", "uid"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Warning(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Warning describes a problem that does not decide a condition.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message describes the problem.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason", "message"},
 			},
 		},
 	}

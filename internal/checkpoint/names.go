@@ -70,6 +70,14 @@ func RetainedStateLeaseName(template string) string {
 	return stableName(template, "-retained-state", template)
 }
 
+// ReportLeaseSuffix ends the name of every report Lease.
+const ReportLeaseSuffix = "-report"
+
+// ReportLeaseName returns the name of the Lease that holds the leader's report about a template's fleet.
+func ReportLeaseName(template string) string {
+	return stableName(template, ReportLeaseSuffix, template)
+}
+
 // LabelValue returns name if it is a valid label value, and a hash of it otherwise.
 func LabelValue(name string) string {
 	if isLabelValue(name) {

@@ -134,18 +134,6 @@ const (
 	// ReasonIntended means that the checkpoint holds the intended output, or is the base of the
 	// intent's server delta.
 	ReasonIntended Reason = "Intended"
-	// ReasonIntentRead means that the intent record is valid and belongs to the template.
-	ReasonIntentRead Reason = "IntentRead"
-	// ReasonLeaderRecorded means that the current leader recorded the intent.
-	ReasonLeaderRecorded Reason = "LeaderRecorded"
-	// ReasonCheckpointStored means that a checkpoint holds the intended output, or is the base of
-	// the intent's server delta.
-	ReasonCheckpointStored Reason = "CheckpointStored"
-	// ReasonRecovering means that replacement pods are being started from the checkpoint.
-	ReasonRecovering Reason = "Recovering"
-	// ReasonStandalone means that leader election is disabled, so only the claim in the intent
-	// provides fencing.
-	ReasonStandalone Reason = "Standalone"
 	// ReasonLoadable means that the running HAPTIC release uses the same set ID form as the
 	// checkpoint.
 	ReasonLoadable Reason = "Loadable"
@@ -190,8 +178,8 @@ const (
 	ReasonNotIntended Reason = "NotIntended"
 	// ReasonNotLoadable means that Recoverable is not True because Loadable is not.
 	ReasonNotLoadable Reason = "NotLoadable"
-	// ReasonNotCheckpointed means that a DeploymentIntent is not Recoverable because Checkpointed
-	// is not True. This is normal for a few seconds after a change.
+	// ReasonNotCheckpointed means that a DeploymentIntent is not Recoverable because no checkpoint
+	// holds its output. This is normal for a few seconds after a change.
 	ReasonNotCheckpointed Reason = "NotCheckpointed"
 )
 
@@ -207,30 +195,17 @@ const (
 	// ReasonTermRefused means that controllers are running, but report that they cannot become the
 	// leader.
 	ReasonTermRefused Reason = "TermRefused"
-	// ReasonOtherLeader means that the current leader did not write the intent.
-	ReasonOtherLeader Reason = "OtherLeader"
 	// ReasonEpochUnreadable means that the epoch on the leader-election Lease cannot be read.
 	ReasonEpochUnreadable Reason = "EpochUnreadable"
 	// ReasonNotRehearsed means that no rehearsal is recorded for the current output and term.
 	ReasonNotRehearsed Reason = "NotRehearsed"
-	// ReasonNotActive means that the leader has not recorded an active recovery.
-	ReasonNotActive Reason = "NotActive"
-	// ReasonNotRecorded means that the controller does not record whether a recovery is active.
-	ReasonNotRecorded Reason = "NotRecorded"
 )
 
 // Reasons of the CanaryPassed condition of a DeploymentIntent.
 const (
-	// ReasonCanaryRunning means that one pod is testing a new template revision.
-	ReasonCanaryRunning Reason = "Running"
 	// ReasonCanaryFailed means that the newest template revision is rejected.
 	ReasonCanaryFailed Reason = "CanaryFailed"
 )
 
 // Reasons of the UsingLastKnownGood condition of a DeploymentIntent.
-const (
-	// ReasonUsingLastKnownGood means that the intended output uses an earlier revision of an input.
-	ReasonUsingLastKnownGood Reason = "UsingLastKnownGood"
-	// ReasonNewestInputs means that the intended output uses no earlier revision.
-	ReasonNewestInputs Reason = "NewestInputs"
-)
+const ()

@@ -23,10 +23,6 @@ import (
 // configured with the same Lease. HAPTIC neither writes nor reads it.
 const AnnotationLeaderTemplate = "haproxy-haptic.org/leader-template"
 
-// AnnotationRehearsal holds the result of the leader's dry run of recovery, a fencing.Rehearsal,
-// on the retained-state Lease. Holdfast writes it, but HAPTIC does not.
-const AnnotationRehearsal = "haproxy-haptic.org/rehearsal"
-
 // ElectionLease converts the leader-election Lease. Pass nil if the Lease does not exist.
 func ElectionLease(lease *coordinationv1.Lease) fencing.ElectionLease {
 	if lease == nil {
@@ -76,7 +72,6 @@ func RetainedLease(lease *coordinationv1.Lease) fencing.RetainedLease {
 		Exists:      true,
 		Terminating: lease.DeletionTimestamp != nil,
 		Intent:      fencing.ReadIntent(lease.Annotations[v1alpha1.AnnotationDeploymentIntent]),
-		Rehearsal:   fencing.ReadRehearsal(lease.Annotations[AnnotationRehearsal]),
 	}
 	owner := metav1.GetControllerOf(lease)
 	switch {
@@ -113,12 +108,6 @@ func WithClaim(lease *coordinationv1.Lease, template fencing.TemplateRef, intent
 // WithIntent returns a copy of the Lease that holds the intent.
 func WithIntent(lease *coordinationv1.Lease, intent fencing.Intent) *coordinationv1.Lease {
 	return withAnnotations(lease, map[string]string{v1alpha1.AnnotationDeploymentIntent: intent.Encode()})
-}
-
-// WithRehearsal returns a copy of the retained-state Lease that holds the result of a rehearsal (a
-// dry run of recovery).
-func WithRehearsal(lease *coordinationv1.Lease, rehearsal *fencing.Rehearsal) *coordinationv1.Lease {
-	return withAnnotations(lease, map[string]string{AnnotationRehearsal: rehearsal.Encode()})
 }
 
 // WithForcedChange returns a copy of the retained-state Lease with spec.leaseTransitions

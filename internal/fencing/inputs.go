@@ -43,7 +43,7 @@ type Fallback struct {
 	Since  time.Time `json:"since"`
 }
 
-// DescribeFallbacks returns the message of the UsingLastKnownGood condition. It is empty
+// DescribeFallbacks returns the message of the UsingLastKnownGood event. It is empty
 // if there are no fallbacks.
 func (in Inputs) DescribeFallbacks() string {
 	if len(in.Fallbacks) == 0 {

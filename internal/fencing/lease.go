@@ -40,8 +40,6 @@ type RetainedLease struct {
 	// election. Restoring from a backup can drop owner references.
 	Orphaned bool
 	Intent   StoredIntent
-	// Rehearsal is nil if the annotation is missing or unreadable.
-	Rehearsal *Rehearsal
 }
 
 // Term is one period of leadership, as known to the leader process.

@@ -1,14 +1,9 @@
 package fencing
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 )
-
-// maxRehearsalBytes limits the size of an encoded rehearsal. Holdfast writes less than 12 KiB.
-const maxRehearsalBytes = 16 << 10
 
 // RehearsalResult is True, False or Unknown, like the status of a condition.
 type RehearsalResult string
@@ -69,31 +64,6 @@ func (r *Rehearsal) Supersedes(stored *Rehearsal) bool {
 func (r Rehearsal) WithSinceFrom(stored *Rehearsal) *Rehearsal {
 	if !r.Differs(stored) {
 		r.Since = stored.Since
-	}
-	return &r
-}
-
-// Encode returns the annotation value.
-func (r *Rehearsal) Encode() string {
-	raw, err := json.Marshal(r)
-	if err != nil {
-		panic(fmt.Sprintf("encoding a rehearsal: %v", err)) // see Intent.Encode
-	}
-	return string(raw)
-}
-
-// ReadRehearsal parses an annotation value. It returns nil if the text is empty, malformed or
-// larger than 16 KiB. That is not an error, because the next rehearsal overwrites it.
-func ReadRehearsal(text string) *Rehearsal {
-	if len(text) > maxRehearsalBytes {
-		return nil
-	}
-	var r Rehearsal
-	if json.Unmarshal([]byte(text), &r) != nil {
-		return nil
-	}
-	if r.Reason == "" || !slices.Contains([]RehearsalResult{RehearsalTrue, RehearsalFalse, RehearsalUnknown}, r.Answer) {
-		return nil
 	}
 	return &r
 }

@@ -144,6 +144,17 @@ func (t *Table) backendOf(path, key string) string {
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
+// BackendsWithoutEndpoints returns the number of backends that have no servers and therefore respond with 503. It
+// excludes ClosedBackend.
+func (t *Table) BackendsWithoutEndpoints() int {
+	t = t.orEmpty()
+	empty := t.counts.Backends - t.counts.BackendsWithServers
+	if t.hasBackend(ClosedBackend) && t.servers(ClosedBackend) == 0 {
+		empty--
+	}
+	return empty
+}
+
 // Addresses returns the addresses of all servers, without ports. Each call computes a new set.
 func (t *Table) Addresses() sets.Set[string] {
 	addresses := sets.New[string]()

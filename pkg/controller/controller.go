@@ -305,5 +305,6 @@ func (c *Controller) patchIngressStatus(ctx context.Context, name cache.ObjectNa
 func (c *Controller) wakeFleet() {
 	if t := c.term.Load(); t != nil {
 		t.fleet.Wake()
+		t.fleetReporter.changed.Raise()
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -194,3 +195,6 @@ func (*crashRecovery) OnPodsChanged([]fleet.Pod) {}
 
 // OnStoredOutputChecked does nothing, because the term does not rehearse.
 func (*crashRecovery) OnStoredOutputChecked(string) {}
+
+// OnRehearsal implements fleet.Sink. This term runs no rehearsal.
+func (*crashRecovery) OnRehearsal(fencing.Rehearsal) {}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -32,6 +34,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	if err != nil {
 		if time.Since(l.revisions.newest.firstSeen) >= syncGrace {
 			failure := &build.Failure{Reason: string(render.ReasonInputUnavailable), Message: "restoring the last known good inputs: " + err.Error()}
+			l.shareState(core.Status{Blocked: failure})
 			l.reportStatus(ctx, core.Status{Blocked: failure})
 		}
 		l.retryLater()
@@ -168,6 +171,7 @@ func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Record
 		}
 	}
 	l.reporter.health.set(componentDeploy, errorText(err))
+	l.state.recordError = errorText(err)
 	if err == nil {
 		l.failures = 0
 		l.report(ctx) // during a drain too, because the drain needs an unblocked publisher
@@ -218,18 +222,9 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 
 // fallbacks lists the inputs whose newest revision the intended output does not use.
 func (l *loop) fallbacks(status core.Status) (list []fencing.Fallback) {
-	if failure := status.TemplateFailure; failure != nil && l.revisions.policy().AllowsFallback() {
-		list = append(list, fencing.Fallback{Input: fallbackTemplate, Reason: failure.Reason})
-	}
-	documents, _ := l.revisions.inputs.documents.Documents(l.revisions.intended.spec.HTTPResources) // an error is reported as Blocked
-	for _, d := range documents {
-		if key := (core.Key{Resource: render.DocumentResource, Name: d.Name}); d.Restored {
-			list = append(list, fencing.Fallback{Input: key.String(), Reason: string(render.ReasonInputUnavailable)})
-		}
-	}
-	for _, e := range status.Quarantined {
-		if e.Accepted != nil {
-			list = append(list, fencing.Fallback{Input: e.Key.String(), Reason: e.Reason})
+	for _, held := range l.heldBack(status) {
+		if held.EarlierRevision {
+			list = append(list, fencing.Fallback{Input: held.Input, Reason: held.Reason})
 		}
 	}
 	return list
@@ -250,7 +245,8 @@ func (l *loop) recoverWhileSearching() {
 // requests, so a running round is reported only if there is a new output or a failure.
 func (l *loop) report(ctx context.Context) {
 	status := l.machine.Status()
-	l.reporter.reportCanary(l.revisions.template, status)
+	l.shareState(status)
+	l.reporter.metrics.CanaryRejected.Set(gaugeValue(status.CanaryPhase == core.CanaryRejected))
 	switch {
 	case status.BlockedIsOutdated:
 		return // a repaired generation must not inherit the error of the one before
@@ -261,6 +257,47 @@ func (l *loop) report(ctx context.Context) {
 		return
 	}
 	l.reportStatus(ctx, status)
+}
+
+// shareState passes the machine's state to the goroutine that writes the report.
+func (l *loop) shareState(status core.Status) {
+	s := &l.state
+	s.Status = status
+	s.generation = l.revisions.template.Generation
+	s.recorded = l.intent.source.output
+	s.watchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
+	isRecorded := status.Output != nil && l.intent.isCurrent(status.Output)
+	if isRecorded {
+		s.deployed = status.Output
+		s.heldBack = l.heldBack(status)
+	}
+	if !status.NewestAccepted || s.template != l.revisions.newest.hash {
+		s.template = l.revisions.newest.hash
+		s.templateSequence = 0
+	}
+	if status.NewestAccepted && isRecorded && s.templateSequence == 0 {
+		s.templateSequence = l.intent.current.Sequence
+	}
+	l.fleetReporter.setState(*s)
+}
+
+// heldBack lists the inputs whose newest revision the intended output does not use.
+func (l *loop) heldBack(status core.Status) (list []fleetstatus.HeldInput) {
+	if failure := status.TemplateFailure; failure != nil && l.revisions.policy().AllowsFallback() {
+		list = append(list, fleetstatus.HeldInput{Input: fallbackTemplate, Reason: failure.Reason, EarlierRevision: true})
+	}
+	if spec := l.revisions.intendedSpec(); spec != nil {
+		documents, _ := l.revisions.inputs.documents.Documents(spec.HTTPResources) // an error is reported as Blocked
+		for _, d := range documents {
+			if key := (core.Key{Resource: render.DocumentResource, Name: d.Name}); d.Restored {
+				list = append(list, fleetstatus.HeldInput{Input: key.String(), Reason: string(render.ReasonInputUnavailable), EarlierRevision: true})
+			}
+		}
+	}
+	for _, e := range status.Quarantined {
+		list = append(list, fleetstatus.HeldInput{Input: e.Key.String(), Reason: e.Reason, EarlierRevision: e.Accepted != nil})
+	}
+	return list
 }
 
 // reportStatus tells the fleet, the publisher and the operator whether there is a usable output.

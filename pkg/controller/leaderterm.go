@@ -30,7 +30,9 @@ type leaderTerm struct {
 	store     *store.Store
 	reporter  *reporter
 	loop      *loop
-	conflicts *conflictMonitor
+	// fleetReporter writes the report Lease.
+	fleetReporter *fleetReporter
+	conflicts     *conflictMonitor
 
 	// renderCtx ends when a drain starts, ahead of the term. loopDone is closed when
 	// the loop has stopped.
@@ -51,17 +53,25 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	}
 	t.conflicts = &conflictMonitor{controller: c, reporter: t.reporter}
 
-	observer := newObserver(t.reporter)
+	started := time.Now()
+	t.fleetReporter = &fleetReporter{
+		holder: c.identity, podName: c.options.Identity, pods: c.pods, status: t.reporter.status, changed: fleet.NewSignal(),
+		waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
+		writer: status.ReportWriter{Leases: c.kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
+	}
+
+	observer := newObserver(t.reporter, t.fleetReporter)
 	settings := publish.SettingsFor(template)
 	t.publisher = publish.New(settings, publish.NewClients(c.haptic, c.kubernetes, template.Namespace), term, observer, c.publishMetrics)
 	observer.publisher = t.publisher
 
 	t.store = store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	t.fleet = c.newFleet(template, term, observer, t.publisher.Promoted)
+	t.fleetReporter.fleet = t.fleet
 
 	t.loop = &loop{
 		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
-		certificates: &c.certificates, changed: c.inputsChanged,
+		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started,
 		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
 		intent:    &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
@@ -98,6 +108,7 @@ func (t *leaderTerm) run(ctx context.Context) {
 	wg.Go(func() { t.fleet.Rehearse(ctx) })
 	wg.Go(func() { t.reporter.status.Run(ctx) })
 	wg.Go(func() { t.reporter.ingresses.Run(ctx) })
+	wg.Go(func() { t.fleetReporter.run(t.renderCtx) })
 	wg.Go(func() { t.conflicts.run(ctx) })
 	wg.Go(func() {
 		defer close(t.loopDone)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,7 @@ type loop struct {
 	fleet          *fleet.Fleet
 	publisher      *publish.Publisher
 	reporter       *reporter
+	fleetReporter  *fleetReporter
 	// certificates are those of the last output that this process deployed. They outlive the template.
 	certificates *atomic.Pointer[ingress.ServedCertificates]
 	// changed is raised when the next render might differ.
@@ -50,6 +52,9 @@ type loop struct {
 	storeProblems []string
 	// failures counts consecutive failed API requests.
 	failures int
+	// started is the start of the term, and state what the loop last passed to fleetReporter.
+	started time.Time
+	state   loopState
 }
 
 // checks are the running checks. Each has a goroutine that sends its result to done.
@@ -77,6 +82,7 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 
 	for renderCtx.Err() == nil {
 		// 1. Wait for a notification, and pass it on as an event.
+		l.fleetReporter.setWaitingSince(l.waitingSince())
 		l.receive(ctx, renderCtx)
 		if l.machine == nil {
 			continue
@@ -87,6 +93,7 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 		for l.blocking != nil && renderCtx.Err() == nil {
 			effect := l.blocking
 			l.blocking = nil
+			l.noteBusy()
 			answer := l.runEffect(ctx, renderCtx, effect)
 			if _, isRender := effect.(core.Render); isRender {
 				// A search can take many renders, so let endpoint changes in between them.
@@ -103,6 +110,17 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 		}
 	}
 }
+
+// waitingSince returns when the loop began to work on its oldest unfinished change, or zero if there is none.
+func (l *loop) waitingSince() time.Time {
+	if l.intent.current == nil {
+		return l.started
+	}
+	return l.machine.WaitingSince()
+}
+
+// noteBusy precedes a call that can block. All changes wait until it returns.
+func (l *loop) noteBusy() { l.fleetReporter.setWaitingSince(cmp.Or(l.waitingSince(), time.Now())) }
 
 // poll reads the inputs if that is due. It does not wait.
 func (l *loop) poll(ctx, renderCtx context.Context) {
@@ -188,6 +206,7 @@ func (l *loop) runEffect(ctx, renderCtx context.Context, effect core.Effect) cor
 // observe reads the newest inputs. The first call restores the predecessor's state.
 func (l *loop) observe(ctx, renderCtx context.Context) {
 	l.timer.fired()
+	l.noteBusy()
 	if !l.revisions.refresh() {
 		return // the term is about to end
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -25,8 +26,9 @@ const podStartLimit = 2 * time.Minute
 // observer receives the results of the fleet and the publisher. It passes receipts to the
 // publisher and problems to the reporter. It implements fleet.Sink and publish.Sink.
 type observer struct {
-	reporter  *reporter
-	publisher *publish.Publisher
+	reporter      *reporter
+	fleetReporter *fleetReporter
+	publisher     *publish.Publisher
 
 	// statuses has the last published status of each pod, and failures the last reported
 	// error of each failing pod, by pod UID. The fleet serializes the calls that use them.
@@ -36,8 +38,8 @@ type observer struct {
 	rejected atomic.Pointer[string]
 }
 
-func newObserver(r *reporter) *observer {
-	return &observer{reporter: r, statuses: map[string]v1alpha1.PodDeploymentStatus{}, failures: map[string]string{}}
+func newObserver(r *reporter, fleetReporter *fleetReporter) *observer {
+	return &observer{reporter: r, fleetReporter: fleetReporter, statuses: map[string]v1alpha1.PodDeploymentStatus{}, failures: map[string]string{}}
 }
 
 // OnReport handles the result of one attempt on one pod. A drift check that finds nothing
@@ -53,6 +55,7 @@ func (o *observer) OnReport(r fleet.Report) {
 			acknowledged = r.Output.Sequence
 		}
 		o.publisher.EnqueuePodStatus(status, acknowledged)
+		o.fleetReporter.changed.Raise()
 	}
 	if r.Receipt {
 		o.publisher.EnqueueReceipt(r.Output.Output, r.Output.OutputID(), r.Output.Sequence, r.Entry)
@@ -105,6 +108,9 @@ func (o *observer) OnCheckpointRepaired(stored *v1alpha1.HAProxyCfg, note string
 
 // OnCheckpointResult reports a failed checkpoint write. A nil error clears it.
 func (o *observer) OnCheckpointResult(err error) { o.reporter.reportRetention(errorText(err)) }
+
+// OnRehearsal adds the result of a rehearsal to the report.
+func (o *observer) OnRehearsal(result fencing.Rehearsal) { o.fleetReporter.setRehearsal(result) }
 
 // OnStoredOutputChecked reports whether a rehearsal could restore the intended output. It updates the Retained
 // condition only while the publisher is inactive or the leader is blocked. An active publisher reports that itself,

@@ -29,8 +29,6 @@ import (
 const (
 	messageAccepted = "The configuration rendered and passed haproxy -c."
 	messageRetained = "The last acknowledged output is stored and verified."
-
-	messageCanaryWaiting = "The newest revision is valid, and waits for a proxy pod on which its canary can run."
 )
 
 // Reasons of events. Their comments appear in docs/reference/conditions.md, like those of all reasons.
@@ -52,6 +50,9 @@ const (
 	// starting and less than two minutes old.
 	eventPodFailed = "DeploymentFailed"
 
+	// eventFallback means that the output uses an earlier revision of the inputs in the message. It is
+	// also emitted on the DeploymentIntent.
+	eventFallback = "UsingLastKnownGood"
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	eventCanaryPassed = "CanaryPassed"
 	// eventQuarantined means that the newest revision of an input is invalid and has been quarantined.
@@ -64,11 +65,12 @@ const (
 	// reasonAccepted means that Validated or InputsAccepted is True. The message of Validated
 	// includes HAProxy's warnings.
 	reasonAccepted = "Accepted"
-	// reasonCurrent means that the newest data is in use. WatchesCurrent and HTTPResourcesCurrent
-	// are True with this reason, and UsingLastKnownGood is False.
+	// reasonElected means that LeaderElected is True.
+	reasonElected = "Elected"
+	// reasonCurrent means that HTTPResourcesCurrent is True: the newest content is in use.
 	reasonCurrent = "Current"
-	// reasonNotCurrent means that WatchesCurrent or HTTPResourcesCurrent is False, because an input
-	// cannot be read and cached data is used.
+	// reasonNotCurrent means that HTTPResourcesCurrent is False, because an HTTP resource cannot be
+	// fetched and its cached content is used.
 	reasonNotCurrent = "NotCurrent"
 	// reasonQuarantined means that InputsAccepted is False, because the inputs in the message are
 	// quarantined.
@@ -80,12 +82,6 @@ const (
 	// The message has the cause.
 	reasonNotRetained = "CheckpointNotStored"
 
-	// reasonUsingLastKnownGood means that UsingLastKnownGood is True, and routes and endpoints are
-	// still updated.
-	reasonUsingLastKnownGood = "UsingLastKnownGood"
-	// reasonRenderingBlocked means that UsingLastKnownGood is True, but even the last known good
-	// inputs can no longer be rendered, so the output is not updated.
-	reasonRenderingBlocked = "RenderingBlocked"
 	// reasonInputsStored means that LastKnownGoodStored is True: a new leader can restore the last
 	// known good inputs.
 	reasonInputsStored = "LastKnownGoodStored"
@@ -95,13 +91,6 @@ const (
 	// reasonInputsNotRestored means that LastKnownGoodStored is False, because a new leader found a
 	// Secret with last known good inputs missing or damaged.
 	reasonInputsNotRestored = "LastKnownGoodNotRestored"
-
-	// reasonCanaryWaiting means that CanaryPassed is Unknown, because no proxy pod is available for
-	// the canary.
-	reasonCanaryWaiting = "Waiting"
-	// reasonCanaryRunning means that CanaryPassed is Unknown, because one pod is testing the newest
-	// template revision.
-	reasonCanaryRunning = "Running"
 
 	// reasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
 	// routes.
@@ -173,10 +162,10 @@ func (r *reporter) eventWithViews(stored *v1alpha1.HAProxyCfg, eventType, reason
 	}
 }
 
-// isNew reports whether text differs from the last one about the same condition.
-func (r *reporter) isNew(conditionType, text string) bool {
-	changed := text != r.lastEvent[conditionType]
-	r.lastEvent[conditionType] = text
+// isNew reports whether text differs from the last one about the same subject.
+func (r *reporter) isNew(subject, text string) bool {
+	changed := text != r.lastEvent[subject]
+	r.lastEvent[subject] = text
 	return changed
 }
 
@@ -188,17 +177,21 @@ func (r *reporter) report(ctx context.Context, s termState) {
 		r.metrics.observeIngressProblems(s.Output.Ingresses)
 		r.ingresses.Report(s.Output.Ingresses)
 	}
-	documents := metav1.Condition{Type: v1alpha1.ConditionHTTPResources}
-	if len(s.template.Spec.HTTPResources) > 0 || len(s.fetchProblems) > 0 {
-		documents = r.currentCondition(documents.Type, eventDocuments, s.fetchProblems)
+	if text := strings.Join(s.watchProblems, "; "); r.isNew(eventWatches, text) && text != "" {
+		r.event(corev1.EventTypeWarning, eventWatches, text)
+	}
+	if text := s.inputs.DescribeFallbacks(); s.Output != nil && r.isNew(eventFallback, text) && text != "" {
+		r.eventWithViews(nil, corev1.EventTypeWarning, eventFallback, text)
 	}
 	conditions := []metav1.Condition{
-		r.currentCondition(v1alpha1.ConditionWatchesCurrent, eventWatches, s.watchProblems),
-		documents,
+		r.documentsCondition(s),
 		r.quarantineCondition(s.Quarantined),
-		r.fallbackCondition(s),
 		r.storeCondition(s),
-		{Type: v1alpha1.ConditionLeaderElected}, // removes the condition
+		newCondition(v1alpha1.ConditionLeaderElected, true, reasonElected, ""),
+	}
+	// Remove the conditions that earlier releases set, because nothing would update them.
+	for _, retired := range []string{"CanaryPassed", "UsingLastKnownGood", "WatchesCurrent"} {
+		conditions = append(conditions, metav1.Condition{Type: retired})
 	}
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
@@ -262,17 +255,21 @@ func (r *reporter) validatedCondition(ctx context.Context, s termState, failure 
 	return newCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
 }
 
-// currentCondition returns the WatchesCurrent or HTTPResourcesCurrent condition. It is False if problems lists failing
-// watches or fetches, for which cached data is used.
-func (r *reporter) currentCondition(conditionType, eventReason string, problems []string) metav1.Condition {
-	text := strings.Join(problems, "; ")
+// documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
+// fetch fails.
+func (r *reporter) documentsCondition(s termState) metav1.Condition {
+	const conditionType = v1alpha1.ConditionHTTPResources
+	text := strings.Join(s.fetchProblems, "; ")
 	if r.isNew(conditionType, text) && text != "" {
-		r.event(corev1.EventTypeWarning, eventReason, text)
+		r.event(corev1.EventTypeWarning, eventDocuments, text)
 	}
-	if text == "" {
-		return newCondition(conditionType, true, reasonCurrent, "")
+	switch {
+	case text != "":
+		return newCondition(conditionType, false, reasonNotCurrent, fleet.Truncate(text, maxMessageBytes))
+	case len(s.template.Spec.HTTPResources) == 0:
+		return metav1.Condition{Type: conditionType}
 	}
-	return newCondition(conditionType, false, reasonNotCurrent, fleet.Truncate(text, maxMessageBytes))
+	return newCondition(conditionType, true, reasonCurrent, "")
 }
 
 // quarantineCondition lists the quarantined inputs. Each one gets an event per revision.
@@ -311,25 +308,6 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 	first := entries[0]
 	message := fmt.Sprintf("Quarantined: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
 	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonQuarantined, message)
-}
-
-// fallbackCondition returns the UsingLastKnownGood condition, which names the inputs whose newest revision the intent
-// does not use.
-func (r *reporter) fallbackCondition(s termState) metav1.Condition {
-	if s.Output == nil {
-		return metav1.Condition{Type: v1alpha1.ConditionUsingLastKnownGood} // this term has not deployed anything
-	}
-	message := s.inputs.DescribeFallbacks()
-	if r.isNew(v1alpha1.ConditionUsingLastKnownGood, message) && message != "" {
-		r.eventWithViews(nil, corev1.EventTypeWarning, reasonUsingLastKnownGood, message)
-	}
-	if message == "" {
-		return newCondition(v1alpha1.ConditionUsingLastKnownGood, false, reasonCurrent, "")
-	}
-	if s.Blocked != nil {
-		return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonRenderingBlocked, message)
-	}
-	return newCondition(v1alpha1.ConditionUsingLastKnownGood, true, reasonUsingLastKnownGood, message)
 }
 
 // storeCondition describes the Secrets that hold the last known good inputs.
@@ -382,27 +360,6 @@ func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 	condition.ObservedGeneration = template.Generation
 	r.status.Set(condition)
 	return time.Time{}, false
-}
-
-// reportCanary sets the CanaryPassed condition, which exists only while a canary keeps the newest revision from being used.
-func (r *reporter) reportCanary(template *v1alpha1.HAProxyTemplateConfig, s core.Status) {
-	condition := metav1.Condition{Type: v1alpha1.ConditionCanaryPassed, Status: metav1.ConditionUnknown, ObservedGeneration: template.Generation}
-	switch s.CanaryPhase {
-	case core.CanaryUntested:
-		condition.Status = ""
-	case core.CanaryWaiting:
-		condition.Reason = reasonCanaryWaiting
-		condition.Message = messageCanaryWaiting
-	case core.CanaryRunning, core.CanaryPassed:
-		condition.Reason = reasonCanaryRunning
-		condition.Message = s.Canary.Describe() + "."
-	case core.CanaryRejected:
-		condition.Status = metav1.ConditionFalse
-		condition.Reason = core.ReasonCanaryFailed
-		condition.Message = s.Canary.Describe() + "."
-	}
-	r.metrics.CanaryRejected.Set(gaugeValue(s.CanaryPhase == core.CanaryRejected))
-	r.status.Set(condition)
 }
 
 // reportCanaryResult emits an event unless the canary will be tried again. after is the state that the result led to.

@@ -35,7 +35,9 @@ spec:
 {{- define "holdfast.pod" -}}
 {{- $v := .values }}
 {{- $metadata := dict }}
-{{- with merge dict .selector ($v.podLabels | default dict) (.root.Values.commonLabels | default dict) }}{{ $_ := set $metadata "labels" . }}{{ end }}
+{{- /* The API server watches only the pods that have this label. */}}
+{{- $component := ternary (dict "app.kubernetes.io/component" "loadbalancer") (dict) (eq (get .selector "app.kubernetes.io/name") "holdfast-proxy") }}
+{{- with merge dict .selector ($v.podLabels | default dict) $component (.root.Values.commonLabels | default dict) }}{{ $_ := set $metadata "labels" . }}{{ end }}
 {{- with $v.podAnnotations }}{{ $_ := set $metadata "annotations" . }}{{ end }}
 {{- with $metadata -}}
 metadata: {{- toYaml . | nindent 2 }}

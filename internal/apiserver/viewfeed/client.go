@@ -36,6 +36,8 @@ func ClusterClient(stored versioned.Interface, core kubernetes.Interface, dynami
 			v1alpha1.KindCRTListFile: {haptic, "haproxycrtlistfiles", false},
 			v1alpha1.KindSecret:      {core.CoreV1().RESTClient(), "secrets", true},
 			inventory.KindLease:      {core.CoordinationV1().RESTClient(), "leases", true},
+			inventory.KindPod:        {core.CoreV1().RESTClient(), "pods", true},
+			inventory.KindEvent:      {core.CoreV1().RESTClient(), "events", true},
 		},
 	}
 }

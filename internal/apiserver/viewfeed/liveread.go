@@ -77,6 +77,14 @@ func (f *Feed) runTask(ctx context.Context, t task) error {
 	case v1alpha1.KindTemplateConfig:
 		f.checkAwaitedFile(t)
 		return nil // nothing was read
+	case kindIntent:
+		// The queue keeps only the earliest time of a task, so the deadline may have moved.
+		f.withInventory(t.namespace, func(stored *inventory.Namespace) {
+			if deadline, _ := stored.Deadline(t.Name); deadline.After(time.Now()) {
+				f.trackDeadline(t.namespace, t.Name)
+			}
+		})
+		return nil
 	case inventory.KindLease:
 		return f.recordOutcome("lease", f.checkLeaseExpiry(ctx, t))
 	}
@@ -203,9 +211,15 @@ func (f *Feed) trackRenewal(o *inventory.Object) *inventory.Object {
 	t := task{o.Namespace, inventory.File{Kind: o.Kind, Name: o.Name}}
 	last := f.renewals[t]
 	if last == nil || !last.at.Equal(o.Renewed) {
-		last = &renewal{at: o.Renewed, timeout: max(o.Duration, minLeaseTimeout), observedAt: time.Now()}
+		// A report that was stored before this server started is not fresh just because it has now been listed.
+		var age time.Duration
+		if last == nil && !o.Reported.IsZero() {
+			age = max(0, time.Since(o.Reported))
+		}
+		timeout := max(o.Duration, minLeaseTimeout)
+		last = &renewal{at: o.Renewed, timeout: timeout, observedAt: time.Now().Add(-age), expired: age >= timeout}
 		f.renewals[t] = last
-		f.tasks.AddAfter(t, last.timeout)
+		f.tasks.AddAfter(t, timeout-age)
 	}
 	if last.expired {
 		return o.Expired()

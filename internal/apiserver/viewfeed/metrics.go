@@ -3,7 +3,6 @@ package viewfeed
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -14,9 +13,6 @@ import (
 type Metrics struct {
 	// Checkpoints counts checkpoints by the state of their verdict.
 	Checkpoints *prometheus.GaugeVec
-	// Intents has one series with the value 1 for each condition of each DeploymentIntent, labeled
-	// with its status.
-	Intents *prometheus.GaugeVec
 	// Evaluations counts computed checkpoint verdicts.
 	Evaluations prometheus.Counter
 	// LiveReads counts live reads by task and outcome.
@@ -33,6 +29,7 @@ type Metrics struct {
 	SlowWatchers prometheus.Counter
 
 	recoverable *recoverableTime
+	fleets      *fleetCollector
 }
 
 // NewMetrics creates the metrics and registers them with reg.
@@ -46,13 +43,14 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 	auto := promauto.With(reg)
 	recoverable := newRecoverableTime()
+	fleets := &fleetCollector{}
 	if reg != nil {
-		reg.MustRegister(recoverable)
+		reg.MustRegister(recoverable, fleets)
 	}
 	return &Metrics{
 		recoverable:         recoverable,
+		fleets:              fleets,
 		Checkpoints:         auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
-		Intents:             auto.NewGaugeVec(gauge("intent_condition", "Conditions of DeploymentIntents. The series with the current status has the value 1."), []string{"template_namespace", "template", "condition", "status"}),
 		Evaluations:         auto.NewCounter(counter("judgements_total", "Number of checkpoint evaluations, including those that did not change a view.")),
 		LiveReads:           auto.NewCounterVec(counter("live_reads_total", "Number of reads made in addition to the watches, by task (checkpoint, list, child or lease) and outcome (ok, absent, changed or failed)."), []string{"task", "outcome"}),
 		Streams:             auto.NewGaugeVec(gauge("stream_state", "Number of watches on stored objects, by kind and state (waiting, streaming, absent or forbidden)."), []string{"kind", "state"}),
@@ -63,11 +61,14 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// setIntentConditions replaces the condition series of one template.
-func (m *Metrics) setIntentConditions(namespace, template string, conditions []metav1.Condition) {
-	m.recoverable.set(types.NamespacedName{Namespace: namespace, Name: template}, inventory.FindCondition(conditions, views.ConditionRecoverable).Status)
-	m.Intents.DeletePartialMatch(prometheus.Labels{"template_namespace": namespace, "template": template})
-	for _, c := range conditions {
-		m.Intents.WithLabelValues(namespace, template, c.Type, string(c.Status)).Set(1)
+// setIntent replaces the series of one template, or removes them if v is nil.
+func (m *Metrics) setIntent(namespace, template string, v *views.DeploymentIntent) {
+	name := types.NamespacedName{Namespace: namespace, Name: template}
+	if v == nil {
+		m.recoverable.set(name, "")
+		m.fleets.statuses.Delete(name)
+		return
 	}
+	m.recoverable.set(name, inventory.FindCondition(v.Status.Conditions, views.ConditionRecoverable).Status)
+	m.fleets.statuses.Store(name, &v.Status)
 }

@@ -2,6 +2,7 @@ package viewfeed
 
 import (
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -31,7 +32,7 @@ func (f *Feed) inventoryFor(namespace string) *inventory.Namespace {
 				return checkpoint.Missing
 			}
 			switch kind {
-			case inventory.KindLease, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
+			case inventory.KindLease, inventory.KindPod, inventory.KindEvent, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
 				return checkpoint.Missing
 			}
 			return checkpoint.Pending // the watch may be lagging, or its selector may exclude the object
@@ -157,6 +158,7 @@ func (f *Feed) stateOf(kind, namespace string) streamState {
 // flush evaluates the stale views of a namespace. It does nothing before all sources have synced.
 func (f *Feed) flush(namespace string) {
 	if f.started {
+		f.inventories[namespace].SetTime(time.Now())
 		f.inventories[namespace].Update(
 			func(j *inventory.Evaluation) *views.RetainedCheckpoint { return f.setCheckpoint(namespace, j) },
 			func(template string, v *views.DeploymentIntent) { f.setIntent(namespace, template, v) })
@@ -198,13 +200,23 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 // setIntent stores a DeploymentIntent in the cache, or deletes it if v is nil.
 func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) {
 	f.trackAwaitedFile(namespace, template)
+	f.trackDeadline(namespace, template)
+	f.config.Metrics.setIntent(namespace, template, v)
 	if v == nil {
 		f.config.Views.Intents.Delete(namespace, template)
-		f.config.Metrics.setIntentConditions(namespace, template, nil)
 		return
 	}
-	f.config.Metrics.setIntentConditions(namespace, template, v.Status.Conditions)
 	f.config.Views.Intents.Set(v)
+}
+
+// kindIntent is the kind of the task that evaluates a DeploymentIntent again at its deadline.
+const kindIntent = "DeploymentIntent"
+
+// trackDeadline schedules that task if the template's view has a deadline. The caller must hold f.mu.
+func (f *Feed) trackDeadline(namespace, template string) {
+	if deadline, found := f.inventories[namespace].Deadline(template); found {
+		f.tasks.AddAfter(task{namespace, inventory.File{Kind: kindIntent, Name: template}}, time.Until(deadline))
+	}
 }
 
 // enqueue schedules a live read. The caller must hold f.mu.

@@ -7,7 +7,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -40,13 +39,4 @@ func sanitizeName(name string, limit int) string {
 		}
 		return r
 	}, name[:min(len(name), limit)])
-}
-
-// canaryPassed returns the CanaryPassed condition for a running or rejected canary.
-func canaryPassed(c *views.Canary) conditionState {
-	if c.State == views.CanaryRunning {
-		return conditionUnknown(checkpoint.ReasonCanaryRunning, c.Message, c.Since.Time)
-	}
-	return conditionFalse(checkpoint.ReasonCanaryFailed,
-		c.Message+". Fix the template or its probes. The template's status.override names the refusal for an override", c.Since.Time)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -77,12 +78,12 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	acknowledged := in.acknowledged()
 	intended := in.intended()
 	loadable := in.Load.loadable(in.Modified)
-	if loadable.status == metav1.ConditionTrue {
-		loadable.since = in.Meta.Created
+	if loadable.Status == metav1.ConditionTrue {
+		loadable.Since = in.Meta.Created
 	}
 	notIntended := checkpoint.ReasonNotIntended
 	if in.isBase(in.Verdict.PlanID, in.Verdict.Checksum) {
-		notIntended = intended.reason // this reason describes the problem with the server delta
+		notIntended = intended.Reason // this reason describes the problem with the server delta
 	}
 	recoverable := combineRequirements([]requirement{
 		{in.templateExists(), checkpoint.ReasonTemplateMissing, "the checkpoint has no template"},
@@ -91,17 +92,18 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 		{verified, checkpoint.ReasonNotVerified, "not verified"},
 		{acknowledged, checkpoint.ReasonNotAcknowledged, "not acknowledged"},
 		{intended, notIntended, "not intended"},
-		{loadable.unknownAsTrue(), checkpoint.ReasonNotLoadable, "not loadable"},
+		{unknownAsTrue(loadable), checkpoint.ReasonNotLoadable, "not loadable"},
 		{in.hasLeader(in.Meta.Created), checkpoint.ReasonNoLeader, "no leader"},
+		in.startRequirement(),
 		in.rehearsalRequirement(),
 	}, checkpoint.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
 	v.Status.Conditions = []metav1.Condition{
-		verified.condition(views.ConditionVerified),
-		promoted.condition(views.ConditionPromoted),
-		acknowledged.condition(views.ConditionAcknowledged),
-		intended.condition(views.ConditionIntended),
-		loadable.condition(views.ConditionLoadable),
-		recoverable.condition(views.ConditionRecoverable),
+		newCondition(views.ConditionVerified, verified),
+		newCondition(views.ConditionPromoted, promoted),
+		newCondition(views.ConditionAcknowledged, acknowledged),
+		newCondition(views.ConditionIntended, intended),
+		newCondition(views.ConditionLoadable, loadable),
+		newCondition(views.ConditionRecoverable, recoverable),
 	}
 	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
 	return v
@@ -115,7 +117,16 @@ func (in *checkpointInput) rehearsalRequirement() requirement {
 	if !current {
 		rehearsed = conditionTrue("", "", in.Meta.Created)
 	}
-	return requirement{rehearsed, rehearsed.reason, "the leader cannot start replacement pods"}
+	return requirement{rehearsed, rehearsed.Reason, "the leader cannot start replacement pods"}
+}
+
+// startRequirement requires that nothing else keeps replacement pods from starting.
+func (in *checkpointInput) startRequirement() requirement {
+	obstacle, found := in.startObstacle()
+	if !found {
+		obstacle = conditionTrue("", "", in.Meta.Created)
+	}
+	return requirement{obstacle, obstacle.Reason, "replacement pods may not start"}
 }
 
 // CaveatSeparator precedes each caveat in the message of a True Recoverable condition.
@@ -123,10 +134,10 @@ const CaveatSeparator = "; but "
 
 // caveats describes preconditions of a recovery that cannot be checked from the stored objects. It
 // returns an empty string if there are none.
-func (in *checkpointInput) caveats(loadable *conditionState) string {
+func (in *checkpointInput) caveats(loadable *fleetstatus.Verdict) string {
 	text := ""
-	if loadable.status == metav1.ConditionUnknown {
-		text = CaveatSeparator + loadable.message
+	if loadable.Status == metav1.ConditionUnknown {
+		text = CaveatSeparator + loadable.Message
 	}
 	if in.Leases.Absence == checkpoint.Missing && in.leaderless() {
 		text += CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
@@ -190,7 +201,7 @@ func artifactStatuses(verdicts []checkpoint.ArtifactVerdict) []views.ArtifactSta
 	return statuses
 }
 
-func (in *checkpointInput) verified() conditionState {
+func (in *checkpointInput) verified() fleetstatus.Verdict {
 	verdict := &in.Verdict
 	switch verdict.State {
 	case checkpoint.Verified:
@@ -228,7 +239,7 @@ func verdictMessage(verdict *checkpoint.Verdict) string {
 	return message
 }
 
-func (in *checkpointInput) promoted() conditionState {
+func (in *checkpointInput) promoted() fleetstatus.Verdict {
 	switch {
 	case in.Output == nil && in.OutputAbsence != checkpoint.Missing:
 		return unknownFromPresence(in.OutputAbsence, "the ordinary HAProxyCfg with the checkpoint pointers", in.Modified)
@@ -240,7 +251,7 @@ func (in *checkpointInput) promoted() conditionState {
 	return conditionTrue(checkpoint.ReasonPromoted, fmt.Sprintf("the ordinary HAProxyCfg references the checkpoint at position %s", in.position()), in.Meta.Created)
 }
 
-func (in *checkpointInput) acknowledged() conditionState {
+func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 	switch {
 	case in.Verdict.Acknowledged:
 		return conditionTrue(checkpoint.ReasonReceiptStored, fmt.Sprintf("pod %s ran the output", in.Verdict.Receipt.PodName), in.Meta.Created)
@@ -252,7 +263,7 @@ func (in *checkpointInput) acknowledged() conditionState {
 	return conditionFalse(checkpoint.ReasonReceiptMissing, "no stored receipt proves that a worker ran the output", in.Modified)
 }
 
-func (in *checkpointInput) intended() conditionState {
+func (in *checkpointInput) intended() fleetstatus.Verdict {
 	intent := &in.Intent.Intent
 	switch {
 	case in.Leases.Absence != checkpoint.Missing:
@@ -278,7 +289,7 @@ func (in *checkpointInput) intended() conditionState {
 
 // templateExists requires the template to exist, because recovery only uses objects that are owned
 // by the template's UID.
-func (in *checkpointInput) templateExists() conditionState {
+func (in *checkpointInput) templateExists() fleetstatus.Verdict {
 	if in.Template == nil && in.TemplateAbsence != checkpoint.Missing {
 		return unknownFromPresence(in.TemplateAbsence, "the checkpoint's template", in.Modified)
 	}
@@ -290,7 +301,7 @@ func (in *checkpointInput) templateExists() conditionState {
 
 // notTerminating requires that neither the checkpoint nor the HAProxyCfg that holds the pointer to
 // it is being deleted.
-func (in *checkpointInput) notTerminating() conditionState {
+func (in *checkpointInput) notTerminating() fleetstatus.Verdict {
 	switch {
 	case in.Meta.Terminating:
 		return conditionFalse(checkpoint.ReasonTerminating, "the checkpoint is being deleted", in.Modified)

@@ -10,67 +10,93 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 )
 
-// maxMessageBytes is the limit that Kubernetes sets on the message of a condition.
-const maxMessageBytes = 32768
+// The limits that Kubernetes sets on the message and the reason of a condition.
+const (
+	maxMessageBytes = 32768
+	maxReasonBytes  = 1024
+)
 
-// conditionState is a condition without its type. The condition method converts it to a
-// metav1.Condition.
-type conditionState struct {
-	status  metav1.ConditionStatus
-	reason  checkpoint.Reason
-	message string
-	since   time.Time
+func conditionTrue(reason checkpoint.Reason, message string, since time.Time) fleetstatus.Verdict {
+	return fleetstatus.Verdict{Status: metav1.ConditionTrue, Reason: reason, Message: message, Since: since}
 }
 
-func conditionTrue(reason checkpoint.Reason, message string, since time.Time) conditionState {
-	return conditionState{metav1.ConditionTrue, reason, message, since}
+func conditionFalse(reason checkpoint.Reason, message string, since time.Time) fleetstatus.Verdict {
+	return fleetstatus.Verdict{Status: metav1.ConditionFalse, Reason: reason, Message: message, Since: since}
 }
 
-func conditionFalse(reason checkpoint.Reason, message string, since time.Time) conditionState {
-	return conditionState{metav1.ConditionFalse, reason, message, since}
-}
-
-func conditionUnknown(reason checkpoint.Reason, message string, since time.Time) conditionState {
-	return conditionState{metav1.ConditionUnknown, reason, message, since}
+func conditionUnknown(reason checkpoint.Reason, message string, since time.Time) fleetstatus.Verdict {
+	return fleetstatus.Verdict{Status: metav1.ConditionUnknown, Reason: reason, Message: message, Since: since}
 }
 
 // unknownFromPresence returns an Unknown state that explains why an object is unavailable. The
 // argument what names the object in the message.
-func unknownFromPresence(absence checkpoint.Presence, what string, since time.Time) conditionState {
+func unknownFromPresence(absence checkpoint.Presence, what string, since time.Time) fleetstatus.Verdict {
 	reason, message := absence.Reason()
 	return conditionUnknown(reason, what+": "+message, since)
 }
 
 // unknownAsTrue maps Unknown to True. It is used for requirements that block only when they are
 // known to be False.
-func (f conditionState) unknownAsTrue() conditionState {
-	if f.status == metav1.ConditionUnknown {
-		f.status = metav1.ConditionTrue
+func unknownAsTrue(f fleetstatus.Verdict) fleetstatus.Verdict {
+	if f.Status == metav1.ConditionUnknown {
+		f.Status = metav1.ConditionTrue
 	}
 	return f
 }
 
-func (f conditionState) condition(conditionType string) metav1.Condition {
-	message := f.message
-	if len(message) > maxMessageBytes {
-		message = strings.ToValidUTF8(message[:maxMessageBytes-3], "") + "..."
-	}
+func newCondition(conditionType string, v fleetstatus.Verdict) metav1.Condition {
 	return metav1.Condition{
 		Type:   conditionType,
-		Status: f.status,
-		Reason: string(f.reason),
+		Status: v.Status,
+		Reason: string(v.Reason),
 		// Thousands of views have the same message, so store it once.
-		Message:            intern.String(message),
-		LastTransitionTime: metav1.NewTime(f.since.UTC().Truncate(time.Second)),
+		Message:            intern.String(truncateMessage(v.Message)),
+		LastTransitionTime: transitionTime(v.Since),
+	}
+}
+
+func truncateMessage(message string) string {
+	if len(message) > maxMessageBytes {
+		return strings.ToValidUTF8(message[:maxMessageBytes-3], "") + "..."
+	}
+	return message
+}
+
+func transitionTime(t time.Time) metav1.Time { return metav1.NewTime(t.UTC().Truncate(time.Second)) }
+
+// maxWatchDelay is how long a write may take to reach the inventory, including the rounding of its timestamp.
+const maxWatchDelay = 3 * time.Second
+
+// keepTransitionTimes corrects the transition times that were derived from stored objects, using the conditions
+// of the previous view. A time changes only with its status, and never goes back.
+//
+// A recent derived time is kept, because other replicas and a restarted server derive it too. An older one
+// means that the cause has no timestamp, like a deletion, so the transition gets the time now.
+func keepTransitionTimes(conditions, before []metav1.Condition, now time.Time) {
+	for i := range conditions {
+		c := &conditions[i]
+		previous := FindCondition(before, c.Type)
+		at := c.LastTransitionTime.Time
+		switch {
+		case previous.Type == "":
+		case previous.Status == c.Status:
+			at = previous.LastTransitionTime.Time
+		case previous.Reason == string(checkpoint.ReasonVerifying):
+			// The stored objects have not changed. They have only been read.
+		case !now.IsZero() && now.Sub(at).Abs() > maxWatchDelay:
+			at = now
+		}
+		c.LastTransitionTime = transitionTime(latest(at, previous.LastTransitionTime.Time))
 	}
 }
 
 // requirement is one of several conditions that must all be True.
 type requirement struct {
-	conditionState
+	fleetstatus.Verdict
 	// If this requirement is False, unmetReason becomes the reason of the combined condition.
 	// messagePrefix precedes the requirement's own message.
 	unmetReason   checkpoint.Reason
@@ -80,24 +106,24 @@ type requirement struct {
 // combineRequirements returns True, with the given reason and message, if all requirements are
 // True. Otherwise it reports the first False requirement, or the first Unknown one if none is
 // False.
-func combineRequirements(requirements []requirement, reason checkpoint.Reason, message string) conditionState {
+func combineRequirements(requirements []requirement, reason checkpoint.Reason, message string) fleetstatus.Verdict {
 	var newest time.Time
 	for _, r := range requirements {
-		newest = latest(newest, r.since)
-		if r.status == metav1.ConditionFalse {
-			return conditionFalse(r.unmetReason, r.explain(), r.since)
+		newest = latest(newest, r.Since)
+		if r.Status == metav1.ConditionFalse {
+			return conditionFalse(r.unmetReason, r.explain(), r.Since)
 		}
 	}
 	for _, r := range requirements {
-		if r.status != metav1.ConditionTrue {
-			return conditionUnknown(r.reason, r.explain(), r.since)
+		if r.Status != metav1.ConditionTrue {
+			return conditionUnknown(r.Reason, r.explain(), r.Since)
 		}
 	}
 	return conditionTrue(reason, message, newest)
 }
 
 func (r requirement) explain() string {
-	return fmt.Sprintf("%s: %s", r.messagePrefix, r.message)
+	return fmt.Sprintf("%s: %s", r.messagePrefix, r.Message)
 }
 
 // StoredConditions returns status.conditions of an object. It returns nil if the object is nil or

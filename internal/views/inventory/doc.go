@@ -10,8 +10,8 @@
 // not have delivered it yet, or a backup may omit it. Such objects lead to the status Unknown, not
 // to a damaged checkpoint. The caller tells these cases apart with an AbsenceFunc.
 //
-// All times in a view come from the stored objects. They tell when the data was written, not when
-// it was evaluated.
+// Times come from the stored objects where those have one. A transition whose cause has no timestamp
+// gets the time that the caller passed to SetTime.
 //
 // The package does not contact agents, so pods may still reject a checkpoint that it reports as
 // Recoverable.

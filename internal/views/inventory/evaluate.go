@@ -92,6 +92,9 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 	in.Load = n.loadInput(r, template, in.Leases.Acquired)
 	result.Verdict = in.Verdict
 	result.View = in.view()
+	if r.view != nil {
+		keepTransitionTimes(result.View.Status.Conditions, r.view.Status.Conditions, n.now)
+	}
 	reuseUnchanged(result.View, r.view)
 	v.storedFiles = result.View.Status.StoredFiles // keep only the copy that the views share
 	return result
@@ -221,14 +224,20 @@ func (n *Namespace) outputOf(t checkpoint.Template) (*Output, checkpoint.Presenc
 	return output, checkpoint.Present
 }
 
-// leadershipOf returns a template together with its Leases and its effective intent.
+// leadershipOf returns a template together with its Leases, its effective intent and its pods.
 func (n *Namespace) leadershipOf(template string) leadership {
-	l := leadership{Template: n.templates[template]}
-	if l.Template != nil {
-		l.Leases = leasesOf(l.Template, n.leases)
-		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, l.Template.UID)
-		if l.Template.Strict {
+	t := n.templates[template]
+	l := leadership{Template: t}
+	if t != nil {
+		l.Leases = leasesOf(t, n.leases)
+		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, t.UID)
+		if t.Strict {
 			l.Intent.Intent.Delta = nil
+		}
+		output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+		l.Proxies = n.proxiesOf(&l, output)
+		if l.controller() == views.ControllerHAPTIC {
+			l.RecoveryEvent = n.currentRecoveryEvent(t, output)
 		}
 	}
 	l.Leases.Absence = n.absence(KindLease, "", nil)
@@ -242,7 +251,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if t == nil {
 		return nil
 	}
-	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil)}
+	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), Now: n.now}
 	for each := range n.checkpointsByTemplate[name] {
 		if v := n.checkpoints[each].view; v != nil {
 			in.Checkpoints = append(in.Checkpoints, v)
@@ -252,8 +261,19 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 		in.Pods = output.Pods
 	}
 	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
+	published, set := n.published(t)
+	in.Published = published
 	v := in.view()
-	n.addPublished(t, v)
+	v.Status.Published = set
+
+	if before := n.intents[name]; before.templateUID == t.UID {
+		keepTransitionTimes(v.Status.Conditions, before.conditions, n.now)
+	}
+	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions}
+	if v.Status.State == views.IntentPending {
+		entry.deadline = in.checkpointDueAt()
+	}
+	n.intents[name] = entry
 	return v
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -26,6 +27,10 @@ type intentInput struct {
 	Absence     checkpoint.Presence
 	// Pods is status.deployedToPods of the template's ordinary (non-checkpoint) HAProxyCfg.
 	Pods []checkpoint.PodEntry
+	// Published is the verdict about the files of that HAProxyCfg.
+	Published fleetstatus.Verdict
+	// Now is the time of the evaluation. It is zero if that is not known.
+	Now time.Time
 }
 
 // Roles of the Lease from which an intent was read.
@@ -46,6 +51,7 @@ func (in *intentInput) view() *views.DeploymentIntent {
 			Name:              in.Template.Name,
 			UID:               convert.IntentViewReference(in.Template.Namespace, in.Template.Name, in.Template.UID).UID,
 			CreationTimestamp: metav1.NewTime(in.Template.Created),
+			Generation:        in.Template.Generation,
 			Labels:            in.Template.Labels,
 		},
 		Status: views.DeploymentIntentStatus{
@@ -57,27 +63,28 @@ func (in *intentInput) view() *views.DeploymentIntent {
 	if intended != nil {
 		v.Status.Checkpoint = intended.Name
 	}
-	checkpointed := in.ifLeasesKnown(in.checkpointed(intended))
-	rehearsed, current := in.rehearsed(in.lastChanged())
-	if current {
-		v.Status.IgnoredPods = in.Leases.Retained.Rehearsal.Ignored
-	}
+	in.describeFleet(&v.Status)
+	rendering := in.rendering()
+	serving := in.serving()
+	recoverable := in.recoverable(intended)
+	rehearsed, _ := in.rehearsed(in.lastChanged())
 	v.Status.Conditions = []metav1.Condition{
-		in.recoverable(intended, checkpointed).condition(views.ConditionRecoverable),
-		in.ifLeasesKnown(in.readable()).condition(views.ConditionReadable),
-		in.ifLeasesKnown(in.fenced()).condition(views.ConditionFenced),
-		checkpointed.condition(views.ConditionCheckpointed),
-		in.loadable().condition(views.ConditionLoadable),
-		in.ifLeasesKnown(rehearsed).condition(views.ConditionRehearsed),
-		in.ifLeasesKnown(in.active()).condition(views.ConditionActive),
+		newCondition(views.ConditionReady, fleetstatus.Ready(rendering, serving, in.inUse())),
+		newCondition(views.ConditionRendering, rendering),
+		newCondition(views.ConditionServing, serving),
+		newCondition(views.ConditionRecoverable, recoverable),
+		newCondition(views.ConditionRehearsed, in.ifLeasesKnown(rehearsed)),
+		newCondition(views.ConditionPublished, in.Published),
 	}
-	if fallback, recorded := in.usingLastKnownGood(); recorded {
-		v.Status.Conditions = append(v.Status.Conditions, in.ifLeasesKnown(fallback).condition(views.ConditionUsingLastKnownGood))
+	// "kubectl wait" ignores a condition that is older than the object's generation, and falls back to
+	// status.observedGeneration. The conditions are current even if the controller has not seen that generation.
+	for i := range v.Status.Conditions {
+		v.Status.Conditions[i].ObservedGeneration = v.Generation
 	}
-	if canary := v.Status.Canary; canary != nil {
-		v.Status.Conditions = append(v.Status.Conditions, in.ifLeasesKnown(canaryPassed(canary)).condition(views.ConditionCanaryPassed))
-	}
-	v.Status.State, v.Status.Reason = intentState(v.Status.Conditions)
+	v.Status.State = in.state(recoverable)
+	v.Status.StartFrom = string(in.startFrom(recoverable))
+	v.Status.Warnings = in.warnings(&v.Status)
+	v.Status.Reason = worstReason(&v.Status)
 	return v
 }
 
@@ -163,43 +170,20 @@ func recoveryRank(v *views.RetainedCheckpoint) int {
 
 // ifLeasesKnown returns state, which was computed from the Leases. If the Leases are unavailable,
 // it returns Unknown instead.
-func (in *intentInput) ifLeasesKnown(state conditionState) conditionState {
+func (in *intentInput) ifLeasesKnown(state fleetstatus.Verdict) fleetstatus.Verdict {
 	if in.Leases.Absence != checkpoint.Missing {
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Template.Created)
 	}
 	return state
 }
 
-func (in *intentInput) readable() conditionState {
-	effective := &in.Intent
-	switch {
-	case effective.Source == fencing.SourceNone && effective.Problem != nil:
-		return conditionFalse(checkpoint.ReasonIntentUnreadable, effective.Problem.Error(), in.lastChanged())
-	case effective.Disagreement != "":
-		return conditionTrue(checkpoint.ReasonLeasesDisagree, effective.Disagreement, in.Template.Created)
-	case effective.Problem != nil:
-		return conditionTrue(checkpoint.ReasonOtherLeaseUnreadable, effective.Problem.Error(), in.Template.Created)
-	case !effective.Intent.HasPlan():
-		return conditionTrue(checkpoint.ReasonNoIntent, "no output was ever recorded as intent", in.Template.Created)
-	}
-	return conditionTrue(checkpoint.ReasonIntentRead, "the intent record is valid and belongs to the template", in.Template.Created)
-}
-
-func (in *intentInput) checkpointed(intended *views.RetainedCheckpoint) conditionState {
+// missingCheckpoint explains why no checkpoint holds the intended output.
+func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	switch {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(checkpoint.ReasonIntentUnreadable, in.Intent.Problem.Error(), in.lastChanged())
 	case !in.Intent.Intent.HasPlan():
 		return conditionFalse(checkpoint.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
-	case intended != nil && in.isBase(intended.Status.PlanID, intended.Status.Checksum):
-		return conditionTrue(checkpoint.ReasonCheckpointStored, fmt.Sprintf("checkpoint %s and the server delta give the intended output", intended.Name),
-			intended.CreationTimestamp.Time)
-	case intended != nil:
-		return conditionTrue(checkpoint.ReasonCheckpointStored, fmt.Sprintf("checkpoint %s holds the intended output", intended.Name),
-			latest(intended.CreationTimestamp.Time, in.recordedAt()))
-	}
-	if problem := in.deltaProblem(); problem != nil {
-		return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
 	}
 	for _, v := range in.Checkpoints {
 		if v.Status.PlanID != "" || !in.namesChecksum(v.Status.Checksum) {
@@ -207,7 +191,7 @@ func (in *intentInput) checkpointed(intended *views.RetainedCheckpoint) conditio
 		}
 		found := conditionUnknown(checkpoint.ReasonPlanUnreadable, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name), in.lastChanged())
 		if StateOf(v) == checkpoint.Damaged {
-			found.status = metav1.ConditionFalse
+			found.Status = metav1.ConditionFalse
 		}
 		return found
 	}
@@ -222,62 +206,28 @@ func (in *intentInput) checkpointed(intended *views.RetainedCheckpoint) conditio
 		in.Intent.Intent.PlanID, in.Intent.Intent.Checksum), in.lastChanged())
 }
 
-// recoverable reports False if a controller has recorded that it cannot start a term or that its
+// recoverable reports False if no term or no pod can start, or if the leader's
 // rehearsal failed. Otherwise it copies the Recoverable condition of the intended checkpoint.
-func (in *intentInput) recoverable(intended *views.RetainedCheckpoint, checkpointed conditionState) conditionState {
+func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstatus.Verdict {
 	if refusal, refused := in.termRefusal(); refused {
 		return refusal
 	}
-	if r, _ := in.rehearsed(in.lastChanged()); r.status == metav1.ConditionFalse {
-		return conditionFalse(r.reason, "the leader cannot start replacement pods: "+r.message, r.since)
+	if obstacle, _ := in.startObstacle(); obstacle.IsFalse() {
+		return obstacle
+	}
+	if r, _ := in.rehearsed(in.lastChanged()); r.Status == metav1.ConditionFalse {
+		return conditionFalse(r.Reason, "the leader cannot start replacement pods: "+r.Message, r.Since)
 	}
 	if problem := in.deltaProblem(); intended == nil && problem != nil {
 		return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
 	}
 	if intended == nil {
-		return combineRequirements([]requirement{{checkpointed, checkpoint.ReasonNotCheckpointed, "there is no checkpoint to recover from"}}, "", "")
+		missing := in.ifLeasesKnown(in.missingCheckpoint())
+		return combineRequirements([]requirement{{missing, checkpoint.ReasonNotCheckpointed, "there is no checkpoint to recover from"}}, "", "")
 	}
 	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
 	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)
-	return conditionState{condition.Status, checkpoint.Reason(condition.Reason), message, condition.LastTransitionTime.Time}
-}
-
-// loadable combines the Loadable conditions of all promoted checkpoints. It is False if any of
-// them is False.
-func (in *intentInput) loadable() conditionState {
-	worst := conditionUnknown(checkpoint.ReasonCheckpointMissing, "no checkpoint is promoted", in.lastChanged())
-	for _, v := range in.Checkpoints {
-		c := meta.FindStatusCondition(v.Status.Conditions, views.ConditionLoadable)
-		if v.Status.Position != views.PositionUnpromoted && (worst.reason == checkpoint.ReasonCheckpointMissing || c.Status == metav1.ConditionFalse) {
-			worst = conditionState{c.Status, checkpoint.Reason(c.Reason), fmt.Sprintf("checkpoint %s: %s", v.Name, c.Message), c.LastTransitionTime.Time}
-		}
-	}
-	return worst
-}
-
-func (in *intentInput) active() conditionState {
-	active := in.Intent.Intent.Active
-	switch {
-	case in.leaderless():
-		return conditionUnknown(checkpoint.ReasonNoLeader, "no controller leads, so none reports whether a recovery is needed", latest(in.lastChanged(), in.Leases.Expired))
-	case active != nil:
-		return conditionTrue(checkpoint.ReasonRecovering, fmt.Sprintf("replacement pods are started from the checkpoint with checksum %s, because no configuration can be rendered", active.Checksum), active.Since)
-	case in.Leases.Election.Template.UID == in.Template.UID, in.Template.Standalone && in.Intent.Intent.Holder != "":
-		return conditionFalse(checkpoint.ReasonNotActive, "the leader has not recorded an active recovery", latest(in.Template.Created, in.Leases.Acquired))
-	}
-	// Other controllers, such as HAPTIC, do not record whether they are recovering.
-	return conditionUnknown(checkpoint.ReasonNotRecorded, "the controller does not record whether recovery is active", in.lastChanged())
-}
-
-// usingLastKnownGood describes the fallbacks of the intended output. recorded is false if the
-// intent says nothing about its inputs.
-func (in *intentInput) usingLastKnownGood() (state conditionState, recorded bool) {
-	inputs := &in.Intent.Intent.Inputs
-	if len(inputs.Fallbacks) == 0 {
-		return conditionFalse(checkpoint.ReasonNewestInputs, "the intended output uses no earlier revision of an input", in.Template.Created), inputs.Template != ""
-	}
-	oldest := slices.MinFunc(inputs.Fallbacks, func(a, b fencing.Fallback) int { return a.Since.Compare(b.Since) })
-	return conditionTrue(checkpoint.ReasonUsingLastKnownGood, inputs.DescribeFallbacks(), oldest.Since), true
+	return fleetstatus.Verdict{Status: condition.Status, Reason: checkpoint.Reason(condition.Reason), Message: message, Since: condition.LastTransitionTime.Time}
 }
 
 // historyEntry converts entry i of the intent's history. Entry 0 is the newest.

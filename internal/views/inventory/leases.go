@@ -1,7 +1,6 @@
 package inventory
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -10,6 +9,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Default names of the leader-election Lease. Holdfast appends a suffix to the template's name.
@@ -19,7 +21,7 @@ const (
 	hapticElectionName = "haptic-leader"
 )
 
-// Lease is a stored Lease, parsed both as a leader-election Lease and as a retained-state Lease.
+// Lease is a stored Lease, parsed as a leader-election Lease, a retained-state Lease and a report Lease.
 // Its actual role depends on the templates, which may not be known yet.
 type Lease struct {
 	Election fencing.ElectionLease
@@ -30,16 +32,20 @@ type Lease struct {
 	Expired time.Time
 	// Recorded is when the retained-state Lease was last written.
 	Recorded time.Time
+	// Report is the leader's report, or nil.
+	Report *fleetstatus.Report
 }
 
-// Leases holds the data of a template's leader-election Lease and retained-state Lease.
+// Leases holds the data of a template's three Leases.
 type Leases struct {
 	// Absence tells why a Lease would not be in the inventory. Any value other than Missing means
 	// that Leases are unavailable.
 	Absence                    checkpoint.Presence
 	ElectionName, RetainedName string
-	// Lease combines the fields of both Leases.
+	// Lease combines the fields of all three.
 	Lease
+	// ReportExpired is when the report became too old. It is zero while the report is fresh.
+	ReportExpired time.Time
 }
 
 // ElectionNames returns the possible names of the template's leader-election Lease. If the
@@ -51,13 +57,17 @@ func (t *Template) ElectionNames() []string {
 	return []string{t.Name + electionSuffix, hapticElectionName}
 }
 
-// leasesOf finds the two Leases of a template. Standalone templates have no
+// leasesOf finds the Leases of a template. Standalone templates have no
 // leader-election Lease.
 func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	leases := Leases{RetainedName: checkpoint.RetainedStateLeaseName(t.Name)}
 	if r := stored[leases.RetainedName]; r != nil {
 		leases.Retained = r.Retained
 		leases.Recorded = r.Recorded
+	}
+	if r := stored[checkpoint.ReportLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID {
+		leases.Report = r.Report
+		leases.ReportExpired = r.Expired
 	}
 	candidates := t.ElectionNames()
 	leases.ElectionName = candidates[0]
@@ -76,20 +86,26 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	return leases
 }
 
-// LeaseNames returns the possible names of a template's leader-election Lease, most likely first,
-// and the name of its retained-state Lease.
-func LeaseNames(template *unstructured.Unstructured) (election []string, retained string) {
-	t := readTemplate(template)
-	return t.ElectionNames(), checkpoint.RetainedStateLeaseName(t.Name)
+// LeaseNames returns the names of all Leases from which a template's views may be computed.
+func LeaseNames(template *unstructured.Unstructured) []string {
+	return readTemplate(template).leaseNames()
 }
 
-// leadership holds a template, its Leases and its effective intent. Both kinds of view depend on
+func (t *Template) leaseNames() []string {
+	return append(t.ElectionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name))
+}
+
+// leadership holds a template, its Leases, its effective intent and its pods. Both kinds of view depend on
 // it.
 type leadership struct {
 	// Template is nil only for a checkpoint whose template is not in the inventory.
 	Template *Template
 	Leases   Leases
 	Intent   fencing.EffectiveIntent
+	// Proxies is nil if the pods are not known.
+	Proxies *proxies
+	// RecoveryEvent is HAPTIC's current event about a recovery, or nil.
+	RecoveryEvent *recoveryEvent
 }
 
 // isBase reports whether an output is the base of the intent's server delta.
@@ -137,42 +153,29 @@ func (in *leadership) lastChanged() time.Time {
 	return latest(in.Template.Created, in.Leases.lastChanged())
 }
 
-func (in *leadership) fenced() conditionState {
+// leaderHasClaimed reports whether the intent was written in the term of the current leader.
+func (in *leadership) leaderHasClaimed() bool {
 	l := &in.Leases.Election
 	intent := &in.Intent.Intent
-	switch {
-	case in.Intent.Source == fencing.SourceNone:
-		return conditionUnknown(checkpoint.ReasonNoIntent, "there is no readable intent record", in.lastChanged())
-	case in.Template.Standalone:
-		return conditionTrue(checkpoint.ReasonStandalone, "leader election is disabled, so only the claim in the intent record fences writes", in.Template.Created)
-	case !l.Exists || l.Holder == "":
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the leader-election Lease %s", in.Leases.ElectionName), in.lastChanged())
-	case !in.Leases.Expired.IsZero():
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("%s stopped renewing the leader-election Lease %s", l.Holder, in.Leases.ElectionName), in.Leases.Expired)
-	case l.EpochErr != nil:
-		return conditionUnknown(checkpoint.ReasonEpochUnreadable, l.EpochErr.Error(), in.lastChanged())
-	case l.Epoch != intent.Epoch, intent.Holder != "" && intent.Holder != l.Holder:
-		return conditionFalse(checkpoint.ReasonOtherLeader, fmt.Sprintf("%s leads in epoch %d, but the intent was recorded in epoch %d by %s",
-			l.Holder, l.Epoch, intent.Epoch, cmp.Or(intent.Holder, "an unnamed holder")), in.lastChanged())
-	}
-	return conditionTrue(checkpoint.ReasonLeaderRecorded, fmt.Sprintf("%s leads in epoch %d and recorded the intent", l.Holder, l.Epoch), latest(in.Template.Created, in.Leases.Acquired))
+	leads := l.Holder != "" && in.Leases.Expired.IsZero() && l.EpochErr == nil
+	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
+	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || leads && sameTerm)
 }
 
 // termRefusal reports whether no controller can start a term, and the reason from the template's
 // LeaderElected condition. One replica may report an election failure while another one leads, so
 // the condition counts only if the Leases show no working leader.
-func (in *leadership) termRefusal() (why conditionState, refused bool) {
-	if in.Template == nil || in.Template.Elected == nil || in.Leases.Absence != checkpoint.Missing {
-		return conditionState{}, false
+func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
+	if in.Template == nil || in.Leases.Absence != checkpoint.Missing {
+		return fleetstatus.Verdict{}, false
 	}
-	c := in.Template.Elected
-	leads := in.fenced().status == metav1.ConditionTrue
-	return conditionFalse(checkpoint.ReasonTermRefused, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !leads
+	c := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
+	return conditionFalse(checkpoint.ReasonTermRefused, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
 }
 
 // hasLeader is False if the leader-election Lease has expired or no controller can start a term.
 // Recovery needs a leader to configure pods.
-func (in *leadership) hasLeader(since time.Time) conditionState {
+func (in *leadership) hasLeader(since time.Time) fleetstatus.Verdict {
 	if refusal, refused := in.termRefusal(); refused {
 		return refusal
 	}
@@ -199,18 +202,23 @@ func (in *leadership) leaderless() bool {
 //
 // A success only applies to the checkpoint and the term that it tested. A failure stands until the next
 // rehearsal, because most causes, such as a quota, outlast an output.
-func (in *leadership) rehearsed(since time.Time) (state conditionState, current bool) {
-	r := in.Leases.Retained.Rehearsal
+func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, current bool) {
+	var r *fencing.Rehearsal
+	if in.Leases.Report != nil && in.controller() != views.ControllerHAPTIC {
+		r = in.Leases.Report.Rehearsal
+	}
 	intent := &in.Intent.Intent
 	switch {
 	case r == nil:
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
 	case in.leaderless():
 		return conditionUnknown(checkpoint.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
+	case in.freshReport() == nil:
+		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && !in.namesChecksum(r.Checksum):
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the leader has not rehearsed a recovery of the intended output yet", since), false
 	case r.Answer == fencing.RehearsalTrue && r.Epoch < max(intent.Epoch, in.Leases.Election.Epoch):
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false
 	}
-	return conditionState{metav1.ConditionStatus(r.Answer), checkpoint.Reason(r.Reason), r.Message, r.Since}, true
+	return fleetstatus.RehearsalVerdict(r), true
 }

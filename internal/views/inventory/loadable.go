@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 )
 
 // verdictSummary is the part of a checkpoint's verdict that affects whether HAPTIC loads the
@@ -50,7 +51,7 @@ type loadInput struct {
 
 const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different outputs"
 
-func (in *loadInput) loadable(since time.Time) conditionState {
+func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	if in.writtenByHoldfast {
 		return conditionTrue(checkpoint.ReasonOwnController, "Holdfast wrote the checkpoint and accepts every set ID format", since)
 	}

@@ -38,8 +38,8 @@ func TestLoadable_ReportsIncompatibleHAPTICUpgrade(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := tc.in.loadable(created); string(got.status)+" "+string(got.reason) != tc.want {
-				t.Errorf("%s %s: %s, want %s", got.status, got.reason, got.message, tc.want)
+			if got := tc.in.loadable(created); string(got.Status)+" "+string(got.Reason) != tc.want {
+				t.Errorf("%s %s: %s, want %s", got.Status, got.Reason, got.Message, tc.want)
 			}
 		})
 	}

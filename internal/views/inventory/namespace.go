@@ -4,7 +4,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -20,12 +22,18 @@ type Namespace struct {
 	templates   map[string]*Template
 	outputs     map[string]*Output
 	leases      map[string]*Lease
+	pods        map[string]*storedPod
+	events      map[string]*recoveryEvent
 	files       map[File]*file
 	checkpoints map[string]*checkpointEntry
 	// checkpointsByTemplate maps a template name to the names of its checkpoints.
 	checkpointsByTemplate map[string]sets.Set[string]
 	// publications maps a template name to the history of its ordinary output.
 	publications map[string]*publication
+	// intents maps a template name to the state of its last view.
+	intents map[string]intentEntry
+	// now is the time from SetTime.
+	now time.Time
 	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
 	staleCheckpoints, staleTemplates sets.Set[string]
 }
@@ -43,6 +51,9 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		templates:             map[string]*Template{},
 		outputs:               map[string]*Output{},
 		leases:                map[string]*Lease{},
+		pods:                  map[string]*storedPod{},
+		events:                map[string]*recoveryEvent{},
+		intents:               map[string]intentEntry{},
 		files:                 map[File]*file{},
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
@@ -50,6 +61,31 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		staleCheckpoints:      sets.Set[string]{},
 		staleTemplates:        sets.Set[string]{},
 	}
+}
+
+// intentEntry is what the inventory remembers about a DeploymentIntent.
+type intentEntry struct {
+	templateUID string
+	conditions  []metav1.Condition
+	// deadline is when the view changes even if no object does. It is zero if there is no such time.
+	deadline time.Time
+}
+
+// SetTime sets the time of the next Update. For a backup, pass its newest timestamp.
+func (n *Namespace) SetTime(now time.Time) {
+	n.now = now
+	for name, entry := range n.intents {
+		if !entry.deadline.IsZero() && !now.Before(entry.deadline) {
+			n.staleTemplates.Insert(name)
+		}
+	}
+}
+
+// Deadline returns when a template's view changes even if no object does. The caller should then call SetTime and
+// Update.
+func (n *Namespace) Deadline(template string) (deadline time.Time, found bool) {
+	deadline = n.intents[template].deadline
+	return deadline, !deadline.IsZero()
 }
 
 // maxCachedChecksums limits the content checksums cached per checkpoint. It leaves room for the
@@ -131,6 +167,10 @@ func (n *Namespace) Put(o *Object) {
 		}
 		n.leases[o.Name] = fact
 		n.markLease(o.Name)
+	case *storedPod:
+		n.setPod(o.Name, fact)
+	case *recoveryEvent:
+		n.setEvent(o.Name, fact)
 	}
 }
 
@@ -141,12 +181,17 @@ func (n *Namespace) Remove(kind, name string) {
 		n.markTemplate(name)
 		delete(n.templates, name)
 		delete(n.publications, name)
+		delete(n.intents, name)
 	case v1alpha1.KindCfg:
 		n.removeCheckpoint(name)
 		n.removeOutput(name)
 	case KindLease:
 		n.markLease(name)
 		delete(n.leases, name)
+	case KindPod:
+		n.setPod(name, nil)
+	case KindEvent:
+		n.setEvent(name, nil)
 	default:
 		n.removeChild(File{kind, name})
 	}
@@ -174,6 +219,10 @@ func (n *Namespace) Names(kind string) []string {
 		return slices.AppendSeq(slices.Collect(maps.Keys(n.outputs)), maps.Keys(n.checkpoints))
 	case KindLease:
 		return slices.Collect(maps.Keys(n.leases))
+	case KindPod:
+		return slices.Collect(maps.Keys(n.pods))
+	case KindEvent:
+		return slices.Collect(maps.Keys(n.events))
 	}
 	var found []string
 	for key, f := range n.files {
@@ -269,8 +318,37 @@ func (n *Namespace) removeCheckpoint(name string) {
 // markLease marks the templates that use the named Lease as stale.
 func (n *Namespace) markLease(name string) {
 	for _, t := range n.templates {
-		if name == checkpoint.RetainedStateLeaseName(t.Name) || slices.Contains(t.ElectionNames(), name) {
+		if slices.Contains(t.leaseNames(), name) {
 			n.markTemplate(t.Name)
 		}
+	}
+}
+
+// setPod stores a pod, or removes it if pod is nil.
+func (n *Namespace) setPod(name string, pod *storedPod) {
+	before := n.pods[name]
+	if reflect.DeepEqual(before, pod) {
+		return
+	}
+	delete(n.pods, name)
+	if pod != nil {
+		n.pods[name] = pod
+	}
+	for _, t := range n.templates {
+		if t.selects(before) || t.selects(pod) {
+			n.markTemplate(t.Name)
+		}
+	}
+}
+
+// setEvent stores an event, or removes it if event is nil.
+func (n *Namespace) setEvent(name string, event *recoveryEvent) {
+	if before := n.events[name]; before != nil {
+		delete(n.events, name)
+		n.markTemplate(before.template)
+	}
+	if event != nil {
+		n.events[name] = event
+		n.markTemplate(event.template)
 	}
 }

@@ -1,13 +1,14 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/fields"
@@ -18,12 +19,17 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// KindLease is the kind of a Lease. Package v1alpha1 defines the other stored kinds.
-const KindLease = "Lease"
+// Built-in kinds from which views are computed. Package v1alpha1 defines the other stored kinds.
+const (
+	KindLease = "Lease"
+	KindPod   = "Pod"
+	KindEvent = "Event"
+)
 
 // Resource describes the API resource of a stored kind.
 type Resource struct {
@@ -44,6 +50,8 @@ var Resources = []Resource{
 	{v1alpha1.KindCRTListFile, v1alpha1.SchemeGroupVersion.WithResource("haproxycrtlistfiles"), &v1alpha1.HAProxyCRTListFile{}},
 	{v1alpha1.KindSecret, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{}},
 	{KindLease, coordinationv1.SchemeGroupVersion.WithResource("leases"), &coordinationv1.Lease{}},
+	{KindPod, corev1.SchemeGroupVersion.WithResource("pods"), &corev1.Pod{}},
+	{KindEvent, corev1.SchemeGroupVersion.WithResource("events"), &corev1.Event{}},
 }
 
 // StoresFiles reports whether objects of this resource store auxiliary files.
@@ -53,12 +61,16 @@ func (r *Resource) StoresFiles() bool {
 }
 
 // AddSelectors restricts a list or watch request to relevant objects. An empty namespace means all
-// namespaces. It excludes unrelated Secrets, which are confidential, and node Leases, which change
-// constantly.
+// namespaces. It excludes unrelated Secrets, which are confidential, and node Leases and unrelated
+// pods and events, which change constantly.
 func (r *Resource) AddSelectors(namespace string, opts metav1.ListOptions) metav1.ListOptions {
 	switch {
 	case r.Kind == v1alpha1.KindSecret:
 		opts.LabelSelector = v1alpha1.LabelType
+	case r.Kind == KindPod:
+		opts.LabelSelector = fleetstatus.ProxyLabel + "=" + fleetstatus.ProxyLabelValue
+	case r.Kind == KindEvent:
+		opts.FieldSelector = fields.OneTermEqualSelector("involvedObject.kind", v1alpha1.KindTemplateConfig).String()
 	case r.Kind == KindLease && namespace == "":
 		opts.FieldSelector = fields.OneTermNotEqualSelector("metadata.namespace", corev1.NamespaceNodeLease).String()
 	}
@@ -72,8 +84,10 @@ type Object struct {
 	// for other kinds.
 	Renewed  time.Time
 	Duration time.Duration
-	// fact is the data extracted from the object: a *Template, *Output, *Lease, *storedCheckpoint
-	// or *storedFile.
+	// Reported is when kube-apiserver stored a report Lease. It is zero for other objects.
+	Reported time.Time
+	// fact is the data extracted from the object: a *Template, *Output, *Lease, *storedCheckpoint,
+	// *storedFile, *storedPod or *recoveryEvent.
 	fact any
 }
 
@@ -127,12 +141,24 @@ func Read(obj any) (*Object, error) {
 	case *v1alpha1.HAProxyCfg:
 		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: readCfg(o)}, nil
 	case *coordinationv1.Lease:
-		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: readLease(o)}
+		lease := readLease(o)
+		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: lease}
 		if spec := &o.Spec; spec.RenewTime != nil && spec.LeaseDurationSeconds != nil {
 			read.Renewed = spec.RenewTime.Time
 			read.Duration = time.Duration(*spec.LeaseDurationSeconds) * time.Second
 		}
+		if lease.Report != nil {
+			// The Lease's spec cannot extend the life of a report.
+			read.Reported = convert.RenewedAt(o)
+			read.Renewed = cmp.Or(read.Renewed, read.Reported, o.CreationTimestamp.Time)
+			read.Duration = fleetstatus.MaxAge
+		}
 		return read, nil
+	case *corev1.Pod:
+		pod, running := fleetstatus.PodOf(o)
+		return &Object{Kind: KindPod, Namespace: o.Namespace, Name: o.Name, fact: &storedPod{Pod: pod, labels: o.Labels, terminated: !running}}, nil
+	case *corev1.Event:
+		return &Object{Kind: KindEvent, Namespace: o.Namespace, Name: o.Name, fact: readEvent(o)}, nil
 	}
 	meta, stored := Child(obj)
 	if stored == nil {
@@ -179,11 +205,18 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	enabled, stated, err := unstructured.NestedBool(o.Object, append(election, "enabled")...)
 	leaseName, _, _ := unstructured.NestedString(o.Object, append(election, "leaseName")...)
 	strict, _, _ := unstructured.NestedBool(o.Object, "spec", "recovery", "strict")
+	selector, _, _ := unstructured.NestedStringMap(o.Object, "spec", "podSelector", "matchLabels")
+	intervalText, _, _ := unstructured.NestedString(o.Object, "spec", "dataplane", "configPublishInterval")
+	interval, _ := time.ParseDuration(intervalText)
+	override, _, _ := unstructured.NestedString(o.Object, "status", "override")
+	if strings.Trim(override, "0123456789abcdef,-") != "" {
+		override = "" // a backup has not passed the CRD's validation, and the value is printed in a shell command
+	}
 	return &Template{
 		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
 		Created: o.GetCreationTimestamp().Time, Labels: viewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName, Strict: strict,
-		Elected: meta.FindStatusCondition(StoredConditions(o), v1alpha1.ConditionLeaderElected),
+		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
 	}
 }
 
@@ -212,6 +245,9 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 // readLease extracts the fields that views need. The result does not change when the Lease is only
 // renewed.
 func readLease(o *coordinationv1.Lease) *Lease {
+	if report := fleetstatus.ReportOf(o); report != nil && strings.HasSuffix(o.Name, checkpoint.ReportLeaseSuffix) {
+		return &Lease{Report: report}
+	}
 	l := &Lease{Election: convert.ElectionLease(o), Retained: convert.RetainedLease(o)}
 	l.Acquired = ptr.Deref(o.Spec.AcquireTime, metav1.MicroTime{}).Time
 	if l.Retained.Owner.UID != "" { // skip leader-election Leases, whose last write is just a renewal
@@ -230,9 +266,19 @@ type Template struct {
 	// ElectionName is the configured name of the leader-election Lease. It may be empty.
 	ElectionName string
 	// Strict is spec.recovery.strict. In strict mode, recovery ignores server deltas.
-	Strict bool
-	// Elected is the template's LeaderElected condition, or nil.
-	Elected *metav1.Condition
+	Strict      bool
+	Generation  int64
+	PodSelector map[string]string
+	// PublishInterval is spec.dataplane.configPublishInterval, or zero if that is not set.
+	PublishInterval time.Duration
+	// Override and Conditions are from the template's status.
+	Override   string
+	Conditions []metav1.Condition
+}
+
+// validated returns the template's Validated condition, or the zero value.
+func (t *Template) validated() metav1.Condition {
+	return FindCondition(t.Conditions, v1alpha1.ConditionValidated)
 }
 
 // Output holds the fields of a template's ordinary HAProxyCfg that views need. The ordinary

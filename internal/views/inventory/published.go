@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -58,9 +59,9 @@ func (f *storedFile) asPublished() *checkpoint.PublishedChild {
 	return f.published
 }
 
-// addPublished verifies the committed set of the template's ordinary output, and adds
-// status.published and the Published condition to the template's view.
-func (n *Namespace) addPublished(t *Template, v *views.DeploymentIntent) {
+// published verifies the committed set of the template's ordinary output. It also returns the last
+// complete set, or nil.
+func (n *Namespace) published(t *Template) (fleetstatus.Verdict, *views.PublishedSet) {
 	p := n.publications[t.Name]
 	if p == nil || p.templateUID != t.UID {
 		p = &publication{templateUID: t.UID}
@@ -73,12 +74,11 @@ func (n *Namespace) addPublished(t *Template, v *views.DeploymentIntent) {
 	if p.overdue != (File{}) {
 		p.awaited = File{}
 	}
-	v.Status.Published = p.complete
-	v.Status.Conditions = append(v.Status.Conditions, state.condition(views.ConditionPublished))
+	return state, p.complete
 }
 
 // verifyPublished computes the Published condition. It updates p.complete if the set is complete.
-func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) conditionState {
+func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) fleetstatus.Verdict {
 	name := checkpoint.OrdinaryName(t.Name)
 	output, presence := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
 	// It is normal to have no set of files until the first publication is committed.

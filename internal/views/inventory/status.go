@@ -35,20 +35,6 @@ func checkpointState(conditions []metav1.Condition) (state views.CheckpointState
 	return views.CheckpointUnknown, recoverable.Reason
 }
 
-// intentState summarizes the conditions of a DeploymentIntent.
-func intentState(conditions []metav1.Condition) (state views.IntentState, reason string) {
-	recoverable := FindCondition(conditions, views.ConditionRecoverable)
-	switch {
-	case recoverable.Status == metav1.ConditionFalse:
-		return views.IntentUnrecoverable, recoverable.Reason
-	case meta.IsStatusConditionTrue(conditions, views.ConditionActive):
-		return views.IntentRecovering, ""
-	case recoverable.Status == metav1.ConditionTrue:
-		return views.IntentRecoverable, ""
-	}
-	return views.IntentUnknown, recoverable.Reason
-}
-
 // CheckpointFields returns the values that field selectors can match in a RetainedCheckpoint.
 func CheckpointFields(v *views.RetainedCheckpoint) fields.Set {
 	return fields.Set{
@@ -67,6 +53,7 @@ func IntentFields(v *views.DeploymentIntent) fields.Set {
 		views.FieldState:        string(v.Status.State),
 		views.FieldTemplateName: v.Status.Template.Name,
 		views.FieldChecksum:     ptr.Deref(v.Status.Intent, views.Intent{}).Checksum,
+		views.FieldReady:        statusOf(v.Status.Conditions, views.ConditionReady),
 		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
 	}
 }

@@ -18,10 +18,13 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
     - jsonPath: .status.conditions[?(@.type=="Validated")].status
       name: Validated
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Validated")].reason
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -468,8 +471,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  conditions are the latest observations of the template's state. The Validated condition
-                  indicates whether the last render succeeded and passed HAProxy's configuration check.
+                  conditions are the latest observations of the template's state. Ready, Reconciling and Stalled
+                  summarize the others, and follow the conventions of kstatus.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -529,8 +532,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: observedGeneration is the metadata.generation that was
-                  last rendered.
+                description: observedGeneration is the metadata.generation that the
+                  Ready condition is about.
                 format: int64
                 type: integer
               override:

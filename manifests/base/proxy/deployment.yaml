@@ -23,6 +23,8 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: holdfast-proxy
+        # The API server watches only the pods that have this label.
+        app.kubernetes.io/component: loadbalancer
     spec:
       serviceAccountName: holdfast-proxy
       # Neither HAProxy nor the agent talks to the API server.

@@ -61,6 +61,8 @@ type schedule struct {
 	// retriesSkipped means that the last round postponed due retries for other changes.
 	retriesSkipped bool
 	record         recordState
+	// unrecordedSince is when work began on the oldest output that is not recorded, or zero if there is none.
+	unrecordedSince time.Time
 }
 
 type recordState int
@@ -152,9 +154,7 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 		m.onTrialEnded(e.Result)
 	case Recorded:
 		m.schedule.waiting = false
-		if e.Err != nil && m.schedule.record == recorded {
-			m.schedule.record = recordFailed
-		}
+		m.onRecorded(e.Err)
 	case PodsReported:
 		m.onPodsReported(e.Pods)
 	}
@@ -330,4 +330,16 @@ func (m *Machine) record() {
 	m.settleCanary()
 	m.schedule.record = recorded
 	m.await(Record{Output: m.intended.output, Sequence: m.intended.sequence, Inputs: m.Stored(), HoldsPod: m.holdsPod()})
+}
+
+func (m *Machine) onRecorded(err error) {
+	s := &m.schedule
+	if err == nil {
+		s.unrecordedSince = time.Time{}
+		return
+	}
+	s.unrecordedSince = earliest(s.unrecordedSince, m.now)
+	if s.record == recorded {
+		s.record = recordFailed
+	}
 }

@@ -276,9 +276,9 @@ func (m *Machine) rejectRound(r *round) {
 	case r.overtaken.byDeletions && !r.failure.Undecided:
 		// The deletions may have broken the base of the search, so the next round starts over.
 	case r.newTemplate:
-		m.templateFailure = m.templateFailure.next(m.offerOverride(r), r.source.Objects, m.now)
+		m.templateFailure = m.templateFailure.next(m.offerOverride(r), r, m.now)
 	default:
-		m.blocked = m.blocked.next(r.failure, r.source.Objects, m.now)
+		m.blocked = m.blocked.next(r.failure, r, m.now)
 		m.emit(Decided{Outcome: r.failure.Outcome(), Took: m.now.Sub(r.started)})
 		if r.rejectedByPod {
 			m.blocked.raise(later) // another pod may load the output

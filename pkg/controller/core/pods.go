@@ -29,6 +29,7 @@ const maxAwaitedOutputs = 8
 func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
 	m.stopUpkeep()
 	m.schedule.record = recordNow
+	m.schedule.unrecordedSince = earliest(m.schedule.unrecordedSince, built.started)
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(built.started)})
 	before := m.intended
 	if m.isCold() {

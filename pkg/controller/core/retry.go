@@ -82,6 +82,8 @@ type setback struct {
 	seen render.Snapshot
 	// outdated means that the template or the policy has changed since the failure.
 	outdated bool
+	// undecidedSince is the start of the first of the consecutive rounds without a verdict, or zero.
+	undecidedSince time.Time
 }
 
 // unloadable returns the setback of a Source that could not be loaded. Its retry is due as soon as the source loads.
@@ -89,14 +91,17 @@ func unloadable(failure *build.Failure) *setback {
 	return &setback{retry: immediately, failure: failure}
 }
 
-// next returns the setback for a new failure of a source. s is the previous one, and may be nil.
-func (s *setback) next(failure *build.Failure, objects render.Snapshot, now time.Time) *setback {
-	next := &setback{failure: failure, seen: objects}
+// next returns the setback for the failure of a round. s is the previous one, and may be nil.
+func (s *setback) next(failure *build.Failure, r *round, now time.Time) *setback {
+	next := &setback{failure: failure, seen: r.source.Objects}
+	since := r.started
 	if s != nil {
 		next.retry = s.retry
+		since = earliest(since, s.undecidedSince)
 	}
 	next.fail(now)
 	if failure.Undecided {
+		next.undecidedSince = since
 		next.raise(later)
 	}
 	return next

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -162,6 +163,32 @@ func (m *Machine) Status() Status {
 	s.Quarantined = append(s.Quarantined, m.intended.keptCertificates()...)
 	slices.SortFunc(s.Quarantined, compareEntries)
 	return s
+}
+
+// WaitingSince returns when the machine began to work on the oldest change that is neither recorded nor rejected.
+// It is zero if there is no such change.
+func (m *Machine) WaitingSince() time.Time {
+	since := m.schedule.unrecordedSince
+	if m.round != nil {
+		since = earliest(since, m.round.started)
+	}
+	if m.blocked != nil {
+		since = earliest(since, m.blocked.undecidedSince)
+	}
+	for _, j := range []*job{m.endpoints.job, m.deletions.job} {
+		if j != nil {
+			since = earliest(since, j.started)
+		}
+	}
+	return since
+}
+
+// earliest returns the earlier of two times. It ignores a time that is zero.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // keptCertificates returns an entry for each Secret whose new content the output does not use. For its owner, that

@@ -43,9 +43,7 @@ type Term struct {
 	// writeUnconfirmed is true if a write to the retained-state Lease failed in a way that means
 	// it may still be applied, such as a timeout.
 	writeUnconfirmed bool
-	// rehearsal is the term's latest rehearsal, or nil before the first one.
-	rehearsal *fencing.Rehearsal
-	signer    fencing.Signer
+	signer           fencing.Signer
 }
 
 // Epoch returns the term's epoch, which is stored on both Leases. Only Reclaim changes it.
@@ -157,20 +155,6 @@ func (t *Term) SetActiveRecovery(ctx context.Context, active *fencing.ActiveReco
 	return nil
 }
 
-// RecordRehearsal stores a rehearsal result on the retained-state Lease. A change of answer,
-// reason, pods, output or epoch is written immediately. A change of only the message is written
-// with the next intent.
-func (t *Term) RecordRehearsal(ctx context.Context, result fencing.Rehearsal) error {
-	result.Epoch = t.Epoch()
-	t.mu.Lock()
-	t.rehearsal = &result
-	t.mu.Unlock()
-	if err := t.amend(ctx, func(*fencing.Intent) {}); err != nil {
-		return fmt.Errorf("recording the rehearsal result: %w", err)
-	}
-	return nil
-}
-
 // trackWriteResult updates writeUnconfirmed after a write to the retained-state Lease. A conflict
 // also resolves earlier unconfirmed writes, because the resourceVersion that they were based on is
 // outdated.
@@ -212,19 +196,14 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 			return err
 		}
 		t.mu.Lock()
-		rehearsal := t.rehearsal
 		unconfirmed := t.writeUnconfirmed
 		t.mu.Unlock()
 		retained := convert.RetainedLease(lease)
 		intent, write, err := fencing.Amend(election, retained, t.snapshot(), change)
-		write = write || rehearsal != nil && rehearsal.Supersedes(retained.Rehearsal)
 		if err != nil || !write && !unconfirmed {
 			return err
 		}
 		next := convert.WithIntent(lease, intent)
-		if rehearsal != nil {
-			next = convert.WithRehearsal(next, rehearsal.WithSinceFrom(retained.Rehearsal))
-		}
 		if !write {
 			// The stored intent is already correct, but an unconfirmed earlier write of a
 			// different output could still be applied. Force a new resourceVersion so that it

@@ -177,6 +177,7 @@ func (f *Fleet) endCanary() {
 	}
 	if m := f.members[f.canary.Pod.UID]; m != nil {
 		m.pendingCanary = nil
+		m.progress.excusedAt = time.Now()
 		m.wake.Raise()
 	}
 	f.canary = nil

@@ -241,6 +241,9 @@ func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet 
 		})
 	}
 	_ = group.Wait()
+	if ctx.Err() == nil {
+		f.noteObservations(fleet)
+	}
 	return fleet
 }
 

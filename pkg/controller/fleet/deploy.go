@@ -333,7 +333,11 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 			report.Entry.Mode = string(api.OutcomeRejected)
 		}
 		report.Entry.LastError = Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
+		if m.responded && len(m.progress.unmet) == 0 {
+			m.progress.expect(report.Output) // the pod has lost the output that it had loaded
+		}
 	}
+	m.progress.lastError = report.Entry.LastError
 	m.nextSync = time.Now().Add(delay)
 	return report, delay
 }

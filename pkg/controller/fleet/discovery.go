@@ -68,9 +68,7 @@ type Discovery struct {
 // across calls.
 func (d *Discovery) Pods() (counted []Pod, excluded []string) {
 	now := time.Now()
-	found, _ := d.Lister.List(d.Selector()) // listing from the informer cache cannot fail
-	slices.SortFunc(found, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
-	for _, pod := range found {
+	for _, pod := range d.Selected() {
 		if why := exclusionReason(pod, now); why != "" {
 			excluded = append(excluded, pod.Name+" ("+why+")")
 			continue
@@ -85,6 +83,13 @@ func (d *Discovery) Pods() (counted []Pod, excluded []string) {
 		})
 	}
 	return counted, excluded
+}
+
+// Selected returns all pods that the template selects, sorted by name. The caller must not modify them.
+func (d *Discovery) Selected() []*corev1.Pod {
+	found, _ := d.Lister.List(d.Selector()) // listing from the informer cache cannot fail
+	slices.SortFunc(found, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
+	return found
 }
 
 // Selector returns the label selector of the fleet's pods. It matches nothing if the template has

@@ -113,6 +113,7 @@ type member struct {
 	// responded is true if the agent processed the last attempt, even if it rejected the output.
 	responded bool
 	result    PodResult
+	progress  progress
 	// pendingCanary is a canary that the pod's worker has not started yet. inconclusiveCanaries counts the canaries
 	// that gave no verdict about their output.
 	pendingCanary        *canaryRun
@@ -260,6 +261,7 @@ func (f *Fleet) Deploy(o *Prepared) {
 	f.deployed = o
 	f.deployedAt = time.Now()
 	for _, m := range f.members {
+		m.progress.expect(o)
 		m.wake.Raise()
 	}
 }
@@ -317,6 +319,9 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: NewSignal()}
 			m.ctx, m.cancel = context.WithCancel(ctx)
 			f.members[pod.UID] = m
+			if f.deployed != nil {
+				m.progress.expect(f.deployed)
+			}
 			changed = true
 			f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
 		case m.pod != pod:
@@ -391,8 +396,6 @@ type Term interface {
 	// SetActiveRecovery records on the retained-state Lease that recovery is active, or that it
 	// has ended if active is nil.
 	SetActiveRecovery(ctx context.Context, active *fencing.ActiveRecovery) error
-	// RecordRehearsal stores a rehearsal result on the retained-state Lease.
-	RecordRehearsal(ctx context.Context, result fencing.Rehearsal) error
 }
 
 // Sink receives the Fleet's results. Its methods must not block or call the Fleet.
@@ -408,6 +411,8 @@ type Sink interface {
 	// OnStoredOutputChecked is called after a rehearsal has verified the stored objects. problem
 	// says why the intended output cannot be restored from them. It is empty if it can.
 	OnStoredOutputChecked(problem string)
+	// OnRehearsal is called with the result of each rehearsal that has one.
+	OnRehearsal(result fencing.Rehearsal)
 }
 
 // Dependencies holds the clients and callbacks that a Fleet uses.

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	resourcehelper "k8s.io/component-helpers/resource"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
@@ -28,16 +29,12 @@ func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection
 	if err != nil {
 		return nil, fmt.Errorf("getting pod %s: %w", name, err)
 	}
-	// Only the ReplicaSet's condition is useful. A StatefulSet has no ReplicaFailure condition,
-	// and a Deployment's may refer to another revision while pods of this revision can still be
-	// replaced.
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "ReplicaSet" {
-		set, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).Get(ctx, owner.Name, metav1.GetOptions{})
-		if err != nil {
-			readErr = fmt.Errorf("getting ReplicaSet %s: %w", owner.Name, err)
-		} else if refusal := replicaFailure(set); refusal != nil {
+		refusal, err := f.checkReplicaSets(ctx, owner.Name)
+		if refusal != nil {
 			return refusal, nil
 		}
+		readErr = err
 	}
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
 		refusal, err := f.checkDaemonSets(ctx)
@@ -59,6 +56,52 @@ func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection
 	return nil, readErr
 }
 
+// checkReplicaSets returns a refusal if the named ReplicaSet or another one of the fleet fails to create pods. That
+// includes the ReplicaSet of a new pod template while the old pods still run.
+func (f *Fleet) checkReplicaSets(ctx context.Context, name string) (*selection.Refusal, error) {
+	sets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing ReplicaSets: %w", err)
+	}
+	for i := range sets.Items {
+		set := &sets.Items[i]
+		if refusal := replicaFailure(set); refusal != nil && (set.Name == name || f.selects(&set.Spec.Template)) {
+			return refusal, nil
+		}
+	}
+	return nil, nil
+}
+
+// selects reports whether the pods of a pod template belong to the fleet.
+func (f *Fleet) selects(template *corev1.PodTemplateSpec) bool {
+	return f.deps.Selector().Matches(labels.Set(template.Labels))
+}
+
+// PodsDesired is false if the fleet has ReplicaSets or DaemonSets, and none of them asks for a pod. Without any, the
+// podSelector may be wrong, so it is true.
+func (f *Fleet) PodsDesired(ctx context.Context) (bool, error) {
+	replicaSets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return false, fmt.Errorf("listing ReplicaSets: %w", err)
+	}
+	daemonSets, err := f.deps.Core.AppsV1().DaemonSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return false, fmt.Errorf("listing DaemonSets: %w", err)
+	}
+	var desired []int32
+	for _, set := range replicaSets.Items {
+		if f.selects(&set.Spec.Template) {
+			desired = append(desired, ptr.Deref(set.Spec.Replicas, 1))
+		}
+	}
+	for _, set := range daemonSets.Items {
+		if f.selects(&set.Spec.Template) {
+			desired = append(desired, set.Status.DesiredNumberScheduled)
+		}
+	}
+	return len(desired) == 0 || slices.Max(desired) > 0, nil
+}
+
 // replicaFailure returns a refusal if the ReplicaSet has the ReplicaFailure condition.
 func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 	for _, c := range set.Status.Conditions {
@@ -78,9 +121,8 @@ func (f *Fleet) checkDaemonSets(ctx context.Context) (*selection.Refusal, error)
 	if err != nil {
 		return nil, fmt.Errorf("listing DaemonSets: %w", err)
 	}
-	selector := f.deps.Selector()
 	i := slices.IndexFunc(sets.Items, func(set appsv1.DaemonSet) bool {
-		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && selector.Matches(labels.Set(set.Spec.Template.Labels))
+		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && f.selects(&set.Spec.Template)
 	})
 	if i < 0 {
 		f.podsMissingSince = time.Time{}
@@ -101,6 +143,15 @@ func (f *Fleet) checkDaemonSets(ctx context.Context) (*selection.Refusal, error)
 // pendingGrace is how long a pod may normally wait for scheduling, volumes and networking.
 const pendingGrace = time.Minute
 
+// MessageStuckInPending explains why a scheduled pod has no IP address. A kubelet reports the cause, such as a
+// missing Secret, only in events.
+const MessageStuckInPending = "it is waiting for its volumes or its network"
+
+// IsStuckInPending reports whether a pod has been Pending without an IP address for longer than a minute.
+func IsStuckInPending(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && pod.Status.PodIP == "" && pod.DeletionTimestamp == nil && time.Since(pod.CreationTimestamp.Time) >= pendingGrace
+}
+
 // checkPendingPods returns a refusal if a selected pod has been Pending without an IP address for
 // longer than pendingGrace. If no pod is running, it also checks the matching ReplicaSets and
 // DaemonSets.
@@ -115,10 +166,10 @@ func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error
 		return nil, fmt.Errorf("listing pods: %w", err)
 	}
 	for _, pod := range pods.Items {
-		if pod.Status.Phase != corev1.PodPending || pod.Status.PodIP != "" || pod.DeletionTimestamp != nil || time.Since(pod.CreationTimestamp.Time) < pendingGrace {
+		if !IsStuckInPending(&pod) {
 			continue
 		}
-		reason := "it is waiting for its volumes or its network"
+		reason := MessageStuckInPending
 		for _, c := range pod.Status.Conditions {
 			if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
 				reason = c.Message
@@ -131,14 +182,8 @@ func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error
 	if len(counted) > 0 {
 		return nil, nil
 	}
-	sets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("listing ReplicaSets: %w", err)
-	}
-	for i := range sets.Items {
-		if refusal := replicaFailure(&sets.Items[i]); refusal != nil && selector.Matches(labels.Set(sets.Items[i].Spec.Template.Labels)) {
-			return refusal, nil
-		}
+	if refusal, err := f.checkReplicaSets(ctx, ""); refusal != nil || err != nil {
+		return refusal, err
 	}
 	return f.checkDaemonSets(ctx)
 }

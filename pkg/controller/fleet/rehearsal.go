@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/klog/v2"
-
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
@@ -74,6 +72,7 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	//    leader might succeed.
 	result.Ignored = describeIgnored(fleet)
 	result.Since = time.Now().UTC().Truncate(time.Second)
+	result.Epoch = f.deps.Term.Epoch()
 	result.Frozen = frozen
 	if refused {
 		refusal.Remedy = f.rehearsalRemedy(refusal)
@@ -100,10 +99,7 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	default:
 		f.metrics.Ready.Reset()
 	}
-	if err := f.deps.Term.RecordRehearsal(ctx, result); err != nil && ctx.Err() == nil {
-		klog.FromContext(ctx).Info("Could not record the recovery rehearsal result", "answer", result.Answer, "reason", result.Reason, "err", err)
-		return minRehearsalInterval
-	}
+	f.deps.Sink.OnRehearsal(result)
 	return f.settings.DriftInterval
 }
 

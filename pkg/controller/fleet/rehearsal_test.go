@@ -172,16 +172,13 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 	})
 }
 
-func TestRehearsal_RunsWithoutPodsAndRetriesFailedWrite(t *testing.T) {
+func TestRehearsal_RunsWithoutPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := siteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.rehearsalErr = errors.New("connection reset")
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval + time.Second)
-			env.with(func() { env.rehearsalErr = nil })
-			env.advanceTime(minRehearsalInterval)
-			env.wantRehearsals(t, "after the second rehearsal", "True Recoverable "+one.Checksum()+" []")
+			env.wantRehearsals(t, "after the first rehearsal", "True Recoverable "+one.Checksum()+" []")
 		})
 	})
 }

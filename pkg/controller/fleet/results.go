@@ -43,6 +43,7 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	m.result.Answered = max(m.result.Answered, o.Sequence)
 	if err == nil {
 		m.result.Loaded = o.Sequence
+		m.progress.meet(o)
 		f.lastLoaded = max(f.lastLoaded, o.Sequence)
 	} else if rejected, ok := errors.AsType[*rejectedError](err); ok && rejected.detail.Stage == api.StageReload {
 		m.result.Rejected = o.Sequence

@@ -46,11 +46,9 @@ type testEnv struct {
 	activations []*fencing.ActiveRecovery
 	activateErr error
 	rehearsals  []fencing.Rehearsal
-	// rehearsalErr makes writing a rehearsal fail.
-	rehearsalErr error
-	promoted     chan struct{}
-	reclaimErr   error
-	reclaims     []uint64
+	promoted    chan struct{}
+	reclaimErr  error
+	reclaims    []uint64
 	// decided is true after HAProxy accepted a checkpoint for recovery, which makes the next read
 	// of the intent the final confirmation. beforeConfirm runs before that read.
 	decided       atomic.Bool
@@ -188,14 +186,10 @@ func (e *testEnv) SetActiveRecovery(_ context.Context, active *fencing.ActiveRec
 	return nil
 }
 
-func (e *testEnv) RecordRehearsal(_ context.Context, result fencing.Rehearsal) error {
+func (e *testEnv) OnRehearsal(result fencing.Rehearsal) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if err := cmp.Or(e.termError(), e.rehearsalErr); err != nil {
-		return err
-	}
 	e.rehearsals = append(e.rehearsals, result)
-	return nil
 }
 
 func (e *testEnv) Reclaim(_ context.Context, floor uint64) error {

@@ -104,7 +104,7 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 		desired := slices.Clone(w.desired)
 		override := w.override
 		w.mu.Unlock()
-		if next, changed := withConditions(stored, desired, override); changed {
+		if next, changed := withConditions(stored, w.withoutForeignRemovals(stored, desired), override); changed {
 			if err := w.write(ctx, next); err != nil {
 				return err
 			}
@@ -115,6 +115,13 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 			w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return c.Status == "" && slices.Contains(desired, c) })
 		}
 		return nil
+	})
+}
+
+// withoutForeignRemovals keeps a replica that does not lead from removing a True condition, which is the leader's.
+func (w *TemplateWriter) withoutForeignRemovals(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition) []metav1.Condition {
+	return slices.DeleteFunc(slices.Clone(desired), func(c metav1.Condition) bool {
+		return w.config.CheckTerm == nil && c.Status == "" && meta.IsStatusConditionTrue(stored.Status.Conditions, c.Type)
 	})
 }
 
@@ -164,13 +171,20 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 	next = new(*stored) // the spec can be large, and is not modified
 	next.Status = *stored.Status.DeepCopy()
 	for _, condition := range desired {
+		// The desired condition may be older than the stored one, so date a transition when it is written.
+		condition.LastTransitionTime = metav1.Now()
+		if before := meta.FindStatusCondition(next.Status.Conditions, condition.Type); before != nil && condition.LastTransitionTime.Before(&before.LastTransitionTime) {
+			condition.LastTransitionTime = before.LastTransitionTime // the previous leader's clock was ahead
+		}
 		if condition.Status == "" {
 			changed = meta.RemoveStatusCondition(&next.Status.Conditions, condition.Type) || changed
 		} else {
 			changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed
 		}
-		if condition.Type == v1alpha1.ConditionValidated {
+		switch condition.Type {
+		case v1alpha1.ConditionReady:
 			next.Status.ObservedGeneration = condition.ObservedGeneration
+		case v1alpha1.ConditionValidated:
 			next.Status.Override = override
 		}
 	}

@@ -1,6 +1,10 @@
 package deploymentintent
 
 import (
+	"fmt"
+	"strconv"
+
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -13,27 +17,38 @@ const wide = 1
 // columns are the table columns of DeploymentIntents.
 var columns = []metav1.TableColumnDefinition{
 	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object."},
-	{Name: "State", Type: "string", Description: "Recoverable, Recovering, Unrecoverable or Unknown."},
-	{Name: "Checksum", Type: "string", Description: "Content checksum of the intended output."},
-	{Name: "Epoch", Type: "string", Description: "Epoch of the leader term that recorded the intent."},
-	{Name: "Reason", Type: "string", Description: "Why the intent is Unrecoverable or Unknown."},
+	{Name: "Ready", Type: "string", Description: "Whether the proxies run the current template and changes are deployed: True, False or Unknown."},
+	{Name: "Proxies", Type: "string", Description: "Number of Ready proxy pods, and of all proxy pods that are not terminating."},
+	{Name: "Recovery", Type: "string", Description: "Recoverable, Recovering, Pending, Unrecoverable or Unknown."},
+	{Name: "Reason", Type: "string", Description: "Reason of the worst problem."},
 	{Name: "Age", Type: "string", Description: "Time since the template was created."},
+	{Name: "Routes", Type: "string", Priority: wide, Description: "Number of routes."},
+	{Name: "Backends", Type: "string", Priority: wide, Description: "Number of backends that have endpoints, and of all backends."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the intended output."},
 	{Name: "Checkpoint", Type: "string", Priority: wide, Description: "Name of the RetainedCheckpoint that matches the intent."},
-	{Name: "Plan", Type: "string", Priority: wide, Description: "ID of the plan that the fleet should run."},
-	{Name: "Holder", Type: "string", Priority: wide, Description: "Controller that recorded the intent."},
+	{Name: "Leader", Type: "string", Priority: wide, Description: "Identity of the leading controller."},
 	{Name: "Canary", Type: "string", Priority: wide, Description: "Running or Rejected, if the newest template revision has not passed its canary."},
 }
 
+// unknown is the cell of a count that is not known.
+const unknown = "<unknown>"
+
 // cells returns a table row in the order of columns.
 func cells(v *views.DeploymentIntent, age string) []any {
-	intent := views.Intent{}
-	epoch := any("")
-	if v.Status.Intent != nil {
-		intent = *v.Status.Intent
-		epoch = int64(v.Status.Intent.Epoch)
+	s := &v.Status
+	ready := ptr.Deref(meta.FindStatusCondition(s.Conditions, views.ConditionReady), metav1.Condition{Status: metav1.ConditionUnknown})
+	proxies := unknown
+	if p := s.Proxies; p != nil {
+		proxies = fmt.Sprintf("%d/%d", p.Ready, p.Total)
+	}
+	routes := unknown
+	backends := unknown
+	if r := s.Routing; r != nil {
+		routes = strconv.Itoa(int(r.Routes))
+		backends = fmt.Sprintf("%d/%d", r.Backends-r.BackendsWithoutEndpoints, r.Backends)
 	}
 	return []any{
-		v.Name, string(v.Status.State), intent.Checksum, epoch, v.Status.Reason, age,
-		v.Status.Checkpoint, intent.PlanID, intent.Holder, string(ptr.Deref(v.Status.Canary, views.Canary{}).State),
+		v.Name, string(ready.Status), proxies, string(s.State), s.Reason, age,
+		routes, backends, ptr.Deref(s.Intent, views.Intent{}).Checksum, s.Checkpoint, s.Leader, string(ptr.Deref(s.Canary, views.Canary{}).State),
 	}
 }

@@ -5,6 +5,19 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
+// ConditionReady is True if the proxies run the template's current generation, and changes are
+// deployed. It needs no proxy if none is desired. Only a leader updates it, so use the
+// DeploymentIntent for monitoring.
+const ConditionReady = "Ready"
+
+// ConditionReconciling is True while Ready is not True and the template is not Stalled. Otherwise
+// it is absent.
+const ConditionReconciling = "Reconciling"
+
+// ConditionStalled is True if the current generation has been rejected for 10 seconds, and neither
+// the controllers nor the proxies are being rolled out. Otherwise it is absent.
+const ConditionStalled = "Stalled"
+
 // ConditionValidated is True if the newest template renders and passes HAProxy's configuration
 // check. It is False otherwise, even while the last known good template is used instead.
 const ConditionValidated = "Validated"
@@ -22,32 +35,18 @@ const ConditionInputsAccepted = "InputsAccepted"
 // namespace. Its message has the usage.
 const ConditionCapacityAvailable = "CapacityAvailable"
 
-// ConditionWatchesCurrent is True if all watched resources can be listed and watched. A
-// resource that cannot is rendered from its cached objects.
-const ConditionWatchesCurrent = "WatchesCurrent"
-
 // ConditionRetained is True if the output that the pods last acknowledged is stored as a
 // checkpoint, from which new pods can be started. While the leader publishes nothing, it
 // describes the output that the intent names.
 const ConditionRetained = "Retained"
 
-// ConditionLeaderElected is False while no controller can become the template's leader. Otherwise
-// it is absent.
+// ConditionLeaderElected is True once a controller has become the template's leader, and False
+// while controllers run but cannot become it.
 const ConditionLeaderElected = "LeaderElected"
 
 // ConditionConflictFree is False while HAPTIC's CRDs are installed or a HAPTIC controller runs in
-// the template's namespace. Otherwise it is absent.
+// the template's namespace.
 const ConditionConflictFree = "ConflictFree"
-
-// ConditionUsingLastKnownGood is True while the deployed output is rendered from an earlier
-// revision of the template, of an HTTP resource or of an object. Its message names each such
-// input.
-const ConditionUsingLastKnownGood = "UsingLastKnownGood"
-
-// ConditionCanaryPassed is Unknown while the newest revision of the template waits for its canary
-// or is being tested, and False if the canary has rejected it. It is removed when the revision is
-// accepted.
-const ConditionCanaryPassed = "CanaryPassed"
 
 // ConditionLastKnownGoodStored is False if part of the last known good inputs could not be
 // stored, or could not be restored by a new leader.
@@ -62,8 +61,9 @@ const ConditionLastKnownGoodStored = "LastKnownGoodStored"
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=htplcfg;haptpl,scope=Namespaced
+// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name="Validated",type=string,JSONPath=`.status.conditions[?(@.type=="Validated")].status`
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Validated")].reason`
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfig struct {
@@ -386,7 +386,7 @@ type DataplaneSettings struct {
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfigStatus struct {
-	// observedGeneration is the metadata.generation that was last rendered.
+	// observedGeneration is the metadata.generation that the Ready condition is about.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// override is set while the gate or the canary refuses a change that an operator may force. To
@@ -396,8 +396,8 @@ type HAProxyTemplateConfigStatus struct {
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[0-9a-f,-]*$`
 	Override string `json:"override,omitempty"`
-	// conditions are the latest observations of the template's state. The Validated condition
-	// indicates whether the last render succeeded and passed HAProxy's configuration check.
+	// conditions are the latest observations of the template's state. Ready, Reconciling and Stalled
+	// summarize the others, and follow the conventions of kstatus.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

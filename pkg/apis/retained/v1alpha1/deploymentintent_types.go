@@ -4,9 +4,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// DeploymentIntent shows which output (a rendered configuration with its files) a template's
-// HAProxy fleet should run, and whether that output can be recovered from a checkpoint. It is
-// read-only. There is one for each HAProxyTemplateConfig.
+// DeploymentIntent shows whether a template's HAProxy fleet works: which output (a rendered
+// configuration with its files) it should run, whether its proxies run that output, and whether it
+// can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.
 //
 // +genclient
 // +genclient:onlyVerbs=get,list,watch
@@ -14,44 +14,36 @@ import (
 // +kubebuilder:object:root=true
 type DeploymentIntent struct {
 	metav1.TypeMeta `json:",inline"`
-	// metadata has the name, labels and creation time of the template. The UID differs from the
+	// metadata has the name, labels, generation and creation time of the template. The UID differs from the
 	// template's. The labels of deployment tools, such as Helm, are omitted.
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// status is computed from the template, its Leases and its checkpoints.
+	// status is computed from the template, its Leases, its proxy pods and its checkpoints.
 	Status DeploymentIntentStatus `json:"status,omitempty"`
 }
 
-// Condition types of a DeploymentIntent. It also uses ConditionLoadable and ConditionRecoverable.
+// Condition types of a DeploymentIntent. It also uses ConditionRecoverable.
 const (
-	// ConditionReadable is True if the stored intent record is valid and belongs to the template.
-	ConditionReadable = "Readable"
-	// ConditionFenced is True if the intent was recorded in the term of the current leader.
-	ConditionFenced = "Fenced"
-	// ConditionCheckpointed is True if a stored checkpoint holds the intended output.
-	ConditionCheckpointed = "Checkpointed"
+	// ConditionReady is True if Rendering and Serving are True, and the proxies run the template's
+	// current generation. Quarantined objects do not make it False.
+	ConditionReady = "Ready"
+	// ConditionRendering is True if the leader turns changes into deployments, and no change has
+	// waited for more than 30 seconds. Using last known good inputs still counts.
+	ConditionRendering = "Rendering"
+	// ConditionServing is True if at least one proxy is Ready, and no Ready proxy has been behind
+	// the intent for more than 30 seconds.
+	ConditionServing = "Serving"
 	// ConditionRehearsed is True if the leader's dry run showed that it could start a replacement
 	// pod from a checkpoint if rendering failed. It is Unknown without a leader, and until a
 	// successful dry run has been repeated for a new output or term.
 	ConditionRehearsed = "Rehearsed"
-	// ConditionActive is True while replacement pods are started from a checkpoint. It is Unknown
-	// without a leader.
-	ConditionActive = "Active"
-	// ConditionUsingLastKnownGood is True if the intended output uses an earlier revision of the
-	// template, of an HTTP resource or of an object. It is absent if the controller does not record
-	// its inputs, as with HAPTIC.
-	ConditionUsingLastKnownGood = "UsingLastKnownGood"
-	// ConditionCanaryPassed is Unknown while a new template revision is tested on one pod, and
-	// False while that revision is rejected. Otherwise it is absent. It does not affect the
-	// Recoverable condition.
-	ConditionCanaryPassed = "CanaryPassed"
 	// ConditionPublished is True if all files that the template's ordinary (non-checkpoint)
 	// HAProxyCfg references exist and pass verification (ADR-0031). It does not affect the
 	// Recoverable condition.
 	ConditionPublished = "Published"
 )
 
-// IntentState summarizes the conditions of a DeploymentIntent.
+// IntentState says whether a fleet can be recovered.
 // +enum
 type IntentState string
 
@@ -63,18 +55,62 @@ const (
 	IntentRecovering IntentState = "Recovering"
 	// IntentUnrecoverable means that replacement pods would not start if rendering failed now.
 	IntentUnrecoverable IntentState = "Unrecoverable"
+	// IntentPending means that the checkpoint of a new output is being written, and is not late.
+	// Until it is stored, the Recoverable condition is False.
+	IntentPending IntentState = "Pending"
 	// IntentUnknown means that data needed for a verdict could not be read.
 	IntentUnknown IntentState = "Unknown"
 )
 
-// DeploymentIntentStatus describes the intent and whether it can be recovered.
+// DeploymentIntentStatus describes a fleet.
 type DeploymentIntentStatus struct {
-	// state summarizes the conditions: Recoverable, Recovering, Unrecoverable or Unknown.
+	// observedGeneration is the template's generation that the controller last reported on.
+	// +optional
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+	// state says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable
+	// or Unknown.
 	State IntentState `json:"state"`
-	// reason is a machine-readable code that explains the state. It is empty if the state is
-	// Recoverable or Recovering. The Recoverable condition has the details.
+	// reason is a machine-readable code for the worst problem, or empty if there is none. The
+	// condition or the warning with the same reason has the details.
 	// +optional
 	Reason string `json:"reason,omitempty"`
+	// controller is the product that manages the fleet: Holdfast or HAPTIC. It is empty until a
+	// controller has stored something.
+	// +optional
+	Controller string `json:"controller,omitempty"`
+	// leader is the identity of the leading controller. It is empty if none leads.
+	// +optional
+	Leader string `json:"leader,omitempty"`
+	// proxies describes the proxy pods. It is absent if they are not known.
+	// +optional
+	Proxies *Proxies `json:"proxies,omitempty"`
+	// routing counts the routes and backends of the intended output. It can be 15 seconds old. It is
+	// absent if no leader has reported it, as with HAPTIC.
+	// +optional
+	Routing *Routing `json:"routing,omitempty"`
+	// heldBack lists up to 50 inputs whose newest revision is not in use.
+	// +optional
+	// +listType=atomic
+	HeldBack []HeldInput `json:"heldBack,omitempty"`
+	// omittedHeldBack is the number of further inputs that heldBack does not list.
+	// +optional
+	OmittedHeldBack int32 `json:"omittedHeldBack,omitempty"`
+	// warnings lists the problems that no condition reports, most severe first.
+	// +optional
+	// +listType=atomic
+	Warnings []Warning `json:"warnings,omitempty"`
+	// startFrom is where a new proxy would get its output now: FreshRender, LastKnownGood,
+	// LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.
+	// +optional
+	StartFrom string `json:"startFrom,omitempty"`
+	// frozenEndpoints compares the served addresses with the current endpoints. It is set only while
+	// the leader cannot render.
+	// +optional
+	FrozenEndpoints *FrozenEndpoints `json:"frozenEndpoints,omitempty"`
+	// override is the value of the template's override annotation that would lift the current refusal
+	// by the gate or the canary. It is empty if there is no such refusal.
+	// +optional
+	Override string `json:"override,omitempty"`
 	// template is the HAProxyTemplateConfig the intent belongs to.
 	Template TemplateReference `json:"template"`
 	// intent is the output that the fleet should run. It is absent if nothing has been deployed
@@ -118,12 +154,100 @@ type DeploymentIntentStatus struct {
 	// +optional
 	// +listType=atomic
 	History []HistoryEntry `json:"history,omitempty"`
-	// conditions are Recoverable, Readable, Fenced, Checkpointed, Loadable, Rehearsed, Active,
-	// UsingLastKnownGood, CanaryPassed and Published.
+	// conditions are Ready, Rendering, Serving, Recoverable, Rehearsed and Published.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// Values of DeploymentIntentStatus.Controller.
+const (
+	ControllerHoldfast = "Holdfast"
+	ControllerHAPTIC   = "HAPTIC"
+)
+
+// Proxies describes the pods that a template selects.
+type Proxies struct {
+	// ready is the number of Ready pods that are not terminating.
+	Ready int32 `json:"ready"`
+	// total is the number of pods that are not terminating.
+	Total int32 `json:"total"`
+	// pods lists up to 50 pods. Those with a problem come first.
+	// +optional
+	// +listType=atomic
+	Pods []Proxy `json:"pods,omitempty"`
+	// omitted is the number of further pods that are not listed.
+	// +optional
+	Omitted int32 `json:"omitted,omitempty"`
+}
+
+// Proxy describes one proxy pod.
+type Proxy struct {
+	// name is the name of the pod.
+	Name string `json:"name"`
+	// ready is true if the pod is Ready and not terminating.
+	Ready bool `json:"ready"`
+	// terminating is true if the pod is being deleted.
+	// +optional
+	Terminating bool `json:"terminating,omitempty"`
+	// state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It
+	// is empty until the leader has reported on the pod.
+	// +optional
+	State string `json:"state,omitempty"`
+	// checksum is the content checksum of the output that the pod runs. It can be 15 seconds old.
+	// +optional
+	Checksum string `json:"checksum,omitempty"`
+	// recovered is true if the pod was started from a checkpoint and still runs it.
+	// +optional
+	Recovered bool `json:"recovered,omitempty"`
+	// startError says why Kubernetes cannot start the pod.
+	// +optional
+	StartError string `json:"startError,omitempty"`
+	// applyError says why the last attempt to apply an output to the pod failed.
+	// +optional
+	ApplyError string `json:"applyError,omitempty"`
+}
+
+// Routing counts what an output serves. It does not include handwritten sections of a template.
+type Routing struct {
+	// routes is the number of map rows that refer to a backend.
+	Routes int32 `json:"routes"`
+	// backends is the number of backends.
+	Backends int32 `json:"backends"`
+	// backendsWithoutEndpoints is the number of backends that have no servers. Their routes respond
+	// with 503.
+	BackendsWithoutEndpoints int32 `json:"backendsWithoutEndpoints"`
+}
+
+// HeldInput is an input whose newest revision is not in use.
+type HeldInput struct {
+	// input is "template", or the name of a watched resource followed by the name of an object.
+	Input string `json:"input"`
+	// reason is a machine-readable code for the cause. The input's events have the details.
+	Reason string `json:"reason"`
+	// since is when the input was first held back.
+	Since metav1.Time `json:"since"`
+	// earlierRevision is true if the last known good revision is used, and false if the input is
+	// omitted.
+	// +optional
+	EarlierRevision bool `json:"earlierRevision,omitempty"`
+}
+
+// Warning describes a problem that does not decide a condition.
+type Warning struct {
+	// reason is a machine-readable code.
+	Reason string `json:"reason"`
+	// message describes the problem.
+	Message string `json:"message"`
+}
+
+// FrozenEndpoints counts the endpoint addresses in an output that is no longer updated.
+type FrozenEndpoints struct {
+	// served is the number of distinct addresses to which the proxies send requests.
+	Served int32 `json:"served"`
+	// stale is the number of served addresses that are no longer endpoints.
+	Stale int32 `json:"stale"`
 }
 
 // Intent identifies the output that the fleet should run.

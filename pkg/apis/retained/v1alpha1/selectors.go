@@ -19,6 +19,7 @@ const (
 	FieldChecksum     = "status.checksum"
 	FieldVerified     = "status.verified"
 	FieldRecoverable  = "status.recoverable"
+	FieldReady        = "status.ready"
 )
 
 // fieldValidators maps a selectable field to a function that rejects values that can never match.
@@ -41,9 +42,10 @@ var selectableFields = map[string]fieldValidators{
 	"DeploymentIntent": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,
-		FieldState:           oneOf(IntentRecoverable, IntentRecovering, IntentUnrecoverable, IntentUnknown),
+		FieldState:           oneOf(IntentRecoverable, IntentRecovering, IntentPending, IntentUnrecoverable, IntentUnknown),
 		FieldTemplateName:    validateName,
 		FieldChecksum:        validateChecksum,
+		FieldReady:           validateStatus,
 		FieldRecoverable:     validateStatus,
 	},
 }

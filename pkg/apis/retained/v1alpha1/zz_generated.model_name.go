@@ -43,6 +43,16 @@ func (in DeploymentIntentStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in FrozenEndpoints) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.FrozenEndpoints"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in HeldInput) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.HeldInput"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in HistoryEntry) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.HistoryEntry"
 }
@@ -65,6 +75,16 @@ func (in ObjectReference) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in PodReport) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.PodReport"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Proxies) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Proxies"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Proxy) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Proxy"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -98,6 +118,11 @@ func (in RetainedCheckpointStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Routing) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Routing"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ServerDelta) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ServerDelta"
 }
@@ -105,4 +130,9 @@ func (in ServerDelta) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TemplateReference) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.TemplateReference"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Warning) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Warning"
 }

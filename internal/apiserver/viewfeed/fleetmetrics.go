@@ -1,0 +1,69 @@
+package viewfeed
+
+import (
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/types"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+var (
+	conditionDesc     = fleetDesc("intent_condition", "Conditions of DeploymentIntents. The series with the current status and reason has the value 1.", "condition", "status", "reason")
+	proxiesDesc       = fleetDesc("proxies", "Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.", "state")
+	routesDesc        = fleetDesc("routes", "Number of routes in the intended output.")
+	backendsDesc      = fleetDesc("backends", "Number of backends in the intended output.")
+	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
+	heldBackDesc      = fleetDesc("held_back_inputs", "Number of inputs whose newest revision is not in use.")
+	recoveringDesc    = fleetDesc("recovering", "1 while replacement pods are started from a checkpoint, otherwise 0.")
+)
+
+func fleetDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", name), help, append([]string{"template_namespace", "template"}, labels...), nil)
+}
+
+// fleetCollector exports the status of each DeploymentIntent. A scrape sees whole statuses, so an update cannot make a
+// series disappear for a moment and reset a pending alert.
+type fleetCollector struct {
+	// statuses maps a types.NamespacedName to a *views.DeploymentIntentStatus, which is never modified.
+	statuses sync.Map
+}
+
+// Describe implements prometheus.Collector.
+func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc} {
+		to <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *fleetCollector) Collect(to chan<- prometheus.Metric) {
+	for name, status := range c.statuses.Range {
+		collectFleet(to, name.(types.NamespacedName), status.(*views.DeploymentIntentStatus))
+	}
+}
+
+func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status *views.DeploymentIntentStatus) {
+	gauge := func(desc *prometheus.Desc, value float64, labels ...string) {
+		to <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, append([]string{name.Namespace, name.Name}, labels...)...)
+	}
+	for _, c := range status.Conditions {
+		gauge(conditionDesc, 1, c.Type, string(c.Status), c.Reason)
+	}
+	if p := status.Proxies; p != nil {
+		gauge(proxiesDesc, float64(p.Ready), "ready")
+		gauge(proxiesDesc, float64(p.Total-p.Ready), "not_ready")
+	}
+	if r := status.Routing; r != nil {
+		gauge(routesDesc, float64(r.Routes))
+		gauge(backendsDesc, float64(r.Backends))
+		gauge(emptyBackendsDesc, float64(r.BackendsWithoutEndpoints))
+		gauge(heldBackDesc, float64(len(status.HeldBack)+int(status.OmittedHeldBack)))
+	}
+	recovering := 0.0
+	if status.State == views.IntentRecovering {
+		recovering = 1
+	}
+	gauge(recoveringDesc, recovering)
+}

@@ -1,0 +1,188 @@
+package fleetstatus
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+// The API server watches only the pods that have this label. Holdfast's and HAPTIC's charts both set it.
+const (
+	ProxyLabel      = "app.kubernetes.io/component"
+	ProxyLabelValue = "loadbalancer"
+)
+
+// maxNamedPods bounds the pods that a message names.
+const maxNamedPods = 3
+
+// PodState says whether a pod follows the intent. It is empty if that has not been reported.
+type PodState string
+
+// Values of PodState.
+const (
+	// PodCurrent means that the pod runs the intended output, or has not been behind it for longer than Deadline.
+	PodCurrent PodState = "Current"
+	// PodOverdue means that the pod has not met an intent that is older than Deadline.
+	PodOverdue PodState = "Overdue"
+	// PodUnverified means that it is not known what the pod runs.
+	PodUnverified PodState = "Unverified"
+	// PodCanary means that the pod is testing another output than the intended one.
+	PodCanary PodState = "Canary"
+)
+
+// Pod describes one proxy pod.
+type Pod struct {
+	Name string `json:"name"`
+	UID  string `json:"uid"`
+	// Ready is false for a terminating pod, because it receives no new connections.
+	Ready       bool      `json:"ready,omitempty"`
+	Terminating bool      `json:"terminating,omitempty"`
+	Created     time.Time `json:"created"`
+	// Revision identifies the pod template that the pod was created from. It may be empty.
+	Revision string `json:"revision,omitempty"`
+	// StartError says why Kubernetes cannot start the pod. Unscheduled means that the cause is the lack of a node.
+	StartError  string `json:"startError,omitempty"`
+	Unscheduled bool   `json:"unscheduled,omitempty"`
+
+	Progress
+}
+
+// Progress is what a controller knows about the output of a pod.
+type Progress struct {
+	State PodState `json:"state,omitempty"`
+	// Checksum identifies the output that the pod runs. It is empty if that is not known.
+	Checksum string `json:"checksum,omitempty"`
+	// Recovered means that the pod was started from a checkpoint and still runs it.
+	Recovered bool `json:"recovered,omitempty"`
+	// Error is the redacted error of the last attempt to apply an output, if that failed.
+	Error string `json:"error,omitempty"`
+}
+
+// PodOf converts a pod, without its Progress. ok is false if the pod has terminated.
+func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
+	p := Pod{
+		Name: pod.Name, UID: string(pod.UID), Terminating: pod.DeletionTimestamp != nil, Created: pod.CreationTimestamp.UTC(),
+		Revision: cmp.Or(pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey], pod.Labels[appsv1.ControllerRevisionHashLabelKey]),
+	}
+	for _, c := range pod.Status.Conditions {
+		switch {
+		case c.Type == corev1.PodReady:
+			p.Ready = c.Status == corev1.ConditionTrue && !p.Terminating
+		case c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse:
+			p.Unscheduled = true
+			p.StartError = "not scheduled: " + c.Message
+		}
+	}
+	if !p.Ready && !p.Unscheduled {
+		p.StartError = containerError(pod)
+	}
+	p.StartError = truncate(p.StartError, maxDetailBytes)
+	return p, pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
+}
+
+// containerError describes the first container that waits because of an error, or returns "".
+func containerError(pod *corev1.Pod) string {
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		waiting := c.State.Waiting
+		if waiting == nil || slices.Contains([]string{"", "ContainerCreating", "PodInitializing"}, waiting.Reason) {
+			continue
+		}
+		// Other messages can quote the container's command or environment.
+		if waiting.Reason == "CreateContainerConfigError" && waiting.Message != "" {
+			return fmt.Sprintf("container %s is in %s: %s", c.Name, waiting.Reason, waiting.Message)
+		}
+		return fmt.Sprintf("container %s is in %s with image %s", c.Name, waiting.Reason, c.Image)
+	}
+	return ""
+}
+
+// Serving is True if a pod is Ready, and all Ready pods follow the intent. Other pods receive no traffic, so their
+// state does not matter. A Ready pod without a state counts as current: it is newer than the report, and a pod becomes
+// Ready only after a leader has configured it.
+func Serving(pods []Pod) Verdict {
+	ready := filter(pods, func(p Pod) bool { return p.Ready })
+	overdue := filter(ready, func(p Pod) bool { return p.State == PodOverdue })
+	unverified := filter(ready, func(p Pod) bool { return p.State == PodUnverified })
+	stuck := filter(pods, isStuck)
+	switch {
+	case len(pods) == 0:
+		return False(checkpoint.ReasonNoReadyProxy, "the template's podSelector matches no pod")
+	case len(ready) == 0 && len(stuck) > 0:
+		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready; pod %s: %s", stuck[0].Name, stuck[0].StartError)
+	case len(ready) == 0:
+		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready")
+	case len(overdue) > 0:
+		return False(checkpoint.ReasonProxiesOverdue, "Ready proxies do not run the intended output: %s", describePods(overdue))
+	case len(unverified) > 0:
+		return Unknown(checkpoint.ReasonProxiesUnverified, "it is not known which output these Ready proxies run: %s", describePods(unverified))
+	}
+	return True(checkpoint.ReasonProxiesCurrent, "all Ready proxies follow the intent")
+}
+
+// StartFailure returns a False verdict if Kubernetes cannot start pods of the current pod template. found is false if
+// the pods do not show such a failure.
+//
+// A stuck pod proves nothing if a newer pod, or one that was created with it, has become Ready. Neither does a pod
+// without a node while others of its revision run, because a replacement would get the capacity of the pod
+// that it replaces.
+func StartFailure(pods []Pod) (_ Verdict, found bool) {
+	for _, stuck := range filter(pods, isStuck) {
+		disproved := slices.ContainsFunc(pods, func(p Pod) bool {
+			return p.Ready && (p.Created.After(stuck.Created) || p.Revision == stuck.Revision && (stuck.Unscheduled || p.Created.Equal(stuck.Created)))
+		})
+		if !disproved {
+			return False(checkpoint.ReasonPodsCannotStart, "Kubernetes cannot start pod %s: %s", stuck.Name, stuck.StartError).At(stuck.Created), true
+		}
+	}
+	return Verdict{}, false
+}
+
+func isStuck(p Pod) bool { return p.StartError != "" && !p.Terminating }
+
+// Count returns the number of Ready pods, and the number of pods that are not terminating.
+func Count(pods []Pod) (ready, total int) {
+	for _, p := range pods {
+		if p.Ready {
+			ready++
+		}
+		if !p.Terminating {
+			total++
+		}
+	}
+	return ready, total
+}
+
+// SortPods sorts pods so that a bounded list keeps those that decide the verdicts, and then by name.
+func SortPods(pods []Pod) {
+	rank := func(p Pod) int {
+		return slices.Index([]bool{p.Ready && p.State == PodOverdue, p.Ready && p.State == PodUnverified, isStuck(p), !p.Terminating, true}, true)
+	}
+	slices.SortFunc(pods, func(a, b Pod) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name)) })
+}
+
+// describePods names the first pods, and adds the error of the first one.
+func describePods(pods []Pod) string {
+	var names []string
+	for _, p := range pods[:min(len(pods), maxNamedPods)] {
+		names = append(names, p.Name)
+	}
+	text := strings.Join(names, ", ")
+	if more := len(pods) - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	if first := pods[0]; first.Error != "" {
+		text += fmt.Sprintf("; the last error of %s is: %s", first.Name, first.Error)
+	}
+	return text
+}
+
+func filter(pods []Pod, keep func(Pod) bool) []Pod {
+	return slices.DeleteFunc(slices.Clone(pods), func(p Pod) bool { return !keep(p) })
+}

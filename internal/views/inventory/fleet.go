@@ -1,0 +1,250 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// storedPod holds the data extracted from a pod.
+type storedPod struct {
+	fleetstatus.Pod
+	labels     labels.Set
+	terminated bool
+}
+
+// selects reports whether a pod, which may be nil, belongs to the template's fleet.
+func (t *Template) selects(pod *storedPod) bool {
+	return pod != nil && !pod.terminated && len(t.PodSelector) > 0 && labels.SelectorFromValidatedSet(t.PodSelector).Matches(pod.labels)
+}
+
+// proxies are the pods of a fleet, in the order of fleetstatus.SortPods. The counts include the omitted pods.
+type proxies struct {
+	pods                  []fleetstatus.Pod
+	ready, total, omitted int
+}
+
+// proxiesOf returns the pods of a fleet, or nil if they are not known. The readiness comes from the pods themselves
+// if the inventory has all of them, and otherwise from the leader's report. output may be nil.
+func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
+	report := in.freshReport()
+	var pods []fleetstatus.Pod
+	for _, stored := range n.pods {
+		switch {
+		case !in.Template.selects(stored):
+		case in.controller() == views.ControllerHAPTIC:
+			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Intent))
+		default:
+			pods = append(pods, withReportedProgress(stored.Pod, report))
+		}
+	}
+	// Only labeled pods are watched, so finding none does not always mean that there are none.
+	complete := len(pods) > 0 || in.Template.PodSelector[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue
+	if last := in.Leases.Report; last != nil {
+		complete = !last.UnlabeledPods
+	}
+	switch {
+	case complete && n.absence(KindPod, "", nil) == checkpoint.Missing:
+		fleetstatus.SortPods(pods)
+		ready, total := fleetstatus.Count(pods)
+		return &proxies{pods: pods, ready: ready, total: total}
+	case report != nil:
+		return &proxies{pods: report.Pods, ready: report.ReadyPods, total: report.TotalPods, omitted: report.OmittedPods}
+	}
+	return nil
+}
+
+// withReportedProgress adds what a report, which may be nil, says about a pod.
+func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.Report) fleetstatus.Pod {
+	if report == nil {
+		return pod
+	}
+	if i := slices.IndexFunc(report.Pods, func(p fleetstatus.Pod) bool { return p.UID == pod.UID }); i >= 0 {
+		pod.Progress = report.Pods[i].Progress
+		if !pod.Ready && pod.StartError == "" {
+			pod.StartError = report.Pods[i].StartError // only the leader measures how long a pod has been Pending
+		}
+	}
+	return pod
+}
+
+// view converts the pods. p may be nil.
+func (p *proxies) view() *views.Proxies {
+	if p == nil {
+		return nil
+	}
+	listed := min(len(p.pods), fleetstatus.MaxListed)
+	v := &views.Proxies{Ready: int32(p.ready), Total: int32(p.total), Omitted: int32(p.omitted + len(p.pods) - listed)}
+	for _, pod := range p.pods[:listed] {
+		v.Pods = append(v.Pods, views.Proxy{
+			Name: pod.Name, Ready: pod.Ready, Terminating: pod.Terminating, State: string(pod.State), Checksum: pod.Checksum,
+			Recovered: pod.Recovered, StartError: pod.StartError, ApplyError: pod.Error,
+		})
+	}
+	return v
+}
+
+// freshReport returns the leader's report, or nil if it is missing or too old.
+func (in *leadership) freshReport() *fleetstatus.Report {
+	if !in.Leases.ReportExpired.IsZero() {
+		return nil
+	}
+	return in.Leases.Report
+}
+
+// controller returns the product that manages the fleet, or "" if no controller has stored anything.
+func (in *leadership) controller() string {
+	intent := &in.Intent.Intent
+	switch {
+	case in.freshReport() != nil:
+		return views.ControllerHoldfast
+	case in.Template.wasValidatedByHAPTIC():
+		return views.ControllerHAPTIC
+	case in.Leases.Report != nil, in.Leases.Election.Template.UID == in.Template.UID, intent.Inputs.Template != "",
+		in.Template.Standalone && intent.Holder != "":
+		return views.ControllerHoldfast
+	case in.Intent.Source != fencing.SourceNone, in.Leases.Election.Holder != "" && in.Leases.Election.Template.UID == "":
+		return views.ControllerHAPTIC
+	}
+	return ""
+}
+
+// unreported is the verdict about everything that only a fresh report could show.
+func (in *leadership) unreported() fleetstatus.Verdict {
+	l := &in.Leases
+	switch {
+	case in.controller() == views.ControllerHAPTIC:
+		return conditionUnknown(checkpoint.ReasonNotReported, "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time", in.Template.Created)
+	case l.Absence != checkpoint.Missing:
+		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
+	}
+	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
+	return conditionUnknown(checkpoint.ReasonReportMissing, message, latest(in.Template.Created, l.ReportExpired))
+}
+
+// rendering says whether a leader turns changes into deployments.
+func (in *leadership) rendering() fleetstatus.Verdict {
+	l := &in.Leases
+	if refusal, refused := in.termRefusal(); refused {
+		return refusal
+	}
+	switch report := in.freshReport(); {
+	case !l.Expired.IsZero():
+		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes and endpoints are not updated", l.ElectionName), l.Expired)
+	case in.controller() == views.ControllerHAPTIC:
+		return in.hapticRendering()
+	case report == nil && l.Absence == checkpoint.Missing && in.leaderless():
+		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes and endpoints are not updated", l.ElectionName), in.lastChanged())
+	case report == nil:
+		return in.unreported()
+	case report.Rendering.IsTrue() && !in.Template.Standalone && report.Holder != l.Election.Holder:
+		return conditionUnknown(checkpoint.ReasonLeaderChanging, "the last report is from a controller that no longer leads", in.lastChanged())
+	default:
+		return report.Rendering
+	}
+}
+
+// serving says whether a proxy is Ready, and whether all Ready proxies follow the intent.
+func (in *leadership) serving() fleetstatus.Verdict {
+	if in.Proxies == nil {
+		return in.unreported()
+	}
+	serving := fleetstatus.Serving(in.Proxies.pods).At(in.Template.Created)
+	switch report := in.freshReport(); {
+	case report != nil && in.Proxies.omitted > 0:
+		return report.Serving
+	case report != nil:
+		return serving.At(report.Serving.Since)
+	case serving.IsFalse(), serving.IsTrue() && in.controller() == views.ControllerHAPTIC:
+		return serving
+	}
+	return in.unreported()
+}
+
+// inUse says whether the proxies run the template's current generation.
+func (in *leadership) inUse() fleetstatus.Verdict {
+	switch report := in.freshReport(); {
+	case in.controller() == views.ControllerHAPTIC:
+		return in.hapticInUse()
+	case report == nil:
+		return in.unreported()
+	case report.Generation < in.Template.Generation:
+		return conditionUnknown(checkpoint.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
+	default:
+		return report.InUse
+	}
+}
+
+// startObstacle returns why a replacement pod would not start although its checkpoint is intact. found is false if
+// neither the pods nor HAPTIC show such an obstacle.
+func (in *leadership) startObstacle() (_ fleetstatus.Verdict, found bool) {
+	if in.Proxies != nil {
+		if failure, found := fleetstatus.StartFailure(in.Proxies.pods); found {
+			return failure, true
+		}
+	}
+	if in.Template != nil && in.controller() == views.ControllerHAPTIC {
+		return in.hapticObstacle()
+	}
+	return fleetstatus.Verdict{}, false
+}
+
+// describeFleet fills in the facts about the controller and the proxies.
+func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
+	status.Controller = in.controller()
+	status.Proxies = in.Proxies.view()
+	status.Override = in.Template.Override
+	switch {
+	case in.leaderless():
+	case in.Template.Standalone:
+		status.Leader = in.Intent.Intent.Holder
+	default:
+		status.Leader = in.Leases.Election.Holder
+	}
+	report := in.Leases.Report
+	if report == nil || status.Controller == views.ControllerHAPTIC {
+		status.ObservedGeneration = in.Template.validated().ObservedGeneration
+		return
+	}
+	// These facts describe the intended output, which the proxies keep when the report expires.
+	status.ObservedGeneration = report.Generation
+	status.Routing = (*views.Routing)(report.Routing)
+	status.OmittedHeldBack = int32(report.OmittedHeldBack)
+	for _, held := range report.HeldBack {
+		status.HeldBack = append(status.HeldBack, views.HeldInput{
+			Input: held.Input, Reason: held.Reason, Since: metav1.NewTime(held.Since), EarlierRevision: held.EarlierRevision,
+		})
+	}
+	r := report.Rehearsal
+	if r == nil || in.freshReport() == nil || in.leaderless() || r.Epoch < in.Intent.Intent.Epoch {
+		return
+	}
+	status.IgnoredPods = r.Ignored
+	if r.Frozen.Served > 0 && report.Rendering.IsFalse() {
+		status.FrozenEndpoints = &views.FrozenEndpoints{Served: int32(r.Frozen.Served), Stale: int32(r.Frozen.Stale)}
+	}
+}
+
+// startFrom returns where a new pod would get its output, or "" if that is unknown or no pod would start.
+func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Source {
+	var source fleetstatus.Source
+	if report := in.freshReport(); report != nil {
+		source = report.Source
+	} else if in.controller() == views.ControllerHAPTIC {
+		source = in.hapticSource()
+	}
+	preventsEveryStart := slices.Contains([]checkpoint.Reason{
+		checkpoint.ReasonReplicaFailure, checkpoint.ReasonQuotaExceeded, checkpoint.ReasonPodRejected, checkpoint.ReasonPodsCannotStart,
+	}, recoverable.Reason)
+	if in.leaderless() || preventsEveryStart || source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue() {
+		return ""
+	}
+	return source
+}

@@ -1,0 +1,132 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// defaultPublishInterval is the default of spec.dataplane.configPublishInterval.
+	defaultPublishInterval = 10 * time.Second
+	// publishGrace is the time that pods and the publisher may take in addition to that interval.
+	publishGrace = 10 * time.Second
+)
+
+// state summarizes whether the fleet can be recovered.
+func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState {
+	recovering := in.Intent.Intent.Active != nil || in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
+	switch {
+	case recoverable.IsFalse() && in.awaitsCheckpoint(recoverable):
+		return views.IntentPending
+	case recoverable.IsFalse():
+		return views.IntentUnrecoverable
+	case recovering && !in.leaderless():
+		return views.IntentRecovering
+	case recoverable.IsTrue():
+		return views.IntentRecoverable
+	}
+	return views.IntentUnknown
+}
+
+// awaitsCheckpoint reports whether the only obstacle to a recovery is a checkpoint that is not due yet.
+func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
+	missing := slices.Contains([]checkpoint.Reason{
+		checkpoint.ReasonNotCheckpointed, checkpoint.ReasonNotPromoted, checkpoint.ReasonNoCheckpoint, checkpoint.ReasonIntentOutranCheckpoint,
+	}, recoverable.Reason)
+	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
+	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
+	return missing && working && in.Intent.Intent.HasPlan() && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
+}
+
+// checkpointDueAt returns the time by which the intended output should have a checkpoint.
+func (in *intentInput) checkpointDueAt() time.Time {
+	start := in.recordedAt()
+	if rehearsed, _ := in.rehearsed(start); rehearsed.IsFalse() {
+		// The leader has already waited for a checkpoint. That is normal while outputs keep changing, as long as
+		// checkpoints keep being promoted.
+		start = time.Time{}
+		for _, c := range in.Checkpoints {
+			if c.Status.Position != views.PositionUnpromoted {
+				start = latest(start, c.CreationTimestamp.Time)
+			}
+		}
+	}
+	return start.Add(cmp.Or(in.Template.PublishInterval, defaultPublishInterval) + publishGrace)
+}
+
+// warningConditions are the conditions of a template that become warnings if they are False, most severe first.
+var warningConditions = []string{
+	v1alpha1.ConditionConflictFree, v1alpha1.ConditionRetained, v1alpha1.ConditionLastKnownGoodStored,
+	v1alpha1.ConditionHTTPResources, v1alpha1.ConditionCapacityAvailable, v1alpha1.ConditionInputsAccepted,
+}
+
+// warnings lists the problems that the conditions in status do not mention.
+func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings []views.Warning) {
+	add := func(reason checkpoint.Reason, message string) {
+		if !slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return message != "" && strings.Contains(c.Message, message) }) {
+			warnings = append(warnings, views.Warning{Reason: sanitizeName(string(reason), maxReasonBytes), Message: truncateMessage(message)})
+		}
+	}
+	if r := status.Routing; r != nil && r.BackendsWithoutEndpoints > r.Backends/2 {
+		add(checkpoint.ReasonMostBackendsEmpty, fmt.Sprintf("%d of %d backends have no ready endpoints, so their routes respond with 503", r.BackendsWithoutEndpoints, r.Backends))
+	}
+	if inUse := in.inUse(); inUse.IsFalse() {
+		add(inUse.Reason, inUse.Message)
+	}
+	for _, conditionType := range warningConditions {
+		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && status.Controller != views.ControllerHAPTIC {
+			add(checkpoint.Reason(c.Reason), c.Message)
+		}
+	}
+	if err := in.Leases.Election.EpochErr; err != nil {
+		add(checkpoint.ReasonEpochUnreadable, err.Error())
+	}
+	if in.Intent.Disagreement != "" {
+		add(checkpoint.ReasonLeasesDisagree, in.Intent.Disagreement)
+	}
+	if in.Intent.Problem != nil && in.Intent.Source != fencing.SourceNone {
+		add(checkpoint.ReasonOtherLeaseUnreadable, in.Intent.Problem.Error())
+	}
+	return warnings
+}
+
+// worstReason returns the reason of the worst problem, or "" if there is none. Problems that affect traffic come first,
+// then other failures, missing evidence and warnings.
+func worstReason(status *views.DeploymentIntentStatus) string {
+	ready := FindCondition(status.Conditions, views.ConditionReady)
+	recoverable := FindCondition(status.Conditions, views.ConditionRecoverable)
+	published := FindCondition(status.Conditions, views.ConditionPublished)
+	warning := ""
+	if len(status.Warnings) > 0 {
+		warning = status.Warnings[0].Reason
+	}
+	switch {
+	case ready.Status == metav1.ConditionFalse:
+		return ready.Reason
+	case warning == string(checkpoint.ReasonMostBackendsEmpty):
+		return warning
+	case status.State == views.IntentUnrecoverable:
+		return recoverable.Reason
+	case published.Status == metav1.ConditionFalse:
+		return published.Reason
+	case ready.Status == metav1.ConditionUnknown && ready.Reason != string(checkpoint.ReasonNotReported):
+		return ready.Reason
+	case recoverable.Status == metav1.ConditionUnknown:
+		return recoverable.Reason
+	case warning == "" && ready.Status == metav1.ConditionUnknown:
+		return ready.Reason
+	}
+	return warning
+}

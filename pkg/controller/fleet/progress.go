@@ -1,0 +1,134 @@
+package fleet
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+)
+
+// maxUnmet bounds the deployments that are remembered for a pod. Further ones are merged into the last.
+const maxUnmet = 64
+
+// progress tracks whether one pod follows the deployments. Fleet.mu guards it.
+type progress struct {
+	// unmet are the deployments that the pod has not loaded, oldest first.
+	unmet []unmetDeployment
+	// running is the last output that the pod was seen to load in this term.
+	running checkpoint.OutputID
+	// excusedAt is when the pod's last canary ended. The pod is not overdue for the time before.
+	excusedAt time.Time
+	lastError string
+	// observedPlan is the plan that the pod ran when it was last read for a recovery or a rehearsal. It is
+	// empty if the pod did not respond. recovered means that it got that plan from a checkpoint.
+	observedPlan string
+	recovered    bool
+}
+
+type unmetDeployment struct {
+	sequence uint64
+	at       time.Time
+}
+
+// expect notes that the pod should load an output from now on.
+func (p *progress) expect(o *Prepared) {
+	if len(p.unmet) == maxUnmet {
+		p.unmet[maxUnmet-1].sequence = o.Sequence
+		return
+	}
+	p.unmet = append(p.unmet, unmetDeployment{o.Sequence, time.Now()})
+}
+
+// meet notes that the pod has loaded an output, which replaces all earlier ones.
+func (p *progress) meet(o *Prepared) {
+	p.running = o.OutputID()
+	p.unmet = slices.DeleteFunc(p.unmet, func(d unmetDeployment) bool { return d.sequence <= o.Sequence })
+}
+
+// noteObservations stores which plans the pods run.
+func (f *Fleet) noteObservations(fleet []observation) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, o := range fleet {
+		m := f.members[o.pod.UID]
+		if m == nil {
+			continue
+		}
+		m.progress.observedPlan = ""
+		if o.state != nil {
+			m.progress.observedPlan = o.state.RunningPlanID
+			m.progress.recovered = o.state.AppliedToken.RenderSeq == 0
+		}
+	}
+}
+
+// PodProgress is what the term knows about the output of one pod.
+type PodProgress struct {
+	fleetstatus.Progress
+	// Loaded is the sequence of the pod's last output with a receipt, or 0.
+	Loaded uint64
+}
+
+// Progress returns the progress of each discovered pod, by UID. Until the term has deployed, the pods are compared
+// with inherited, the output that the predecessor recorded.
+func (f *Fleet) Progress(inherited checkpoint.OutputID) map[string]PodProgress {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := make(map[string]PodProgress, len(f.members))
+	for uid, m := range f.members {
+		p := fleetstatus.Progress{Checksum: m.progress.running.Checksum, Error: m.progress.lastError}
+		switch {
+		case f.canary != nil && f.canary.Pod.UID == uid:
+			p.State = fleetstatus.PodCanary
+		case f.deployed == nil:
+			p = m.progressWithoutDeployment(inherited)
+		default:
+			p.State = f.stateOf(m)
+		}
+		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded}
+	}
+	return all
+}
+
+// stateOf returns the state of a pod in a term that has deployed. The caller must hold f.mu.
+func (f *Fleet) stateOf(m *member) fleetstatus.PodState {
+	p := &m.progress
+	neverLoaded := p.running == checkpoint.OutputID{}
+	if len(p.unmet) > 0 {
+		since := laterOf(p.unmet[0].at, p.excusedAt)
+		if neverLoaded {
+			since = laterOf(since, m.statusSeenAt) // a pod that was slow to start is not late when it becomes Ready
+		}
+		deadline := fleetstatus.Deadline
+		if m.scheduled {
+			deadline += f.settings.MinReloadInterval
+		}
+		if time.Since(since) > deadline {
+			return fleetstatus.PodOverdue
+		}
+	}
+	// A pod that fails a drift check may have lost its output.
+	if neverLoaded || len(p.unmet) == 0 && m.failures > 0 {
+		return fleetstatus.PodUnverified
+	}
+	return fleetstatus.PodCurrent
+}
+
+// progressWithoutDeployment compares the pod's last observation with the recorded output. The caller must hold Fleet.mu.
+func (m *member) progressWithoutDeployment(recorded checkpoint.OutputID) fleetstatus.Progress {
+	switch plan := m.progress.observedPlan; {
+	case plan != "" && plan == recorded.PlanID:
+		return fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: recorded.Checksum, Recovered: m.progress.recovered}
+	case plan != "" && recorded.PlanID != "" && time.Since(m.discoveredAt) > fleetstatus.Deadline:
+		return fleetstatus.Progress{State: fleetstatus.PodOverdue}
+	}
+	return fleetstatus.Progress{State: fleetstatus.PodUnverified}
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

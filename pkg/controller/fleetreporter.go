@@ -1,0 +1,193 @@
+package controller
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+)
+
+const (
+	// verdictInterval is the longest time between two evaluations of the verdicts. Deadlines pass without a notification.
+	verdictInterval = 5 * time.Second
+	// minVerdictInterval bounds the write rate while a verdict or a held-back input keeps changing.
+	minVerdictInterval = time.Second
+)
+
+// fleetReporter writes the report of one term, and the template's conditions that follow from it. It has its own
+// goroutine, so that it also reports a loop that is stuck.
+type fleetReporter struct {
+	// holder is the term's identity, and podName the name of this controller's pod.
+	holder, podName string
+	pods            *fleet.Discovery
+	fleet           *fleet.Fleet
+	writer          status.ReportWriter
+	status          *status.TemplateWriter
+	changed         fleet.Signal
+
+	// Only run uses the following fields. rejectedSince is when it first saw rejectedGeneration rejected outside a rollout.
+	rejectedGeneration int64
+	rejectedSince      time.Time
+	// podsDesired is the last result of Fleet.PodsDesired, from podsDesiredAt.
+	podsDesired   bool
+	podsDesiredAt time.Time
+
+	mu    sync.Mutex
+	state loopState
+	// waitingSince is when the loop began to work on its oldest unfinished change, or zero if there is none.
+	waitingSince time.Time
+	rehearsal    *fencing.Rehearsal
+}
+
+func (r *fleetReporter) setState(state loopState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state = state
+	r.changed.Raise()
+}
+
+func (r *fleetReporter) setWaitingSince(since time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waitingSince = since
+}
+
+func (r *fleetReporter) setRehearsal(result fencing.Rehearsal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rehearsal = &result
+	r.changed.Raise()
+}
+
+// run writes reports until ctx ends.
+func (r *fleetReporter) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		report, state := r.compose()
+		r.status.Set(readiness{
+			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report),
+			awaitsCanaryPod: state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
+		}.conditions()...)
+
+		wait := verdictInterval
+		if err := r.writer.Sync(ctx, report); err == nil {
+			wait = min(wait, time.Until(r.writer.DueAt()))
+		} else if ctx.Err() == nil {
+			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
+		}
+		sleep(ctx, minVerdictInterval, nil)
+		sleep(ctx, wait-minVerdictInterval, r.changed)
+	}
+}
+
+// isScaledToZero reports whether no proxy pod exists or is desired.
+func (r *fleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.Report) bool {
+	if report.TotalPods > 0 {
+		r.podsDesiredAt = time.Time{}
+		return false
+	}
+	if time.Since(r.podsDesiredAt) >= fleetstatus.Interval {
+		ctx, cancel := context.WithTimeout(ctx, verdictInterval)
+		defer cancel()
+		desired, err := r.fleet.PodsDesired(ctx)
+		if err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not determine whether proxy pods are desired", "err", err)
+		}
+		r.podsDesired = desired || err != nil
+		r.podsDesiredAt = time.Now()
+	}
+	return !r.podsDesired
+}
+
+// isStalled reports whether the rejection of the template's generation is final. Helm gives up on a Stalled object, but
+// during a rollout, the new controllers or proxies may accept what the old ones reject.
+func (r *fleetReporter) isStalled(report *fleetstatus.Report) bool {
+	if !report.InUse.IsFalse() || isRollingOut(r.pods.Selected()) || isRollingOut(r.controllerPods()) {
+		r.rejectedGeneration = 0
+		return false
+	}
+	if r.rejectedGeneration != report.Generation {
+		r.rejectedGeneration = report.Generation
+		r.rejectedSince = time.Now()
+	}
+	return time.Since(r.rejectedSince) >= stallDelay
+}
+
+// controllerPods returns the pods of this controller's workload, or nil if the controller does not run in a pod.
+func (r *fleetReporter) controllerPods() []*corev1.Pod {
+	own, err := r.pods.Lister.Get(r.podName)
+	if err != nil {
+		return nil
+	}
+	all, _ := r.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
+	return slices.DeleteFunc(all, func(pod *corev1.Pod) bool { return workloadOf(pod) != workloadOf(own) })
+}
+
+// sleep waits for d, or until ctx ends or wake is raised. wake may be nil.
+func sleep(ctx context.Context, d time.Duration, wake fleet.Signal) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-timer.C:
+	}
+}
+
+// compose returns the current report, and the state from which it was derived.
+func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
+	r.mu.Lock()
+	state := r.state
+	waitingSince := r.waitingSince
+	rehearsal := r.rehearsal
+	r.mu.Unlock()
+
+	var waited time.Duration
+	if !waitingSince.IsZero() {
+		waited = time.Since(waitingSince)
+	}
+	report := fleetstatus.Report{
+		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation,
+		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(), HeldBack: state.heldBack, Rehearsal: rehearsal,
+	}
+
+	progress := r.fleet.Progress(state.recorded)
+	loaded := uint64(math.MaxUint64)
+	var pods []fleetstatus.Pod
+	for _, selected := range r.pods.Selected() {
+		pod, running := fleetstatus.PodOf(selected)
+		if !running {
+			continue
+		}
+		if pod.Ready {
+			known, discovered := progress[pod.UID]
+			pod.Progress = known.Progress
+			if !discovered {
+				pod.State = fleetstatus.PodUnverified
+			}
+			loaded = min(loaded, known.Loaded)
+		} else {
+			// The state would be out of date when the API server sees the pod become Ready.
+			pod.Checksum = progress[pod.UID].Checksum
+			pod.Error = progress[pod.UID].Error
+		}
+		if pod.StartError == "" && fleet.IsStuckInPending(selected) {
+			pod.StartError = fleet.MessageStuckInPending
+		}
+		report.UnlabeledPods = report.UnlabeledPods || selected.Labels[fleetstatus.ProxyLabel] != fleetstatus.ProxyLabelValue
+		pods = append(pods, pod)
+	}
+	report.SetPods(pods)
+	report.InUse = state.inUse(loaded)
+	return report, state
+}

@@ -1,0 +1,103 @@
+package controller
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// loopState is what the loop last said about its work. The verdicts of the report are derived from it.
+type loopState struct {
+	core.Status
+	// generation is the template's generation that Status is about.
+	generation int64
+	// recorded is the output that the intent names, which may be the predecessor's. deployed is the last output that
+	// this term has recorded, or nil.
+	recorded checkpoint.OutputID
+	deployed *build.Output
+	// template is the hash of the newest template. templateSequence is the sequence of its first recorded output, or 0
+	// if there is none.
+	template         string
+	templateSequence uint64
+	heldBack         []fleetstatus.HeldInput
+	// recordError is the error of the last attempt to write the intent. watchError lists the failing watches.
+	recordError, watchError string
+}
+
+// rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
+func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
+	late := waited > fleetstatus.Deadline
+	switch failure := cmp.Or(s.Blocked, s.Degraded); {
+	case failure != nil:
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+	case late && s.recordError != "":
+		return fleetstatus.False(checkpoint.ReasonIntentNotRecorded, "%s", fleet.Truncate(s.recordError, maxMessageBytes))
+	case s.watchError != "":
+		return fleetstatus.False(checkpoint.ReasonWatchesFailing, "%s", fleet.Truncate(s.watchError, maxMessageBytes))
+	case late && s.Searching != nil:
+		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "changes wait while the leader searches for the cause of this error: %s",
+			fleet.Truncate(s.Searching.Message, maxMessageBytes))
+	case late:
+		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
+	case s.deployed == nil:
+		return fleetstatus.Unknown(checkpoint.ReasonLeaderChanging, "the new leader has not deployed an output yet")
+	}
+	return fleetstatus.True(checkpoint.ReasonRendering, "the leader deploys changes")
+}
+
+// inUse says whether the proxies run the newest template. loaded is the lowest sequence that a Ready pod has loaded.
+func (s *loopState) inUse(loaded uint64) fleetstatus.Verdict {
+	failure := s.TemplateFailure
+	if failure == nil && !s.NewestAccepted && !s.BlockedIsOutdated {
+		failure = s.Blocked
+	}
+	switch {
+	case failure.Outcome() == build.Invalid:
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+	case failure.Outcome() == build.Undecided:
+		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+	case s.CanaryPhase == core.CanaryWaiting:
+		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is valid, and waits for a proxy pod on which its canary can run", s.generation)
+	case s.CanaryPhase == core.CanaryRunning:
+		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "%s", s.Canary.Describe())
+	case s.templateSequence == 0:
+		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is being validated", s.generation)
+	case loaded < s.templateSequence:
+		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is being sent to the proxies", s.generation)
+	}
+	return fleetstatus.True(checkpoint.ReasonReady, "generation %d is in use", s.generation)
+}
+
+// source returns where a new pod would get its output now.
+func (s *loopState) source() fleetstatus.Source {
+	switch {
+	case s.deployed == nil && cmp.Or(s.Blocked, s.Searching) != nil:
+		return fleetstatus.SourceCheckpoint
+	case s.deployed == nil:
+		return ""
+	case s.Blocked != nil:
+		return fleetstatus.SourceLastOutput
+	}
+	for _, held := range s.heldBack {
+		if held.EarlierRevision {
+			return fleetstatus.SourceLastKnownGood
+		}
+	}
+	return fleetstatus.SourceFreshRender
+}
+
+// routing returns the counts of the deployed output, or nil if there is none.
+func (s *loopState) routing() *fleetstatus.Routing {
+	if s.deployed == nil {
+		return nil
+	}
+	table := s.deployed.Table
+	return &fleetstatus.Routing{
+		Routes: int32(table.Counts().Routes), Backends: int32(table.Counts().Backends), BackendsWithoutEndpoints: int32(table.BackendsWithoutEndpoints()),
+	}
+}
