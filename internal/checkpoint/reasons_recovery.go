@@ -201,11 +201,8 @@ const (
 	ReasonNotRehearsed Reason = "NotRehearsed"
 )
 
-// Reasons of the CanaryPassed condition of a DeploymentIntent.
+// Reasons of a canary.
 const (
 	// ReasonCanaryFailed means that the newest template revision is rejected.
 	ReasonCanaryFailed Reason = "CanaryFailed"
 )
-
-// Reasons of the UsingLastKnownGood condition of a DeploymentIntent.
-const ()

@@ -127,7 +127,7 @@ func (s *schedule) reconnect(pod string) error {
 
 // changePod changes a pod's agent and then updates the Pod's status to match it.
 func (s *schedule) changePod(name string, change func(*agent)) error {
-	var conditions []corev1.PodCondition
+	conditions := podReady
 	var containers []corev1.ContainerStatus
 	s.must(s.modifyAgent(name, func(a *agent) {
 		change(a)
@@ -142,7 +142,7 @@ func (s *schedule) changePod(name string, change func(*agent)) error {
 	s.noteNothingServed()
 	pods := s.core.CoreV1().Pods(namespace)
 	pod, err := pods.Get(s.t.Context(), name, metav1.GetOptions{})
-	if err != nil || len(conditions)+len(pod.Status.Conditions) == 0 {
+	if err != nil || slices.Equal(conditions, podReady) && slices.Equal(pod.Status.Conditions, podReady) {
 		return err
 	}
 	pod.Status.Conditions = conditions

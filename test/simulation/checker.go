@@ -61,6 +61,7 @@ const (
 	invariantRetention  = "retention"
 	invariantRehearsal  = "rehearsal"
 	invariantRetained   = "retained"
+	invariantVerdict    = "verdict"
 )
 
 func newCheckers(w *world) []checker {
@@ -72,7 +73,9 @@ func newCheckers(w *world) []checker {
 	w.serving = &servingChecker{w: w, pods: map[string]served{}}
 	w.losses = newLossChecker(w)
 	w.stored = &storedInputsChecker{w: w, secrets: map[string]inputSecret{}, tampered: map[string]bool{}}
+	w.verdicts = newVerdictChecker(w)
 	return []checker{
+		w.verdicts,
 		leases,
 		w.serving,
 		w.losses,

@@ -9,6 +9,8 @@ import (
 // Coverage counts notable events in schedules. It shows whether the simulation exercises the
 // behavior that it claims to check.
 type Coverage struct {
+	// Outages counts the moments at which the fleet must not have been Ready.
+	Outages                                                   int
 	Claims, Intents, Loads, Recoveries, Promotions, Collected int
 	// RehearsedYes and RehearsedNo count the leader's predictions that recovery would and would
 	// not work, where the prediction was tested with a real outage.
@@ -23,6 +25,7 @@ type Coverage struct {
 
 // Add adds the counts of o to c.
 func (c *Coverage) Add(o Coverage) {
+	c.Outages += o.Outages
 	c.Claims += o.Claims
 	c.Intents += o.Intents
 	c.Loads += o.Loads

@@ -79,7 +79,7 @@
 //     have stopped. The exception is an object whose configuration check hangs: other changes that
 //     need a check wait for the timeouts that it takes to find that object.
 //
-// Six more rules are reported by name:
+// Seven more rules are reported by name:
 //
 //   - stored inputs: the Secrets with the last known good inputs exist before an intent references
 //     them and for as long as it does, and a claim preserves the references.
@@ -99,11 +99,14 @@
 //     in three tests it by breaking rendering, replacing all controllers and adding a pod. That
 //     pod must be recovered if, and only if, the prediction was True. An unreachable pod makes
 //     it False exactly if the pod is Ready or the mode is strict.
+//   - verdict: the DeploymentIntent is not Ready while no proxy is Ready, or if a Ready proxy has
+//     lacked the current template or an endpoint change for 90 s. Serving is never False while a
+//     healthy fleet replaces its proxies and its leader under endpoint churn.
 //
 // # Limitations
 //
 // All processes share one clock. A clock that jumps ahead is simulated by showing that process an
 // expired Lease. Pausing a process stops only its network traffic; its timers keep running.
 // Pods are not compared with their earlier outputs after a restore of the store, which takes all
-// inputs back. The template has no HTTP resources, and is never recreated.
+// inputs back, and the verdict is not checked either. The template has no HTTP resources, and is never recreated.
 package simulation

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -74,15 +75,14 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 			h.w.violate(invariantEpochs, "the epoch of the leader-election Lease decreased from %d to %d", h.topEpoch, h.election.Epoch)
 		}
 		h.topEpoch = h.election.Epoch
+	case reportName:
+		h.rehearsal = fleetstatus.ReportOf(lease).Rehearsal
 	case retainedName:
 		if gone {
 			h.intents = append(h.intents, recordedIntent{})
-			h.rehearsal = nil
 			return
 		}
-		stored := convert.RetainedLease(lease)
-		intent := stored.Intent.Intent
-		h.rehearsal = stored.Rehearsal
+		intent := convert.RetainedLease(lease).Intent.Intent
 		h.checkRecord(c.Client, intent)
 		held := h.election.Holder == intent.Holder && h.election.Epoch == intent.Epoch
 		h.intents = append(h.intents, recordedIntent{intent: intent, held: held})

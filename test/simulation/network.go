@@ -380,6 +380,9 @@ func componentAt(counter uintptr) string {
 	frames := runtime.CallersFrames([]uintptr{counter})
 	for {
 		frame, more := frames.Next()
+		if strings.Contains(frame.Function, "(*ReportWriter)") {
+			return "report"
+		}
 		if _, rest, ours := strings.Cut(frame.Function, "/pkg/controller/"); ours && !strings.HasPrefix(rest, "election.(*") {
 			part, _, _ := strings.Cut(rest, ".")
 			return part

@@ -25,6 +25,9 @@ func (s *schedule) runLivenessPhase() {
 	if s.profile.tenants && !s.repair() {
 		return
 	}
+	if s.profile.tenants && !s.restored && s.trace.Seed%healthyChurnShare == 0 && !s.testHealthyChurn(healthyChurnTime) {
+		return
+	}
 	if s.profile.tenants && !s.strict && s.inputs.state == inputsGood && !s.runOutageUnderChurn() {
 		return
 	}

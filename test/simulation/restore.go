@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -131,9 +132,9 @@ func (h *leaseHistory) onRestore() {
 			h.election = convert.ElectionLease(lease)
 			h.topEpoch = h.election.Epoch
 		case retainedName:
-			r := convert.RetainedLease(lease)
-			now.intent = r.Intent.Intent
-			h.rehearsal = r.Rehearsal
+			now.intent = convert.RetainedLease(lease).Intent.Intent
+		case reportName:
+			h.rehearsal = fleetstatus.ReportOf(lease).Rehearsal
 		}
 	}
 	h.intents = append(h.intents, now)

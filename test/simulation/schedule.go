@@ -197,6 +197,7 @@ func (s *schedule) perform(d Decision) error {
 
 // sleep advances virtual time until a new item arrives on the network, for at most limit.
 func (s *schedule) sleep(limit time.Duration) {
+	s.verdicts.check()
 	select {
 	case <-s.network.arrived: // Discard the signal for items that are already waiting.
 	default:

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -37,7 +38,10 @@ const (
 
 var (
 	retainedName = checkpoint.RetainedStateLeaseName(templateName)
-	podLabels    = map[string]string{"app": "proxy"}
+	reportName   = checkpoint.ReportLeaseName(templateName)
+	podLabels    = map[string]string{"app": "proxy", fleetstatus.ProxyLabel: fleetstatus.ProxyLabelValue}
+	// podReady holds the conditions of a Ready pod.
+	podReady = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
 )
 
 // world is the simulated environment of one run: API server, network, proxy pods and controller
@@ -99,6 +103,7 @@ type world struct {
 	serving    *servingChecker
 	losses     *lossChecker
 	stored     *storedInputsChecker
+	verdicts   *verdictChecker
 	counter    *coverageCounter
 }
 
@@ -192,6 +197,9 @@ func leaseText(c fakeapi.Change) string {
 		l := convert.ElectionLease(lease)
 		return fmt.Sprintf(": holder %q epoch %d", l.Holder, l.Epoch)
 	}
+	if r := fleetstatus.ReportOf(lease); r != nil {
+		return fmt.Sprintf(": rendering %s serving %s generation %s", r.Rendering.Reason, r.Serving.Reason, r.InUse.Reason)
+	}
 	r := convert.RetainedLease(lease).Intent.Intent
 	return fmt.Sprintf(": epoch %d plan %s holder %s active %v template %.6s quarantine %.6s versions %v canary %+v",
 		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Quarantine, r.Inputs.ResourceVersions, r.Canary)
@@ -255,7 +263,7 @@ func (w *world) addPod() *agent {
 	w.mu.Lock()
 	w.fleet[a.address] = a
 	w.mu.Unlock()
-	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip}
+	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip, Conditions: podReady}
 	_, err = w.core.CoreV1().Pods(namespace).UpdateStatus(w.t.Context(), pod, metav1.UpdateOptions{})
 	w.must(err)
 	return a
