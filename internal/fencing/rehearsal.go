@@ -52,11 +52,11 @@ func (r *Rehearsal) Differs(stored *Rehearsal) bool {
 	return stored == nil || r.Answer != stored.Answer || r.Reason != stored.Reason || !slices.Equal(r.Pods, stored.Pods)
 }
 
-// Supersedes reports whether r must be written over the stored rehearsal: its result, its
-// ignored pods or its endpoint counts differ, or it tested another output or term. A change of the
-// message alone does not justify a write.
+// Supersedes reports whether r must replace the stored rehearsal at once: its result, its
+// ignored pods or its endpoint counts differ, or it is from another term. A new message or checksum
+// can wait for the next periodic write.
 func (r *Rehearsal) Supersedes(stored *Rehearsal) bool {
-	return r.Differs(stored) || !slices.Equal(r.Ignored, stored.Ignored) || r.Checksum != stored.Checksum || r.Epoch != stored.Epoch || r.Frozen != stored.Frozen
+	return r.Differs(stored) || !slices.Equal(r.Ignored, stored.Ignored) || r.Epoch != stored.Epoch || r.Frozen != stored.Frozen
 }
 
 // WithSinceFrom returns a copy of r that keeps the stored rehearsal's Since, unless

@@ -179,6 +179,7 @@ func (r *Report) bound() {
 	}
 	if r.Rehearsal != nil {
 		r.Rehearsal = new(*r.Rehearsal)
+		r.Rehearsal.Message = truncate(r.Rehearsal.Message, 2*maxMessageBytes)
 		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
 	}
 	for i := range r.HeldBack {

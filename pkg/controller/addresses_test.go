@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
@@ -23,7 +22,7 @@ func TestRehearsal_CountsStaleEndpointsWhileRenderingIsBlocked(t *testing.T) {
 				expect := func(when string, want fencing.FrozenEndpoints) {
 					t.Helper()
 					pass(90 * time.Second)
-					if got := convert.RetainedLease(s.lease(retainedName)).Rehearsal; got == nil || got.Frozen != want {
+					if got := s.report().Rehearsal; got == nil || got.Frozen != want {
 						t.Errorf("%s: the rehearsal is %+v, want the counts %+v", when, got, want)
 					}
 				}

@@ -129,8 +129,8 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 				}
 				tc.repair(in)
 				pass(5 * time.Minute)
-				if got, left := p.problem(componentElection), in.condition(v1alpha1.ConditionLeaderElected); got != "" || len(left) > 0 {
-					t.Errorf("after the repair /healthz says %q, condition %q, want nothing", got, left)
+				if got, left := p.problem(componentElection), in.condition(v1alpha1.ConditionLeaderElected); got != "" || len(left) == 0 || left[0] != "True" {
+					t.Errorf("after the repair /healthz says %q, condition %q, want nothing and True", got, left)
 				}
 			})
 		})

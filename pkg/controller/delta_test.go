@@ -92,13 +92,13 @@ func (s *churnScenario) recoverPod() *proxyPod {
 func (s *churnScenario) expectRecovered(pod *proxyPod) {
 	s.t.Helper()
 	if diff := cmp.Diff([]string{"recovered " + s.intent().PlanID}, pod.loaded()); diff != "" || !pod.serves(s.address()+":80") {
-		s.t.Errorf("the new pod must serve %s; loaded outputs (-want +got):\n%s\nrehearsal: %+v", s.address(), diff, s.rehearsal())
+		s.t.Errorf("the new pod must serve %s; loaded outputs (-want +got):\n%s\nrehearsal: %+v", s.address(), diff, s.report().Rehearsal)
 	}
 }
 
 func (s *churnScenario) expectRefused(pod *proxyPod, reason checkpoint.Reason) {
 	s.t.Helper()
-	if r := s.rehearsal(); len(pod.loaded()) > 0 || r == nil || r.Reason != string(reason) {
+	if r := s.report().Rehearsal; len(pod.loaded()) > 0 || r == nil || r.Reason != string(reason) {
 		s.t.Errorf("the new pod loaded %q and the rehearsal says %+v; want no output and the reason %s", pod.loaded(), r, reason)
 	}
 }

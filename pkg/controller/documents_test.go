@@ -119,9 +119,9 @@ func TestHTTPResource_ColdLeaderUsesRetainedBody(t *testing.T) {
 		pass(time.Second)
 		s.expectTags("a1 b1 route")
 		s.expectServed("10.0.0.2")
-		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "httpResource a (InputUnavailable")
+		s.expectFallbacks("httpResource a (InputUnavailable)")
 		s.publish("a", "a1")
-		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "False")
+		s.expectFallbacks()
 	})
 }
 

@@ -185,7 +185,7 @@ func (in *installation) addPod() *proxyPod {
 	in.fleet.mu.Lock()
 	in.fleet.all[ip+":9444"] = p
 	in.fleet.mu.Unlock()
-	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip}
+	pod.Status = corev1.PodStatus{Phase: corev1.PodRunning, PodIP: ip, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}}
 	_, err = in.core.CoreV1().Pods(namespace).UpdateStatus(in.t.Context(), pod, metav1.UpdateOptions{})
 	in.must(err)
 	return p

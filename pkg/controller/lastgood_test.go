@@ -134,21 +134,24 @@ func TestLastKnownGood_FallbackIsReported(t *testing.T) {
 			return testutil.ToFloat64(s.leader.metrics.UsingLastKnownGood.WithLabelValues(fallbackTemplate))
 		}
 		s.startSites()
-		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "False")
-		since := time.Now().UTC().Format(time.RFC3339)
+		s.expectFallbacks()
+		since := time.Now()
 		s.breakTemplate()
 		if got := s.warnings(reasonUsingLastKnownGood); len(got) != 1 {
 			t.Errorf("events = %q, want one", got)
 		}
 		for range 2 {
-			s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "template (GateRefused, since "+since+")")
+			s.expectFallbacks("template (GateRefused)")
+			if got := s.report().HeldBack[0].Since; got.Sub(since).Abs() > minVerdictInterval {
+				t.Errorf("the template is held back since %s, want %s", got, since)
+			}
 			if problem := s.leader.problem(componentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
 				t.Errorf("/healthz = %q, gauge = %v; want the template's error and 1", problem, gauge())
 			}
 			s.restart()
 		}
 		s.repairTemplate()
-		s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "False")
+		s.expectFallbacks()
 		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.intent().Inputs.Fallbacks) > 0 {
 			t.Errorf("after the repair: /healthz = %q, gauge = %v, fallbacks = %v", problem, gauge(), s.intent().Inputs.Fallbacks)
 		}

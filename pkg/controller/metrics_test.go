@@ -15,7 +15,7 @@ import (
 func TestMetrics_CountFailingPods(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics := NewMetrics(registry)
-	w := newObserver(&reporter{metrics: metrics, events: newEventWriter(nil, metrics.Events), template: newFakeTemplateAPI().object})
+	w := newObserver(&reporter{metrics: metrics, events: newEventWriter(nil, metrics.Events), template: newFakeTemplateAPI().object}, &fleetReporter{changed: fleet.NewSignal()})
 	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))
 	output := outputOf(t, version(1))
 	served := func(pod string, change func(*fleet.Report)) func() {

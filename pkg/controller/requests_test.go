@@ -13,7 +13,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -25,15 +24,7 @@ func text(r fakeapi.Request) string {
 	return strings.TrimRight(strings.Join([]string{r.Verb, r.Resource, r.Name, r.Subresource}, " "), " ")
 }
 
-// rehearsal returns the rehearsal result in the retained-state Lease.
-func (in *installation) rehearsal() *fencing.Rehearsal {
-	in.t.Helper()
-	lease, err := in.core.CoordinationV1().Leases(namespace).Get(in.t.Context(), retainedName, metav1.GetOptions{})
-	in.must(err)
-	return convert.RetainedLease(lease).Rehearsal
-}
-
-// An idle installation only renews its Lease and reads.
+// An idle installation only renews its Lease, reports every 15 seconds and reads.
 func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
@@ -42,7 +33,7 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 		in.start("c1")
 		in.start("c2")
 		pass(5 * time.Minute)
-		if got := in.rehearsal(); got == nil || got.Answer != fencing.RehearsalTrue {
+		if got := in.report().Rehearsal; got == nil || got.Answer != fencing.RehearsalTrue {
 			t.Errorf("rehearsal = %+v, want one with the answer yes", got)
 		}
 		in.server.ResetRequests()
@@ -57,7 +48,7 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 		}
 		renewals := writes["update leases web-leader"]
 		delete(writes, "update leases web-leader")
-		if diff := cmp.Diff(map[string]int{}, writes); diff != "" {
+		if diff := cmp.Diff(map[string]int{"update leases web-report": 240}, writes); diff != "" {
 			t.Errorf("writes beside renewals (-want +got):\n%s", diff)
 		}
 		// One renewal per retry period of two seconds.

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,9 +77,9 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 				before := s.intent()
 				s.setConfig(harmfulConfig)
 				pass(time.Second)
-				s.expectCondition(v1alpha1.ConditionCanaryPassed, "False CanaryFailed", "pod p1", `probe "ready"`)
+				s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "pod p1", `probe "ready"`)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CanaryFailed", "responded with 503", v1alpha1.AnnotationOverride)
-				s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "template (CanaryFailed")
+				s.expectFallbacks("template (CanaryFailed)")
 				if got := testutil.ToFloat64(s.leader.metrics.CanaryRejected); got != 1 {
 					t.Errorf("the gauge is %v, want 1", got)
 				}
@@ -124,7 +125,7 @@ func TestCanary_OneWriteAcceptsRevision(t *testing.T) {
 		s.pod.setDelay(3 * time.Second)
 		s.setConfig(harmlessConfig)
 		pass(2 * time.Second)
-		s.expectCondition(v1alpha1.ConditionCanaryPassed, "Unknown Running", "pod p1")
+		s.expectCondition(v1alpha1.ConditionReady, "Unknown Progressing", "pod p1")
 		if other.serves("maxconn 10") {
 			t.Error("a second pod runs the template before the canary has passed")
 		}
@@ -193,12 +194,14 @@ func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
 		s.startSites()
 		s.must(s.core.CoreV1().Pods(namespace).Delete(t.Context(), s.pod.name, metav1.DeleteOptions{}))
 		s.restart(func() { s.setConfig(harmfulConfig) })
-		s.expectCondition(v1alpha1.ConditionCanaryPassed, "Unknown Waiting")
+		if got := s.report().InUse.Message; !strings.Contains(got, "waits for a proxy pod") {
+			t.Errorf("the report says %q, want a canary that waits for a pod", got)
+		}
 		s.pod = s.addPod()
 		pass(time.Minute)
 		s.expectHistory("a1 b1")
 		s.expectNoHarm(s.pod)
-		s.expectCondition(v1alpha1.ConditionCanaryPassed, "False CanaryFailed", "pod p2")
+		s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "pod p2")
 	})
 }
 

@@ -173,7 +173,7 @@ func TestSignature_OnlyAuthenticCanaryExemptsPodFromAgreement(t *testing.T) {
 			})
 			s.update(convert.WithIntent(s.lease(retainedName), intent))
 			if loaded := s.recoverPod().loaded(); (len(loaded) > 0) != authentic {
-				t.Errorf("authentic = %t, but the new pod loaded %q; rehearsal: %+v", authentic, loaded, s.rehearsal())
+				t.Errorf("authentic = %t, but the new pod loaded %q; rehearsal: %+v", authentic, loaded, s.report().Rehearsal)
 			}
 		})
 	}
@@ -322,7 +322,7 @@ func TestHTTPResource_ColdLeaderKeepsContentOfPreviousURL(t *testing.T) {
 				s.restart()
 				s.expectHistory("a1 b1")
 				s.expectCondition(v1alpha1.ConditionValidated, "True")
-				s.expectCondition(v1alpha1.ConditionUsingLastKnownGood, "True", "httpResource a (InputUnavailable")
+				s.expectFallbacks("httpResource a (InputUnavailable)")
 			}
 			s.publish("a", "a2")
 			s.expectHistory("a1 b1", "a2 b1")

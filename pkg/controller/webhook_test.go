@@ -79,9 +79,7 @@ func TestWebhook_LongTimeoutIsNamedAsCause(t *testing.T) {
 				s.server.Hooks(fakeapi.Hooks{})
 				pass(3 * time.Minute)
 				s.expectServed("10.0.0.2")
-				if got := s.condition(v1alpha1.ConditionLeaderElected); len(got) > 0 {
-					t.Errorf("condition %q after the webhook was removed, want none", got)
-				}
+				s.expectCondition(v1alpha1.ConditionLeaderElected, "True")
 			})
 		})
 	}

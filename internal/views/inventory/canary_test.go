@@ -16,15 +16,13 @@ import (
 
 func TestIntentView_ShowsCanary(t *testing.T) {
 	tests := map[string]struct {
-		canary    *fencing.Canary
-		want      *views.Canary
-		condition string
+		canary *fencing.Canary
+		want   *views.Canary
 	}{
-		"no canary": {condition: "/"},
+		"no canary": {},
 		"running": {
 			&fencing.Canary{Generation: 2, PodName: "proxy-0", Since: modified},
 			&views.Canary{State: views.CanaryRunning, Generation: 2, Pod: "proxy-0", Since: metav1.NewTime(modified), Message: "Generation 2 is being tested on pod proxy-0"},
-			"Unknown/Running",
 		},
 		"rejected": {
 			&fencing.Canary{Generation: 2, PodName: "proxy-0", Since: modified, Reason: fencing.CanaryProbeFailed, Probe: "ready"},
@@ -32,7 +30,6 @@ func TestIntentView_ShowsCanary(t *testing.T) {
 				State: views.CanaryRejected, Generation: 2, Pod: "proxy-0", Since: metav1.NewTime(modified), Reason: "ProbeFailed", Probe: "ready",
 				Message: `Generation 2 was rejected by its canary on pod proxy-0: probe "ready" failed`,
 			},
-			"False/CanaryFailed",
 		},
 	}
 	for name, tc := range tests {
@@ -43,9 +40,6 @@ func TestIntentView_ShowsCanary(t *testing.T) {
 			got := in.view().Status
 			if diff := cmp.Diff(tc.want, got.Canary); diff != "" {
 				t.Errorf("canary (-want +got):\n%s", diff)
-			}
-			if c := FindCondition(got.Conditions, views.ConditionCanaryPassed); string(c.Status)+"/"+c.Reason != tc.condition {
-				t.Errorf("condition = %+v, want %s", c, tc.condition)
 			}
 			if listed := len(got.RejectedCanaries) == 1; listed != tc.canary.IsRejected() {
 				t.Errorf("rejectedCanaries = %+v", got.RejectedCanaries)

@@ -62,24 +62,3 @@ func TestIntentView_HistoryOutcomes(t *testing.T) {
 		})
 	}
 }
-
-func TestIntentView_UsingLastKnownGood(t *testing.T) {
-	tests := map[string]struct {
-		inputs fencing.Inputs
-		want   metav1.ConditionStatus
-	}{
-		"inputs are not recorded": {},
-		"newest inputs":           {fencing.Inputs{Template: "hash"}, metav1.ConditionFalse},
-		"previous template":       {fencing.Inputs{Template: "hash", Fallbacks: []fencing.Fallback{{Input: "template", Since: modified}}}, metav1.ConditionTrue},
-	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			in := validIntentInput()
-			in.Intent.Intent.Inputs = tc.inputs
-			got := FindCondition(in.view().Status.Conditions, views.ConditionUsingLastKnownGood)
-			if got.Status != tc.want || tc.want == metav1.ConditionTrue && got.Message != tc.inputs.DescribeFallbacks() {
-				t.Errorf("condition = %+v, want status %q and a message that names the fallbacks", got, tc.want)
-			}
-		})
-	}
-}

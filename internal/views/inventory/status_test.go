@@ -64,36 +64,36 @@ func TestViews_State(t *testing.T) {
 }
 
 func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
-	const noLeader = "Unknown NoLeader, Unknown NoLeader, False NoLeader, "
+	const noLeader = "Unknown NoLeader, False NoLeader, "
 	tests := []struct {
 		name   string
 		change func(in *leadership)
-		// want holds the conditions Rehearsed, Active and Fenced, and the state.
+		// want holds the conditions Rehearsed and Rendering, and the state.
 		want string
 	}{
-		{"current", func(*leadership) {}, "True Recoverable, False NotActive, True LeaderRecorded, Recoverable"},
-		{"an earlier output was rehearsed", func(in *leadership) { in.Leases.Retained.Rehearsal.Checksum = "earlier" },
-			"Unknown NotRehearsed, False NotActive, True LeaderRecorded, Recoverable"},
-		{"an earlier leader rehearsed", func(in *leadership) { in.Leases.Retained.Rehearsal.Epoch-- },
-			"Unknown NotRehearsed, False NotActive, True LeaderRecorded, Recoverable"},
+		{"current", func(*leadership) {}, "True Recoverable, True Rendering, Recoverable"},
+		{"an earlier output was rehearsed", func(in *leadership) { in.Leases.Report.Rehearsal.Checksum = "earlier" },
+			"Unknown NotRehearsed, True Rendering, Recoverable"},
+		{"an earlier leader rehearsed", func(in *leadership) { in.Leases.Report.Rehearsal.Epoch-- },
+			"Unknown NotRehearsed, True Rendering, Recoverable"},
 		{"a failure outlasts its output", func(in *leadership) {
-			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "QuotaExceeded", Checksum: "earlier"}
-		}, "False QuotaExceeded, False NotActive, True LeaderRecorded, Unrecoverable"},
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "QuotaExceeded", Checksum: "earlier"}
+		}, "False QuotaExceeded, True Rendering, Unrecoverable"},
 		{"the Lease expired", func(in *leadership) { in.Leases.Expired = recorded }, noLeader + "Unrecoverable"},
 		{"the Lease expired during a recovery", func(in *leadership) {
 			in.Leases.Expired = recorded
 			in.Intent.Intent.Active = &fencing.ActiveRecovery{}
 		}, noLeader + "Unrecoverable"},
-		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, noLeader + "Recoverable"},
+		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, "Unknown NoLeader, Unknown LeaderChanging, Recoverable"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := validInput()
-			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Checksum: checksum, Epoch: 7}
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Checksum: checksum, Epoch: 7}
 			tc.change(&in.leadership)
 			v := (&intentInput{leadership: in.leadership, Checkpoints: []*views.RetainedCheckpoint{in.view()}}).view()
 			c := conditionsOf(v.Status.Conditions)
-			if got := fmt.Sprintf("%s, %s, %s, %s", c["Rehearsed"], c["Active"], c["Fenced"], v.Status.State); got != tc.want {
+			if got := fmt.Sprintf("%s, %s, %s", c["Rehearsed"], c["Rendering"], v.Status.State); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})

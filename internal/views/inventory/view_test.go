@@ -52,6 +52,7 @@ func validLeadership() leadership {
 	return leadership{
 		Template: &Template{Namespace: "edge", Name: "web", UID: templateUID, Created: created},
 		Leases:   validLeases(),
+		Proxies:  &proxies{pods: validReport().Pods, ready: 1, total: 1},
 		Intent:   fencing.EffectiveIntent{Source: fencing.SourceRetained, Intent: validIntent()},
 	}
 }
@@ -64,7 +65,7 @@ func validLeases() Leases {
 	return Leases{
 		ElectionName: "web-leader", RetainedName: "web-retained-state",
 		Lease: Lease{
-			Recorded: recorded, Acquired: created,
+			Recorded: recorded, Acquired: created, Report: validReport(),
 			Election: fencing.ElectionLease{Exists: true, Holder: "h1", Epoch: 7, EpochPresent: true, Template: fencing.TemplateRef{UID: templateUID}},
 		},
 	}
@@ -115,7 +116,7 @@ func TestCheckpointView_Conditions(t *testing.T) {
 		{"no ordinary HAProxyCfg", func(in *checkpointInput) { in.Output = nil },
 			map[string]string{"Promoted": "False OrdinaryOutputMissing", "Recoverable": "False NotPromoted"}},
 		{"rehearsal failed", func(in *checkpointInput) {
-			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating"}
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating"}
 		}, map[string]string{"Recoverable": "False PodViolating"}},
 		{"no template", func(in *checkpointInput) { in.Template = nil },
 			map[string]string{"Recoverable": "False TemplateMissing"}},
@@ -247,14 +248,15 @@ func TestCheckpointView_MessageNamesFileAndCountsFindings(t *testing.T) {
 }
 
 func validIntentInput() *intentInput {
-	return &intentInput{leadership: validLeadership(), Checkpoints: []*views.RetainedCheckpoint{validInput().view()}}
+	return &intentInput{leadership: validLeadership(), Checkpoints: []*views.RetainedCheckpoint{validInput().view()}, Published: conditionTrue("Verified", "", created)}
 }
 
 func TestIntentView_Conditions(t *testing.T) {
 	base := map[string]string{
-		"Readable": "True IntentRead", "Fenced": "True LeaderRecorded", "Checkpointed": "True CheckpointStored",
-		"Loadable": "True OwnController", "Rehearsed": "Unknown NotRehearsed", "Recoverable": "True Recoverable", "Active": "False NotActive",
+		"Ready": "True Ready", "Rendering": "True Rendering", "Serving": "True ProxiesCurrent",
+		"Rehearsed": "Unknown NotRehearsed", "Recoverable": "True Recoverable", "Published": "True Verified",
 	}
+	handover := map[string]string{"Ready": "Unknown LeaderChanging", "Rendering": "Unknown LeaderChanging"}
 	tests := []struct {
 		name   string
 		change func(in *intentInput)
@@ -263,39 +265,40 @@ func TestIntentView_Conditions(t *testing.T) {
 		{"valid", func(*intentInput) {}, nil},
 		{"recovery active", func(in *intentInput) {
 			in.Intent.Intent.Active = &fencing.ActiveRecovery{Checksum: checksum, Since: recorded}
-		}, map[string]string{"Active": "True Recovering"}},
-		{"managed by another controller", func(in *intentInput) { in.Leases.Election.Template = fencing.TemplateRef{} },
-			map[string]string{"Active": "Unknown NotRecorded"}},
+		}, nil},
+		{"managed by another controller", func(in *intentInput) {
+			in.Leases.Election.Template = fencing.TemplateRef{}
+			in.Leases.Report = nil
+		}, map[string]string{"Ready": "Unknown NotReported", "Rendering": "Unknown NotReported"}},
 		{"nothing was ever deployed", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{} }, map[string]string{
-			"Readable": "True NoIntent", "Fenced": "Unknown NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed",
+			"Recoverable": "False NotCheckpointed",
 		}},
 		{"claimed, but nothing deployed yet", func(in *intentInput) {
 			in.Intent.Intent.PlanID = ""
 			in.Intent.Intent.Checksum = ""
 		},
-			map[string]string{"Readable": "True NoIntent", "Checkpointed": "False NoIntent", "Recoverable": "False NotCheckpointed"}},
+			map[string]string{"Recoverable": "False NotCheckpointed"}},
 		{"unreadable", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} }, map[string]string{
-			"Readable": "False IntentUnreadable", "Fenced": "Unknown NoIntent", "Checkpointed": "Unknown IntentUnreadable", "Recoverable": "Unknown IntentUnreadable",
+			"Recoverable": "Unknown IntentUnreadable",
 		}},
-		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"Readable": "True LeasesDisagree"}},
+		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"warning": "LeasesDisagree"}},
 		{"the other Lease is unreadable", func(in *intentInput) { in.Intent.Problem = errors.New("broken") },
-			map[string]string{"Readable": "True OtherLeaseUnreadable"}},
+			map[string]string{"warning": "OtherLeaseUnreadable"}},
 		{"another leader took over", func(in *intentInput) {
 			in.Leases.Election.Epoch = 8
 			in.Leases.Election.Holder = "h2"
 		},
-			map[string]string{"Fenced": "False OtherLeader"}},
-		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, map[string]string{"Fenced": "False NoLeader", "Active": "Unknown NoLeader"}},
+			handover},
+		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, handover},
 		{"the epoch is unreadable", func(in *intentInput) { in.Leases.Election.EpochErr = errors.New("broken") },
-			map[string]string{"Fenced": "Unknown EpochUnreadable"}},
+			map[string]string{"warning": "EpochUnreadable"}},
 		{"a record without a holder", func(in *intentInput) { in.Intent.Intent.Holder = "" }, nil},
 		{"standalone", func(in *intentInput) {
 			in.Template.Standalone = true
 			in.Leases.Election = fencing.ElectionLease{}
-		},
-			map[string]string{"Fenced": "True Standalone"}},
+		}, nil},
 		{"the checkpoint is missing", func(in *intentInput) { in.Checkpoints = nil },
-			map[string]string{"Loadable": "Unknown CheckpointMissing", "Checkpointed": "False CheckpointMissing", "Recoverable": "False NotCheckpointed"}},
+			map[string]string{"Recoverable": "False NotCheckpointed"}},
 		{"the checkpoint is damaged", func(in *intentInput) {
 			damaged := validInput()
 			damaged.Verdict.State = checkpoint.Damaged
@@ -303,33 +306,38 @@ func TestIntentView_Conditions(t *testing.T) {
 			in.Checkpoints = []*views.RetainedCheckpoint{damaged.view()}
 		}, map[string]string{"Recoverable": "False NotVerified"}},
 		{"the checkpoint's plan cannot be read", func(in *intentInput) { in.Checkpoints[0].Status.PlanID = "" },
-			map[string]string{"Checkpointed": "Unknown PlanUnreadable", "Recoverable": "Unknown PlanUnreadable"}},
+			map[string]string{"Recoverable": "Unknown PlanUnreadable"}},
 		{"rehearsal failed", func(in *intentInput) {
 			refused := validInput()
-			refused.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating", Message: "pod p1", Since: recorded}
+			refused.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating", Message: "pod p1", Since: recorded}
 			in.Leases = refused.Leases
 			in.Checkpoints = []*views.RetainedCheckpoint{refused.view()}
 		}, map[string]string{"Rehearsed": "False PodViolating", "Recoverable": "False PodViolating"}},
 		{"rehearsal failed and the plan cannot be read", func(in *intentInput) {
-			in.Leases.Retained.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "IntentOutranCheckpoint", Since: recorded}
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "IntentOutranCheckpoint", Since: recorded}
 			in.Checkpoints[0].Status.PlanID = ""
 		}, map[string]string{
-			"Checkpointed": "Unknown PlanUnreadable", "Rehearsed": "False IntentOutranCheckpoint", "Recoverable": "False IntentOutranCheckpoint",
+			"Rehearsed": "False IntentOutranCheckpoint", "Recoverable": "False IntentOutranCheckpoint",
 		}},
 		{"no permission to read Leases", func(in *intentInput) {
-			in.Leases.Absence = checkpoint.Forbidden
+			in.Leases = Leases{Absence: checkpoint.Forbidden}
 			in.Intent = fencing.EffectiveIntent{}
 		}, map[string]string{
 			"Rehearsed": "Unknown NotPermitted",
-			"Readable":  "Unknown NotPermitted", "Fenced": "Unknown NotPermitted", "Checkpointed": "Unknown NotPermitted",
-			"Recoverable": "Unknown NotPermitted", "Active": "Unknown NotPermitted",
+			"Ready":     "Unknown NotPermitted", "Rendering": "Unknown NotPermitted", "Serving": "Unknown NotPermitted",
+			"Recoverable": "Unknown NotPermitted",
 		}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := validIntentInput()
 			tc.change(in)
-			if diff := cmp.Diff(withOverrides(base, tc.want), conditionsOf(in.view().Status.Conditions)); diff != "" {
+			status := in.view().Status
+			got := conditionsOf(status.Conditions)
+			for _, warning := range status.Warnings {
+				got["warning"] += warning.Reason
+			}
+			if diff := cmp.Diff(withOverrides(base, tc.want), got); diff != "" {
 				t.Errorf("conditions (-want +got):\n%s", diff)
 			}
 		})
@@ -407,7 +415,7 @@ func TestSelectableFields(t *testing.T) {
 	}
 	in := validIntentInput()
 	in.Intent = fencing.EffectiveIntent{}
-	want = map[string]string{"status.state": "Unrecoverable", "status.template.name": "web", "status.checksum": "", "status.recoverable": "False"}
+	want = map[string]string{"status.state": "Unrecoverable", "status.template.name": "web", "status.checksum": "", "status.ready": "True", "status.recoverable": "False"}
 	if diff := cmp.Diff(want, map[string]string(IntentFields(in.view()))); diff != "" {
 		t.Errorf("intent (-want +got):\n%s", diff)
 	}

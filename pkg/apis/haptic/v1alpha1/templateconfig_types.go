@@ -72,7 +72,8 @@ type HAProxyTemplateConfig struct {
 
 	// spec defines the templates, their inputs and the target pods.
 	Spec HAProxyTemplateConfigSpec `json:"spec"`
-	// status reports the result of the last render.
+	// status says whether the fleet runs the template.
+	// +kubebuilder:default={observedGeneration: -1}
 	// +optional
 	Status HAProxyTemplateConfigStatus `json:"status,omitempty"`
 }
@@ -386,7 +387,8 @@ type DataplaneSettings struct {
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfigStatus struct {
-	// observedGeneration is the metadata.generation that the Ready condition is about.
+	// observedGeneration is the metadata.generation that the Ready condition is about. It is -1 until
+	// a controller has seen the template, so that tools such as Helm and Flux wait for that.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// override is set while the gate or the canary refuses a change that an operator may force. To
