@@ -467,7 +467,9 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            description: status reports the result of the last render.
+            default:
+              observedGeneration: -1
+            description: status says whether the fleet runs the template.
             properties:
               conditions:
                 description: |-
@@ -532,8 +534,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: observedGeneration is the metadata.generation that the
-                  Ready condition is about.
+                description: |-
+                  observedGeneration is the metadata.generation that the Ready condition is about. It is -1 until
+                  a controller has seen the template, so that tools such as Helm and Flux wait for that.
                 format: int64
                 type: integer
               override:

@@ -73,7 +73,7 @@ type HAProxyTemplateConfig struct {
 	// spec defines the templates, their inputs and the target pods.
 	Spec HAProxyTemplateConfigSpec `json:"spec"`
 	// status says whether the fleet runs the template.
-	// +kubebuilder:default={observedGeneration: -1}
+	// +kubebuilder:default={"observedGeneration":-1}
 	// +optional
 	Status HAProxyTemplateConfigStatus `json:"status,omitempty"`
 }
