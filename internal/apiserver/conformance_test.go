@@ -155,7 +155,7 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 	_, _, beta := s.get("tester", checkpointsPath, "application/json;as=Table;v=v1beta1;g=meta.k8s.io")
 	mustContain(t, beta, `"apiVersion":"meta.k8s.io/v1beta1"`)
 	_, _, intents := s.get("tester", groupPath+"/deploymentintents", table)
-	mustContain(t, intents, `"name":"State"`)
+	mustContain(t, intents, `"name":"Ready"`, `"name":"Proxies"`, `"name":"Recovery"`)
 }
 
 func TestList_PartialObjectMetadata(t *testing.T) {

@@ -109,7 +109,7 @@ func (p *pipeline) expect(want viewStatus) {
 var recoverableStatus = viewStatus{"True", "Verified", "True", "Recoverable"}
 
 func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
+	withFeed(t, withProxy(0), func(p *pipeline) {
 		if err := p.feed.Ready(); err != nil {
 			t.Fatalf("not ready: %v", err)
 		}
@@ -122,8 +122,6 @@ func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
 		for _, condition := range intent.Status.Conditions {
 			want := metav1.ConditionTrue
 			switch condition.Type {
-			case views.ConditionActive:
-				want = metav1.ConditionFalse
 			case views.ConditionRehearsed:
 				want = metav1.ConditionUnknown // this test has no controller that could rehearse
 			case views.ConditionPublished:
@@ -183,7 +181,7 @@ func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
 func TestMetrics_IntentConditions(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		recoverable := func(status string) float64 {
-			return testutil.ToFloat64(p.feed.config.Metrics.Intents.WithLabelValues(namespace, templateName, views.ConditionRecoverable, status))
+			return conditionSeries(t, p.feed.config.Metrics, views.ConditionRecoverable, status)
 		}
 		if yes, no := recoverable("True"), recoverable("False"); yes != 1 || no != 0 {
 			t.Errorf("valid checkpoint: series True = %v, False = %v, want 1 and 0", yes, no)
@@ -193,7 +191,7 @@ func TestMetrics_IntentConditions(t *testing.T) {
 			t.Errorf("damaged checkpoint: series True = %v, False = %v, want 0 and 1", yes, no)
 		}
 		p.remove(p.fixture.template)
-		if left := testutil.CollectAndCount(p.feed.config.Metrics.Intents); left != 0 {
+		if left := testutil.CollectAndCount(p.feed.config.Metrics.fleets); left != 0 {
 			t.Errorf("%d series remain after the template was deleted", left)
 		}
 	})
@@ -282,9 +280,9 @@ func TestFeed_NewIntentMakesCheckpointUnrecoverable(t *testing.T) {
 			moved.Annotations[v1alpha1.AnnotationDeploymentIntent], p.fixture.checksum, "0123456789abcdef")
 		p.put(moved)
 		p.expect(viewStatus{"True", "Verified", "False", "NotIntended"})
-		checkpointed := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionCheckpointed)
-		if checkpointed.Status != metav1.ConditionFalse || checkpointed.Reason != "CheckpointMissing" {
-			t.Errorf("Checkpointed = %+v", checkpointed)
+		recoverable := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionRecoverable)
+		if recoverable.Status != metav1.ConditionFalse || recoverable.Reason != "NotCheckpointed" {
+			t.Errorf("Recoverable = %+v", recoverable)
 		}
 	})
 }
@@ -333,12 +331,12 @@ func TestFeed_ServesUnfinishedCheckpointsAsVerifying(t *testing.T) {
 			t.Errorf("CheckFresh = %v and CheckVerified = %v, want an error only from the latter", fresh, verified)
 		}
 		p.expect(viewStatus{"Unknown", "Verifying", "Unknown", "Verifying"})
-		if v, i := p.checkpoint().Status, p.intent().Status; v.State != views.CheckpointUnknown || v.Reason != "Verifying" || i.State != views.IntentUnknown || i.Reason != "Verifying" {
+		if v, i := p.checkpoint().Status, p.intent().Status; v.State != views.CheckpointUnknown || v.Reason != "Verifying" || i.State != views.IntentUnknown || inventory.FindCondition(i.Conditions, views.ConditionRecoverable).Reason != "Verifying" {
 			t.Errorf("the checkpoint is %s (%s) and the intent %s (%s)", v.State, v.Reason, i.State, i.Reason)
 		}
 		got := []float64{
 			testutil.ToFloat64(metrics.Ready), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Damaged")), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Unknown")),
-			testutil.ToFloat64(metrics.Intents.WithLabelValues(namespace, templateName, views.ConditionRecoverable, "Unknown")),
+			conditionSeries(t, metrics, views.ConditionRecoverable, "Unknown"),
 		}
 		if diff := cmp.Diff([]float64{0, 0, 1, 1}, got); diff != "" {
 			t.Errorf("ready, damaged and unknown checkpoints, unknown intents (-want +got):\n%s", diff)

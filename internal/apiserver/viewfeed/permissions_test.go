@@ -9,14 +9,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 func TestFeed_WithoutSecretsReportsCertificatesAsUnknown(t *testing.T) {
@@ -174,9 +171,8 @@ func TestFeed_ReadsTemplateWithForeignSchema(t *testing.T) {
 		}
 	}, func(p *pipeline) {
 		p.expect(recoverableStatus)
-		fenced := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionFenced)
-		if fenced.Status != metav1.ConditionTrue {
-			t.Errorf("Fenced = %+v", fenced)
+		if p.intent().Status.Leader == "" {
+			t.Error("the leader was not found in the named Lease")
 		}
 	})
 }

@@ -272,7 +272,7 @@ func (r *replica) open(ctx context.Context, resource int, opts *listOptions) (wa
 }
 
 // viewsWithoutVersions returns the replica's views, sorted and with their resource versions
-// cleared.
+// and transition times cleared. Both depend on which changes the replica has seen.
 func (r *replica) viewsWithoutVersions() []object {
 	var all []object
 	for resource := range r.present {
@@ -280,6 +280,16 @@ func (r *replica) viewsWithoutVersions() []object {
 		for _, obj := range r.present[resource] {
 			copied := obj.DeepCopyObject().(object)
 			copied.SetResourceVersion("")
+			var conditions []metav1.Condition
+			switch v := copied.(type) {
+			case *views.RetainedCheckpoint:
+				conditions = v.Status.Conditions
+			case *views.DeploymentIntent:
+				conditions = v.Status.Conditions
+			}
+			for i := range conditions {
+				conditions[i].LastTransitionTime = metav1.Time{}
+			}
 			some = append(some, copied)
 		}
 		slices.SortFunc(some, func(a, b object) int { return cmp.Or(strings.Compare(a.GetName(), b.GetName())) })

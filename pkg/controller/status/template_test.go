@@ -116,7 +116,7 @@ func withTemplateWriter(t *testing.T, leads bool, test func(t *testing.T, s *fak
 
 func TestTemplateWriter_RestoresEditedStatus(t *testing.T) {
 	withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
-		w.Set(validated("A"))
+		w.Set(validated("A"), metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, ObservedGeneration: 3})
 		s.expect(t, time.Hour, "A", 1)
 		s.set(func() {
 			if s.reads > 0 {

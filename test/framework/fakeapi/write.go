@@ -10,10 +10,12 @@ import (
 	"strconv"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -90,6 +92,10 @@ func (s *Server) finishCreate(r *request, made runtime.Object, accessor metav1.O
 			refused.ErrStatus.Message = "object is being deleted: " + refused.ErrStatus.Message
 		}
 		return nil, refused
+	}
+	if r.kind.custom() {
+		// The status has been dropped, but kube-apiserver applies defaults again when it reads an object.
+		defaulting.Default(made.(*unstructured.Unstructured).Object, r.kind.schema)
 	}
 	return s.commit(r, r.kind, made)
 }
