@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -368,8 +369,8 @@ func TestServerDelta_StrictModeUsesNone(t *testing.T) {
 			}
 			s.spec.Recovery.Strict = true
 			s.apply()
-			if status := s.verify().Intents[0].Status; status.State != views.IntentUnrecoverable {
-				t.Errorf("the view's state is %s, want Unrecoverable", status.State)
+			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
+				t.Errorf("the view's state is %s, want Recoverable to be False", status.State)
 			}
 			s.expectRefused(s.recoverPod(), checkpoint.ReasonIntentOutranCheckpoint)
 		})

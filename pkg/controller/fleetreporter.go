@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -79,6 +80,10 @@ func (r *fleetReporter) run(ctx context.Context) {
 			awaitsCanaryPod: state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
 		}.conditions()...)
 
+		// The error of a rejected template can quote its text, so it stays out of the Lease.
+		if state.templateFailure() != nil {
+			report.InUse.Message = fmt.Sprintf("generation %d is not in use; the template's Validated condition has the error", report.Generation)
+		}
 		wait := verdictInterval
 		if err := r.writer.Sync(ctx, report); err == nil {
 			wait = min(wait, time.Until(r.writer.DueAt()))

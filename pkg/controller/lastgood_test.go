@@ -137,7 +137,7 @@ func TestLastKnownGood_FallbackIsReported(t *testing.T) {
 		s.expectFallbacks()
 		since := time.Now()
 		s.breakTemplate()
-		if got := s.warnings(reasonUsingLastKnownGood); len(got) != 1 {
+		if got := s.warnings(eventFallback); len(got) != 1 {
 			t.Errorf("events = %q, want one", got)
 		}
 		for range 2 {

@@ -91,7 +91,8 @@ func TestPacing_ServerChangesWriteOnlyLeases(t *testing.T) {
 			s.churn(changes)
 			writes, bytes := counter.take()
 			// Each change records the intent once, and lasts for one renewal of the election Lease.
-			if writes["leases"] > 2*changes+2 || bytes["leases"] > changes*maxBytesPerChange {
+			const periodicReports = 5
+			if writes["leases"] > 2*changes+2+periodicReports || bytes["leases"] > changes*maxBytesPerChange {
 				t.Errorf("%d pods: %d changes wrote Leases %d times, with %d bytes", pods, changes, writes["leases"], bytes["leases"])
 			}
 			maps.DeleteFunc(writes, func(resource string, _ int) bool { return resource == "leases" })

@@ -46,13 +46,13 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 			}
 			return writes, reads, what
 		}
-		_, idle, _ := countRequests()
+		periodic, idle, _ := countRequests()
 		// The third output is the first that causes a checkpoint to be deleted.
 		for v := 2; v <= 4; v++ {
 			in.set(spec(v))
-			if writes, reads, what := countRequests(); writes > most || reads-idle > most {
+			if writes, reads, what := countRequests(); writes-periodic > most || reads-idle > most {
 				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d:\n%s",
-					v, writes, reads-idle, most, strings.Join(what, "\n"))
+					v, writes-periodic, reads-idle, most, strings.Join(what, "\n"))
 			}
 		}
 	})

@@ -50,13 +50,17 @@ func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
 	return fleetstatus.True(checkpoint.ReasonRendering, "the leader deploys changes")
 }
 
+// templateFailure returns why the newest template has no output, or nil.
+func (s *loopState) templateFailure() *build.Failure {
+	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated {
+		return s.Blocked
+	}
+	return s.TemplateFailure
+}
+
 // inUse says whether the proxies run the newest template. loaded is the lowest sequence that a Ready pod has loaded.
 func (s *loopState) inUse(loaded uint64) fleetstatus.Verdict {
-	failure := s.TemplateFailure
-	if failure == nil && !s.NewestAccepted && !s.BlockedIsOutdated {
-		failure = s.Blocked
-	}
-	switch {
+	switch failure := s.templateFailure(); {
 	case failure.Outcome() == build.Invalid:
 		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
 	case failure.Outcome() == build.Undecided:

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -178,8 +179,19 @@ func (in *leadership) inUse() fleetstatus.Verdict {
 	case report.Generation < in.Template.Generation:
 		return conditionUnknown(checkpoint.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
 	default:
-		return report.InUse
+		return in.Template.withError(report.InUse)
 	}
+}
+
+// withError returns a verdict about the template with the message of the template's own condition, if that has the
+// same reason. The report omits the error of a rejected template.
+func (t *Template) withError(v fleetstatus.Verdict) fleetstatus.Verdict {
+	for _, conditionType := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionStalled} {
+		if c := FindCondition(t.Conditions, conditionType); c.Reason == string(v.Reason) && c.ObservedGeneration == t.Generation {
+			v.Message = c.Message
+		}
+	}
+	return v
 }
 
 // startObstacle returns why a replacement pod would not start although its checkpoint is intact. found is false if
