@@ -12,7 +12,7 @@ import (
 // template therefore goes to one pod first. Until that pod's probes have passed, and after a failure, rounds use
 // the intended template. See docs/concepts/canary.md.
 
-// ReasonCanaryFailed means that CanaryPassed and Validated are False, because the newest template revision failed
+// ReasonCanaryFailed means that Ready and Validated are False, because the newest template revision failed
 // on the canary pod.
 const ReasonCanaryFailed = "CanaryFailed"
 

@@ -591,6 +591,19 @@ func TestMachine_UnknownTemplateThatNeedsQuarantinedObjectEndsItsCanary(t *testi
 	h.wantServed("a/route:1", "b/route:fixed")
 }
 
+func TestMachine_UnknownTemplateEndsItsCanaryDuringSearchOnPod(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:bad")
+	h.settle()
+	h.set("b/route:fixed", "c/route:unloadable")
+	h.template = "v2 needs=b/route"
+	h.record.Template = ""
+	h.restart()
+	h.wait(time.Minute)
+	h.set("c/route:fixed")
+	h.wait(2 * time.Minute)
+	h.wantServed("a/route:1", "b/route:fixed", "c/route:fixed")
+}
+
 func TestMachine_RetryThatHangsDoesNotHoldOtherRetries(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:1")
 	h.settle()

@@ -65,6 +65,7 @@ func (m *Machine) planRound() *round {
 	r.newTemplate = !r.unknownTemplate && source.Template != m.intended.template
 	r.mayOverride = m.in.Policy.namesRefusal() && source.Template == m.in.Newest.Template
 	r.wasBlocked = m.blocked != nil && !m.blocked.isUndecided()
+	r.resumesCanary = m.canary.isInProgress()
 	r.cold = m.isCold()
 	r.unrecorded = m.intended.versions == nil
 	r.bisectsUndecided = m.blocked.isUndecided() && m.blocked.failures%bisectEvery == 1 && !r.newTemplate

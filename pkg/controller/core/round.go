@@ -138,6 +138,8 @@ type conditions struct {
 	mayOverride bool
 	// wasBlocked: the previous round was Invalid.
 	wasBlocked bool
+	// resumesCanary: an earlier round has left its valid output to a canary.
+	resumesCanary bool
 	// cold: the earlier revisions of changed objects are unknown. unrecorded: it is not even known which
 	// objects have changed.
 	cold, unrecorded bool
@@ -326,7 +328,7 @@ func (r *round) observeAllChanges(failure *build.Failure, served *routing.Table)
 	}
 	r.failure = cmp.Or(r.failure, failure)
 	switch {
-	case r.phase == allChanges && (r.newTemplate || r.wasBlocked || r.unknownTemplate && !r.onPod) && len(r.held) > len(r.suspects):
+	case r.phase == allChanges && r.triesQuarantined() && len(r.held) > len(r.suspects):
 		r.phase = withQuarantined
 	case r.failure.Override != "", r.newTemplate && !r.mayOverride && r.failure.NoRoom == nil:
 		r.phase = failed // the template is at fault
@@ -342,6 +344,12 @@ func (r *round) observeAllChanges(failure *build.Failure, served *routing.Table)
 	default:
 		r.phase = baseline
 	}
+}
+
+// triesQuarantined reports whether the round has the phase withQuarantined. A round that resumes a canary needs it if
+// the round before did, or it would fail and the canary would start again.
+func (r *round) triesQuarantined() bool {
+	return r.newTemplate || r.wasBlocked || r.unknownTemplate && (!r.onPod || r.resumesCanary)
 }
 
 func (r *round) tryWithoutNewest() {
