@@ -313,6 +313,9 @@ apiserver:
   # Allow the API server to read Secrets in the served namespaces. If false, certificates and the
   # checkpoints that contain them are reported as Unknown.
   secretAccess: true
+  # Allow the API server to read the stored objects, Leases, pods and events of all namespaces, so that it
+  # needs only one watch per kind. This does not include Secrets.
+  clusterWideWatches: false
   # Write the API server's audit log to its standard output. It does not record reads of the stored
   # objects. See `docs/tasks/audit-a-fleet.md`.
   auditLog: false

@@ -49,6 +49,12 @@ func TestAPI_WarnsAboutNamespacesThatAreNotServed(t *testing.T) {
 		check(all, "/namespaces/other"+resource, "")
 	}
 	check(some, "/namespaces/other/retainedcheckpoints/x/config", notServed)
+
+	all.feed.omitted.Store(strings.Fields("l k j i h g f e d c b a"))
+	for _, path := range []string{"/retainedcheckpoints", "/deploymentintents", "/deploymentintents?watch=true"} {
+		check(all, path, "cannot read these namespaces, so their views are omitted: a, b, c, d, e, f, g, h, i, j and 2 more;")
+		check(all, "/namespaces/edge"+path, "")
+	}
 }
 
 // See rancher/rancher#51830.

@@ -40,8 +40,11 @@ type feed interface {
 	// empty namespace means all namespaces.
 	CheckVerified(namespace string) error
 	// CheckFresh returns an error if the views of a namespace are not ready or may be stale. An
-	// empty namespace means all namespaces.
+	// empty namespace means every one of them.
 	CheckFresh(namespace string) error
+	// OmitUnavailable returns the namespaces for which CheckFresh fails, and omits their views from
+	// requests across all namespaces.
+	OmitUnavailable() []string
 	// Content fetches the content that an object stores, up to size bytes.
 	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
 }
@@ -70,7 +73,7 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the API server: %w", err)
 	}
-	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh, CheckVerified: s.feed.CheckVerified}
+	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh, OmitUnavailable: s.feed.OmitUnavailable, CheckVerified: s.feed.CheckVerified}
 	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
 	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
 	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer

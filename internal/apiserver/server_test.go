@@ -35,6 +35,7 @@ type testFeed struct {
 	ready     atomic.Bool
 	stale     atomic.Bool
 	verifying atomic.Bool
+	omitted   atomic.Value // []string
 	texts     map[string]string
 	// contentErrors holds the errors that Content returns, by kind and name.
 	contentErrors map[string]error
@@ -61,6 +62,11 @@ func (f *testFeed) CheckFresh(string) error {
 		return errors.New("HAProxyCfg could not be watched")
 	}
 	return f.Ready()
+}
+
+func (f *testFeed) OmitUnavailable() []string {
+	omitted, _ := f.omitted.Load().([]string)
+	return omitted
 }
 
 func (f *testFeed) Content(_ context.Context, _, kind, object string, _ int64) ([]byte, error) {

@@ -43,9 +43,12 @@ type Coverage struct {
 	// Namespaces lists the served namespaces. Empty means all namespaces.
 	Namespaces []string
 	// CheckFresh must return an error while the views of a namespace are not ready or may be
-	// stale; an empty namespace means all of them. Requests then fail with 503 and open watches
-	// end, because clients would trust an incomplete or outdated response.
+	// stale; an empty namespace means every one of them. Requests then fail with 503 and open
+	// watches end, because clients would trust an incomplete or outdated response.
 	CheckFresh func(namespace string) error
+	// OmitUnavailable must return the namespaces for which CheckFresh fails, and make the cache omit
+	// them from requests across all namespaces. Those responses carry a warning.
+	OmitUnavailable func() []string
 	// CheckVerified must return an error until the initial verification of a namespace has finished.
 	// Responses then carry a warning, because a field selector such as status.state=Damaged omits
 	// the checkpoints that have no verdict yet.
@@ -56,6 +59,22 @@ type Coverage struct {
 // recognizes it by its beginning.
 const verifyingWarning = "holdfast-apiserver is still verifying checkpoints after its start; those with the reason Verifying have no verdict yet"
 
+// omittedWarning is the format of the Warning header that names the omitted namespaces. The kubectl
+// plugin recognizes it by its beginning.
+const omittedWarning = "holdfast-apiserver cannot read these namespaces, so their views are omitted: %s; request one of them to see the cause"
+
+// maxNamedNamespaces keeps a warning readable.
+const maxNamedNamespaces = 10
+
+// formatNamespaces returns a sorted, bounded list for a warning.
+func formatNamespaces(namespaces []string) string {
+	sorted := slices.Compact(slices.Sorted(slices.Values(namespaces)))
+	if more := len(sorted) - maxNamedNamespaces; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(sorted[:maxNamedNamespaces], ", "), more)
+	}
+	return strings.Join(sorted, ", ")
+}
+
 // warning returns the Warning header for a request that includes namespaces that are not served,
 // or "". The kubectl plugin recognizes both texts by their beginning.
 func (c Coverage) warning(namespace string) string {
@@ -63,7 +82,7 @@ func (c Coverage) warning(namespace string) string {
 	case len(c.Namespaces) == 0 || slices.Contains(c.Namespaces, namespace):
 		return ""
 	case namespace == "":
-		return "holdfast-apiserver serves only these namespaces: " + strings.Join(slices.Compact(slices.Sorted(slices.Values(c.Namespaces))), ", ")
+		return "holdfast-apiserver serves only these namespaces: " + formatNamespaces(c.Namespaces)
 	}
 	// Do not name the other namespaces, because the client may not be allowed to see them.
 	return fmt.Sprintf("namespace %q is not served by holdfast-apiserver; add it to --namespaces to see its checkpoints", namespace)
@@ -150,7 +169,10 @@ func (s *Storage[V, P]) Watch(ctx context.Context, opts *metainternalversion.Lis
 		return nil, err
 	}
 	namespace := genericapirequest.NamespaceValue(ctx)
-	return s.cache.Watch(ctx, namespace, opts, func() error { return s.checkFresh(namespace) })
+	return s.cache.Watch(ctx, namespace, opts, func() error {
+		_, err := s.checkFresh(namespace)
+		return err
+	})
 }
 
 // ConvertToTable implements rest.TableConvertor. It accepts a view, a list of views or a watch
@@ -181,14 +203,18 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 }
 
 // checkAvailable calls checkFresh. It adds a warning if the request includes namespaces that are
-// not served or not verified yet.
+// not served, not available or not verified yet.
 func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	namespace := genericapirequest.NamespaceValue(ctx)
 	if text := s.coverage.warning(namespace); text != "" {
 		warning.AddWarning(ctx, "", text)
 	}
-	if err := s.checkFresh(namespace); err != nil {
+	omitted, err := s.checkFresh(namespace)
+	if err != nil {
 		return err
+	}
+	if len(omitted) > 0 {
+		warning.AddWarning(ctx, "", fmt.Sprintf(omittedWarning, formatNamespaces(omitted)))
 	}
 	if s.coverage.CheckVerified(namespace) != nil {
 		warning.AddWarning(ctx, "", verifyingWarning)
@@ -197,12 +223,15 @@ func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 }
 
 // checkFresh returns a retryable 503 error if the views of a namespace are not ready or may be
-// stale.
-func (s *Storage[V, P]) checkFresh(namespace string) error {
+// stale. For a request across all namespaces, it returns those that the response omits.
+func (s *Storage[V, P]) checkFresh(namespace string) (omitted []string, err error) {
 	if err := s.coverage.CheckFresh(namespace); err != nil {
-		return NewUnavailable(s.resource.GroupResource, "", "views are not available: "+err.Error())
+		return nil, NewUnavailable(s.resource.GroupResource, "", "views are not available: "+err.Error())
 	}
-	return nil
+	if namespace != "" {
+		return nil, nil
+	}
+	return s.coverage.OmitUnavailable(), nil
 }
 
 // NewUnavailable returns a 503 error that tells clients to retry after one second. name may

@@ -30,8 +30,8 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		{name: "full defaults", overlay: "full"},
 		{
 			name: "audit with all components", overlay: "audit-only",
-			values: "{mode: audit, apiserver: {replicaCount: 2, auditLog: true, secretAccess: false}, monitoring: {enabled: true}, networkPolicy: {enabled: true}}",
-			edits:  []string{components, add("high-availability", "audit-log", "without-secrets", "monitoring", "network-policies/apiserver")},
+			values: "{mode: audit, apiserver: {replicaCount: 2, auditLog: true, secretAccess: false, clusterWideWatches: true}, monitoring: {enabled: true}, networkPolicy: {enabled: true}}",
+			edits:  []string{components, add("high-availability", "audit-log", "without-secrets", "cluster-wide-watches", "monitoring", "network-policies/apiserver")},
 		},
 		{
 			name: "full with a pull secret", overlay: "full",

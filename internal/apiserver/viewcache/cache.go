@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 const (
@@ -65,6 +66,10 @@ type Cache[V any, P View[V]] struct {
 	history []change[V, P]
 	oldest  uint64
 	current uint64
+	// omitted holds the namespaces that requests across all namespaces skip. Such requests cannot
+	// continue from a version before omittedSince.
+	omitted      sets.Set[string]
+	omittedSince uint64
 	// generation is incremented by Restart. Watches of an earlier generation expire.
 	generation int
 	// changed is closed and replaced to wake up the watchers.
@@ -85,6 +90,8 @@ func (k key) compare(other key) int {
 type change[V any, P View[V]] struct {
 	version       uint64
 	before, after P
+	// omitted is true if the view's namespace was omitted at the time.
+	omitted bool
 	// shared holds the objects of the change's watch events.
 	shared *sharedSlots
 }
@@ -120,7 +127,7 @@ func (c *Cache[V, P]) Set(obj P) {
 	version := c.opts.Versions.next()
 	obj.SetResourceVersion(formatVersion(version))
 	c.objects[k] = obj
-	c.append(change[V, P]{version: version, before: before, after: obj})
+	c.append(change[V, P]{version: version, before: before, after: obj, omitted: c.omitted.Has(k.namespace)})
 }
 
 // Delete removes a view if it exists.
@@ -130,8 +137,36 @@ func (c *Cache[V, P]) Delete(namespace, name string) {
 	k := key{namespace, name}
 	if before := c.objects[k]; before != nil {
 		delete(c.objects, k)
-		c.append(change[V, P]{version: c.opts.Versions.next(), before: before})
+		c.append(change[V, P]{version: c.opts.Versions.next(), before: before, omitted: c.omitted.Has(namespace)})
 	}
+}
+
+// Omit sets the namespaces that lists and watches across all namespaces skip. If that hides or
+// reveals a view, those watches and their continue tokens expire, so that clients list again. A
+// DELETED event would wrongly say that the stored object is gone.
+func (c *Cache[V, P]) Omit(namespaces []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	omitted := sets.New(namespaces...)
+	changed := omitted.SymmetricDifference(c.omitted)
+	if changed.Len() == 0 {
+		return
+	}
+	c.omitted = omitted
+	for k := range c.objects {
+		if changed.Has(k.namespace) {
+			c.current = c.opts.Versions.next()
+			c.omittedSince = c.current
+			c.wakeWatchers()
+			return
+		}
+	}
+}
+
+// omissionsChanged reports whether Omit has changed the result of a request since a version. The
+// caller must hold c.mu.
+func (c *Cache[V, P]) omissionsChanged(selected selection, version uint64) bool {
+	return selected.namespace == "" && version < c.omittedSince
 }
 
 // DropHistory discards the history and keeps the views. Call it after the initial sync to free
@@ -154,6 +189,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 	defer c.mu.Unlock()
 	c.opts.Versions = versions
 	c.generation++
+	c.omittedSince = 0
 	c.history = nil
 	// Start at the counter's last version, not at its base. The counter may have been used before,
 	// and watches must not resume from the versions it issued then.
@@ -212,11 +248,13 @@ func shallowCopy[V any, P View[V]](obj P) P {
 	return &copied
 }
 
-// snapshot returns the matching objects, sorted by namespace and name. The caller must hold c.mu.
-func (c *Cache[V, P]) snapshot(objects map[key]P, selected selection) []P {
+// snapshot returns the matching objects after start, sorted by namespace and name. The caller
+// must hold c.mu.
+func (c *Cache[V, P]) snapshot(objects map[key]P, selected selection, start position) []P {
 	found := make([]P, 0, len(objects))
-	for _, obj := range objects {
-		if c.matches(selected, obj) {
+	for k, obj := range objects {
+		omitted := selected.namespace == "" && c.omitted.Has(k.namespace)
+		if !omitted && start.isBefore(obj) && c.matches(selected, obj) {
 			found = append(found, obj)
 		}
 	}

@@ -64,10 +64,10 @@ func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptio
 		return nil, metav1.ListMeta{}, err
 	}
 	objects, known := c.objectsAt(start.Version)
-	if !known {
+	if !known || c.omissionsChanged(selected, start.Version) {
 		return nil, metav1.ListMeta{}, errExpired(start.Version)
 	}
-	found := slices.DeleteFunc(c.snapshot(objects, selected), func(obj P) bool { return !start.isBefore(obj) })
+	found := c.snapshot(objects, selected, start)
 
 	meta := metav1.ListMeta{ResourceVersion: formatVersion(start.Version)}
 	anyVersion := opts.ResourceVersion == "0" && opts.Continue == ""

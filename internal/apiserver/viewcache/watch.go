@@ -95,7 +95,7 @@ func (w *watcher[V, P]) setStart(opts *metainternalversion.ListOptions) error {
 	}
 	switch {
 	case sendInitial && err == nil:
-		w.initial = w.cache.snapshot(w.cache.objects, w.selected)
+		w.initial = w.cache.snapshot(w.cache.objects, w.selected, position{})
 	case !sendInitial && version != 0:
 		if version > w.cache.current || version < w.cache.oldest {
 			return errExpired(version)
@@ -136,6 +136,7 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 		c := w.cache
 		c.mu.RLock()
 		steps, known := c.changesSince(w.cursor, w.generation)
+		known = known && !c.omissionsChanged(w.selected, w.cursor)
 		changed := c.changed
 		closed := c.closed
 		c.mu.RUnlock()
@@ -184,6 +185,9 @@ func (w *watcher[V, P]) sendInitialEvents(ctx context.Context) bool {
 // event converts a change to a watch event. It returns false if the object matches the watcher's
 // selection neither before nor after the change.
 func (w *watcher[V, P]) event(step change[V, P]) (watch.Event, bool) {
+	if step.omitted && w.selected.namespace == "" {
+		return watch.Event{}, false
+	}
 	had := step.before != nil && w.cache.matches(w.selected, step.before)
 	has := step.after != nil && w.cache.matches(w.selected, step.after)
 	switch {

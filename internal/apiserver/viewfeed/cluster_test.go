@@ -55,6 +55,9 @@ type fakeCluster struct {
 	hangPages bool
 	// lists counts requests by kind.
 	lists map[string]int
+	// intercept is called without the lock before each request. An error fails the request. It must
+	// be set before the feed starts.
+	intercept func(ctx context.Context, kind, namespace string) error
 }
 
 type clusterWatch struct {
@@ -65,7 +68,8 @@ type clusterWatch struct {
 
 func newCluster() *fakeCluster {
 	return &fakeCluster{
-		now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), version: 100,
+		intercept: func(context.Context, string, string) error { return nil },
+		now:       time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), version: 100,
 		objects: map[string]map[types.NamespacedName]object{}, watchers: map[*clusterWatch]bool{}, kindErrors: map[string]error{}, watchErrors: map[string]error{}, namespaceErrors: map[string]error{}, lists: map[string]int{},
 	}
 }
@@ -179,6 +183,9 @@ func (c *fakeCluster) selected(kind, namespace string, opts metav1.ListOptions) 
 
 // List returns a page of the matching objects. The continue token is the key of the last object.
 func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts metav1.ListOptions) (runtime.Object, error) {
+	if err := c.intercept(ctx, kind, namespace); err != nil {
+		return nil, err
+	}
 	readsContent := opts.Limit > 1 && opts.ResourceVersion == ""
 	c.mu.Lock()
 	before := c.beforePage
@@ -216,7 +223,10 @@ func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts met
 }
 
 // Watch supports streaming lists. Other watches start at the current state.
-func (c *fakeCluster) Watch(_ context.Context, kind, namespace string, opts metav1.ListOptions) (watch.Interface, error) {
+func (c *fakeCluster) Watch(ctx context.Context, kind, namespace string, opts metav1.ListOptions) (watch.Interface, error) {
+	if err := c.intercept(ctx, kind, namespace); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	found, selector, err := c.selected(kind, namespace, opts)
@@ -255,6 +265,9 @@ func emptyOf(kind string) object {
 
 // Get blocks while c.hold is set and not closed.
 func (c *fakeCluster) Get(ctx context.Context, kind, namespace, name string) (runtime.Object, error) {
+	if err := c.intercept(ctx, kind, namespace); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	hold := c.hold
 	c.mu.Unlock()

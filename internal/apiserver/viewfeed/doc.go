@@ -6,6 +6,9 @@
 // data that no stream provides, such as the content needed to compute a checksum. Many files are
 // read with paged lists, and few with GET requests.
 //
+// Streams are cluster-wide where permissions allow it. A slow or forbidden stream of one namespace
+// makes only that namespace unavailable.
+//
 // File content and private keys from a stream are discarded as soon as they are hashed. Those from
 // a live read are held only while a batch of checksums is computed, up to maxBatchBytes.
 //

@@ -11,14 +11,13 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Config configures a Feed.
 type Config struct {
 	Client Client
-	// Namespaces lists the namespaces to watch. Empty means all namespaces.
+	// Namespaces lists the namespaces to serve. Empty means all namespaces.
 	Namespaces []string
 	// WithoutSecrets disables all requests for Secrets.
 	WithoutSecrets bool
@@ -30,11 +29,18 @@ type Config struct {
 // each result of a live read synchronously, under one lock.
 type Feed struct {
 	config Config
-	// tasks is the queue of live reads. Run creates it.
+	// served is config.Namespaces as a set.
+	served sets.Set[string]
+	// tasks is the queue of live reads, and slots limits them per namespace. Run creates both.
 	tasks workqueue.TypedRateLimitingInterface[task]
+	slots *readSlots
 
-	mu          sync.Mutex
-	sources     []*source
+	mu      sync.Mutex
+	sources map[sourceKey]*source
+	// namespaced lists the kinds that are watched per namespace.
+	namespaced []inventory.Resource
+	// startSource runs a source in a goroutine that Run owns. Run sets it.
+	startSource func(*source)
 	inventories map[string]*inventory.Namespace
 	// renewals holds the last observed renewal of each Lease, keyed by the task that checks the
 	// Lease for expiry.
@@ -42,8 +48,7 @@ type Feed struct {
 	// awaited holds the file for which each template's Published condition waits, keyed by the task
 	// that ends the wait.
 	awaited map[task]awaitedFile
-	// started is set once all sources have synced. No views are computed before that, because
-	// objects would wrongly appear to be missing.
+	// started is set once the feed serves views. See canStart.
 	started bool
 	// dueChecksums holds, by namespace, the checkpoints that wait for a batch of checksums.
 	dueChecksums map[string]sets.Set[string]
@@ -58,23 +63,9 @@ func New(config Config) *Feed {
 	f := &Feed{
 		config: config, inventories: map[string]*inventory.Namespace{}, renewals: map[task]*renewal{},
 		awaited: map[task]awaitedFile{}, dueChecksums: map[string]sets.Set[string]{}, initialReads: map[string]sets.Set[task]{},
-		created: time.Now(),
+		created: time.Now(), served: sets.New(config.Namespaces...), sources: map[sourceKey]*source{},
 	}
-	namespaces := config.Namespaces
-	if len(namespaces) == 0 {
-		namespaces = []string{""}
-	}
-	for _, namespace := range namespaces {
-		for _, resource := range inventory.Resources {
-			if resource.Kind == v1alpha1.KindSecret && config.WithoutSecrets {
-				continue
-			}
-			required := resource.Kind == v1alpha1.KindTemplateConfig || resource.Kind == v1alpha1.KindCfg
-			src := &source{Resource: resource, required: required, namespace: namespace, feed: f}
-			f.sources = append(f.sources, src)
-			f.setState(src, stateWaiting)
-		}
-	}
+	f.addInitialSources()
 	return f
 }
 
@@ -83,10 +74,19 @@ func New(config Config) *Feed {
 func (f *Feed) Run(ctx context.Context) {
 	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName("viewfeed"))
 	f.tasks = newTaskQueue()
+	f.slots = newReadSlots(f.tasks.Add)
 	var running sync.WaitGroup
-	for _, src := range f.sources {
-		running.Go(func() { src.run(ctx) })
+	f.mu.Lock()
+	f.startSource = func(src *source) {
+		sourceCtx, stop := context.WithCancel(ctx)
+		src.stop = stop
+		running.Go(func() { src.run(sourceCtx) })
 	}
+	for _, src := range f.sources {
+		f.startSource(src)
+	}
+	f.mu.Unlock()
+	running.Go(func() { f.runStartupTimers(ctx) })
 	for range liveReadWorkers {
 		running.Go(func() {
 			for {
@@ -98,7 +98,7 @@ func (f *Feed) Run(ctx context.Context) {
 			}
 		})
 	}
-	klog.FromContext(ctx).Info("Started watching stored objects", "streams", len(f.sources))
+	klog.FromContext(ctx).Info("Started watching stored objects")
 	<-ctx.Done()
 	f.tasks.ShutDown()
 	running.Wait()

@@ -41,6 +41,10 @@ type task struct {
 // processTask runs a task and requeues it if it failed or must be repeated.
 func (f *Feed) processTask(ctx context.Context, t task) {
 	defer f.tasks.Done(t)
+	if !f.slots.acquire(t) {
+		return
+	}
+	defer f.slots.release(t)
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	err := f.runTask(ctx, t)
@@ -96,6 +100,8 @@ func (f *Feed) recordOutcome(label string, err error) error {
 	outcome := "ok"
 	switch {
 	case err == nil:
+	case errors.Is(err, errNotWatched):
+		return err // nothing was read
 	case apierrors.IsNotFound(err):
 		// Do not retry. The stream will report the deletion as well.
 		outcome = "absent"
@@ -147,8 +153,17 @@ func (f *Feed) Content(ctx context.Context, namespace, kind, object string, size
 	return content, nil
 }
 
+// errNotWatched fails a live read without a request. Only sources retry forbidden kinds.
+var errNotWatched = errors.New("the kind is not watched in this namespace")
+
 // fetchObject fetches an object and returns only its metadata and digests.
 func (f *Feed) fetchObject(ctx context.Context, t task) (*inventory.Object, error) {
+	f.mu.Lock()
+	state := f.stateOf(t.Kind, t.namespace)
+	f.mu.Unlock()
+	if state == stateForbidden {
+		return nil, errNotWatched
+	}
 	obj, err := f.config.Client.Get(ctx, t.Kind, t.namespace, t.Name)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func (f *Feed) checkAwaitedFile(t task) {
 		case !found:
 		case remaining > 0:
 			f.tasks.AddAfter(t, remaining)
-		case slices.ContainsFunc(f.sources, func(src *source) bool { return src.covers(t.namespace) && !src.failingSince.IsZero() }):
+		case slices.ContainsFunc(f.sourcesOf(t.namespace), func(src *source) bool { return !src.failingSince.IsZero() }):
 			f.tasks.AddAfter(t, maxStreamLag)
 		default:
 			stored.StopWaiting(t.Name)

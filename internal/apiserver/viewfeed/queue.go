@@ -1,6 +1,11 @@
 package viewfeed
 
-import "k8s.io/client-go/util/workqueue"
+import (
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/workqueue"
+)
 
 // newTaskQueue returns a queue in which namespaces take turns.
 func newTaskQueue() workqueue.TypedRateLimitingInterface[task] {
@@ -51,4 +56,48 @@ func (q *roundRobin) Pop() task {
 	}
 	q.length--
 	return tasks[0]
+}
+
+// maxReadsPerNamespace keeps a worker free while the reads of one namespace hang.
+const maxReadsPerNamespace = liveReadWorkers - 1
+
+// readSlots limits the number of tasks that run for each namespace.
+type readSlots struct {
+	requeue func(task)
+
+	mu        sync.Mutex
+	running   map[string]int
+	postponed map[string]sets.Set[task]
+}
+
+func newReadSlots(requeue func(task)) *readSlots {
+	return &readSlots{requeue: requeue, running: map[string]int{}, postponed: map[string]sets.Set[task]{}}
+}
+
+// acquire reports whether a task may run now. If not, a later release requeues it.
+func (s *readSlots) acquire(t task) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running[t.namespace] < maxReadsPerNamespace {
+		s.running[t.namespace]++
+		return true
+	}
+	if s.postponed[t.namespace] == nil {
+		s.postponed[t.namespace] = sets.Set[task]{}
+	}
+	s.postponed[t.namespace].Insert(t)
+	return false
+}
+
+// release frees the slot of a task that has run.
+func (s *readSlots) release(t task) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running[t.namespace]--
+	if next, found := s.postponed[t.namespace].PopAny(); found {
+		s.requeue(next)
+	} else if s.running[t.namespace] == 0 {
+		delete(s.running, t.namespace)
+		delete(s.postponed, t.namespace)
+	}
 }

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
 
 // staleAfter is how long a stream may fail before the server stops serving views. It is long
@@ -24,7 +27,7 @@ const minRecovery = 5 * time.Second
 func (f *Feed) markFailing(src *source) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if src.failingSince.IsZero() {
+	if src.failingSince.IsZero() && !src.removed {
 		if time.Since(src.recoveredAt) >= minRecovery {
 			src.lastFailure = time.Now()
 		}
@@ -35,6 +38,9 @@ func (f *Feed) markFailing(src *source) {
 
 // markHealthy records that a source is no longer failing. The caller must hold f.mu.
 func (f *Feed) markHealthy(src *source) {
+	if src.removed {
+		return // the metric may belong to a newer source
+	}
 	if !src.failingSince.IsZero() {
 		src.failingSince = time.Time{}
 		src.recoveredAt = time.Now()
@@ -42,31 +48,59 @@ func (f *Feed) markHealthy(src *source) {
 	f.config.Metrics.Failing.DeleteLabelValues(src.Kind, src.namespace)
 }
 
-// CheckFresh returns an error if the views of a namespace are not ready or may be stale. An empty
-// namespace means all namespaces.
+// CheckFresh returns an error if the views of a namespace are not ready or may be stale. For the
+// empty namespace, it fails only if that applies to every namespace. See OmitUnavailable.
 //
 // Unlike Ready, it can fail again later: as soon as a required kind is forbidden, or when a stream
-// has been failing for a minute, for example because kube-apiserver is unreachable. A failing
-// stream affects only requests that include its namespace.
+// has been failing for a minute, for example because kube-apiserver is unreachable. A failure makes
+// the forbidden sources retry early, because a client is waiting for them.
 func (f *Feed) CheckFresh(namespace string) error {
 	if err := f.Ready(); err != nil {
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, src := range f.sources {
+	if namespace == "" && f.served.Len() > 0 {
+		if slices.ContainsFunc(f.config.Namespaces, func(served string) bool { return f.checkSources(served) == nil }) {
+			return nil
+		}
+		namespace = f.config.Namespaces[0]
+	}
+	err := f.checkSources(namespace)
+	if err != nil {
+		f.retryForbidden(namespace)
+	}
+	return err
+}
+
+// checkSources returns an error if a source that covers a namespace makes it unavailable. The
+// caller must hold f.mu.
+func (f *Feed) checkSources(namespace string) error {
+	for _, src := range f.sourcesOf(namespace) {
 		switch {
-		case namespace != "" && !src.covers(namespace):
 		case src.required && src.state == stateForbidden:
 			return fmt.Errorf("holdfast-apiserver has no permission to list %s (restore its RoleBinding, or remove the namespace from --namespaces)", src)
 		case !src.failingSince.IsZero() && (!src.synced || time.Since(src.failingSince) > staleAfter):
-			return fmt.Errorf("%s could not be watched since %s (if the namespace was deleted, remove it from --namespaces)", src, src.failingSince.UTC().Format(time.RFC3339))
+			return fmt.Errorf("%s could not be watched since %s", src, src.failingSince.UTC().Format(time.RFC3339))
+		case !src.synced && time.Now().After(src.syncDeadline):
+			return fmt.Errorf("waiting for the initial list of %s", src)
 		}
 	}
 	return nil
 }
 
-// Ready returns nil once the watches have synced, so that there is a view of every stored object.
+// OmitUnavailable returns the namespaces for which CheckFresh fails, and makes the caches omit
+// exactly those from lists and watches across all namespaces.
+func (f *Feed) OmitUnavailable() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	unavailable := slices.DeleteFunc(f.namespaces(), func(namespace string) bool { return f.checkSources(namespace) == nil })
+	f.config.Views.Checkpoints.Omit(unavailable)
+	f.config.Views.Intents.Omit(unavailable)
+	return unavailable
+}
+
+// Ready returns nil once the watches have synced, except in slow or forbidden namespaces.
 // Checkpoints may still have the reason Verifying. Until then, the error describes what is pending.
 func (f *Feed) Ready() error {
 	f.mu.Lock()
@@ -74,13 +108,15 @@ func (f *Feed) Ready() error {
 	if f.started {
 		return nil
 	}
+	f.retryForbidden("")
 	var pending []string
 	for _, src := range f.sources {
-		if f.blocksStartup(src) {
+		if !src.synced {
 			pending = append(pending, src.String())
 		}
 	}
-	return fmt.Errorf("waiting for the initial list of %s", strings.Join(pending, ", "))
+	slices.Sort(pending)
+	return fmt.Errorf("waiting for %d initial lists, including %s", len(pending), strings.Join(pending[:min(len(pending), len(inventory.Resources))], ", "))
 }
 
 // CheckVerified returns nil once the initial verification of a namespace has finished. An empty

@@ -34,7 +34,7 @@ func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			withFeed(t, nil, func(p *pipeline) {
+			withFeed(t, serving(namespace), func(p *pipeline) {
 				refusals := p.cluster.kindErrors
 				if tc.watchAlone {
 					refusals = p.cluster.watchErrors
@@ -113,6 +113,7 @@ func TestCheckFresh_ForbiddenNamespaceDoesNotAffectOthers(t *testing.T) {
 		t.Run(when, func(t *testing.T) {
 			withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
 				config.Namespaces = []string{"other", namespace}
+				c.namespaceErrors[""] = forbiddenErr
 				if atStart {
 					c.namespaceErrors["other"] = forbiddenErr
 				}
@@ -132,7 +133,7 @@ func TestCheckFresh_ForbiddenNamespaceDoesNotAffectOthers(t *testing.T) {
 					t.Fatalf("Ready = %v", err)
 				}
 				p.expect(recoverableStatus)
-				for asked, shown := range map[string]bool{namespace: true, "other": false, "": false} {
+				for asked, shown := range map[string]bool{namespace: true, "other": false, "": true} {
 					if err := p.feed.CheckFresh(asked); (err == nil) != shown {
 						t.Errorf("CheckFresh(%q) = %v, want success: %t", asked, err, shown)
 					}
@@ -145,18 +146,25 @@ func TestCheckFresh_ForbiddenNamespaceDoesNotAffectOthers(t *testing.T) {
 // kube-apiserver keeps open watches running after their permission is revoked.
 //
 // See rancher/rancher#51830.
-func TestCheckFresh_NoticesRevokedPermissionWhileWatchesStayOpen(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		for _, refusal := range []error{apierrors.NewForbidden(schema.GroupResource{Resource: "haproxycfgs"}, "", nil), nil} {
-			p.cluster.mu.Lock()
-			p.cluster.namespaceErrors[""] = refusal
-			p.cluster.mu.Unlock()
-			time.Sleep(permissionCheckInterval + 2*failedRetry)
-			synctest.Wait()
-			if err := p.feed.CheckFresh(namespace); (err == nil) != (refusal == nil) {
-				t.Errorf("CheckFresh = %v while lists return %v", err, refusal)
-			}
+func TestCheckFresh_NoticesRevokedPermissionWhenWatchesEnd(t *testing.T) {
+	withFeed(t, serving(namespace), func(p *pipeline) {
+		p.cluster.setNamespaceError(namespace, errDenied)
+		p.put(p.fixture.tampered())
+		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.put(p.fixture.hosts)
+
+		p.cluster.breakWatches()
+		p.advance(time.Hour)
+		p.cluster.setNamespaceError(namespace, nil)
+		if p.feed.CheckFresh(namespace) == nil {
+			t.Error("CheckFresh succeeds although the watches could not be renewed")
 		}
+		// The failed request has ended the backoff.
+		p.advance(minWakeupDelay)
+		if err := p.feed.CheckFresh(namespace); err != nil {
+			t.Errorf("CheckFresh = %v after the permission was restored", err)
+		}
+		p.expect(recoverableStatus)
 	})
 }
 

@@ -74,7 +74,7 @@ func (w *simulation) newReplica(versions *viewcache.Versions) *replica {
 	}
 	r.feed = New(Config{Client: r, Views: r.views, Metrics: w.metrics})
 	r.feed.tasks = manualQueue{enqueue: r.enqueue}
-	for _, src := range r.feed.sources {
+	for _, src := range r.feed.sourcesOf("") {
 		r.streams = append(r.streams, &stream{source: src})
 	}
 	for i := range r.timelines {

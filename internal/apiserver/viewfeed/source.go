@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
@@ -21,14 +22,25 @@ import (
 const (
 	// absentRetry is how often to check whether a missing CRD has been installed.
 	absentRetry = 5 * time.Second
-	// failedRetry is the retry delay after any other error.
+	// failedRetry is the first retry delay after any other error.
 	failedRetry = time.Second
-	// permissionCheckInterval is how often a source checks that it may still read its kind.
-	permissionCheckInterval = 15 * time.Second
+	// maxRetry is the longest delay for a forbidden or absent kind. Watches are renewed about as
+	// often, so such a source costs about as much as a healthy one.
+	maxRetry = 5 * time.Minute
+	// minWakeupDelay is the part of a delay that retryForbidden cannot skip.
+	minWakeupDelay = 5 * time.Second
+	// splitThreshold is the number of consecutive Forbidden responses after which a cluster-wide
+	// source that has worked is split. A restarting kube-apiserver may briefly deny requests.
+	splitThreshold = 5
 	// absentThreshold is the number of consecutive NotFound responses after which the objects of a
 	// previously installed kind are removed. A restarting kube-apiserver may briefly not serve all
 	// CRDs.
 	absentThreshold = 3
+)
+
+var (
+	failedBackoff    = backoff.Exponential{Initial: failedRetry, Max: 5 * time.Second}
+	forbiddenBackoff = backoff.Exponential{Initial: failedRetry, Max: maxRetry}
 )
 
 // streamState is the state of a source. Its values are used as metric labels.
@@ -49,9 +61,17 @@ type source struct {
 	required  bool
 	namespace string
 	feed      *Feed
+	// wakeup ends the delay before the next attempt.
+	wakeup chan struct{}
 
 	// The fields below are guarded by feed.mu.
 	state streamState
+	// stop ends run, and removed is set once it was called.
+	stop    context.CancelFunc
+	removed bool
+	// syncDeadline is set if the source was added to an available namespace. Until then, waiting
+	// for the initial list counts as ordinary lag.
+	syncDeadline time.Time
 	// synced is set once the initial list has completed, or the kind is known to be absent or is
 	// optional and forbidden.
 	synced bool
@@ -73,42 +93,93 @@ func (s *source) String() string {
 }
 
 // run streams objects until ctx is done. It probes the kind with a list request before it starts a
-// reflector. A kind that is not installed or is forbidden is logged once and then polled, whereas
-// a reflector would log an error on every retry.
+// reflector. A kind that is not installed or is forbidden is logged once and then retried with a
+// backoff, whereas a reflector would log an error on every retry.
 func (s *source) run(ctx context.Context) {
 	logger := klog.FromContext(ctx).WithValues("kind", s.Kind, "namespace", s.namespace)
 	ctx = klog.NewContext(ctx, logger)
-	// At startup, a single NotFound response is enough.
-	missing := absentThreshold - 1
-	for ctx.Err() == nil {
+	// The numbers of errors since the last successful watch.
+	var missing, denied, failed int
+	// Until the first successful watch, a single NotFound or Forbidden response is conclusive.
+	hasWatched := false
+	for {
 		_, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, metav1.ListOptions{Limit: 1}))
-		delay := failedRetry
+		listed := err == nil
+		if listed {
+			var watched bool
+			watched, err = s.runReflector(ctx)
+			if watched {
+				hasWatched = true
+				missing = 0
+				denied = 0
+				failed = 0
+			}
+		}
+		var delay time.Duration
 		switch {
-		case err == nil:
-			missing = 0
-			s.runReflector(ctx)
+		case ctx.Err() != nil:
+			return
 		case isAbsent(err):
-			delay = absentRetry
 			missing++
-			if missing < absentThreshold {
+			delay = s.absentBackoff().Delay(missing)
+			if hasWatched && missing < absentThreshold {
 				s.feed.markFailing(s)
 			} else if s.feed.replace(s, nil, stateAbsent) {
 				logger.Info("CRD is not installed, continuing without it")
 			}
 		case apierrors.IsForbidden(err):
+			denied++
+			delay = forbiddenBackoff.Delay(denied)
+			canSplit := s.feed.canSplit(s)
+			if canSplit && (!hasWatched || denied >= splitThreshold) {
+				logger.Info("No cluster-wide permission, watching each namespace separately")
+				s.feed.split(s)
+				return
+			}
 			if s.required {
 				s.feed.markFailing(s)
 			}
-			if s.feed.replace(s, nil, stateForbidden) {
+			if !canSplit && !listed && s.feed.replace(s, nil, stateForbidden) {
 				logger.Info("No permission to list stored objects", "err", err)
 			}
 		default:
+			failed++
+			delay = failedBackoff.Delay(failed)
 			s.feed.markFailing(s)
 			logger.V(2).Info("Listing stored objects failed, will retry", "err", err)
 		}
+		if !s.wait(ctx, delay) {
+			return
+		}
+	}
+}
+
+// absentBackoff lets the delay grow with the number of namespaces that wait for the same CRD.
+func (s *source) absentBackoff() backoff.Exponential {
+	sources := 1
+	if s.namespace != "" {
+		s.feed.mu.Lock()
+		defer s.feed.mu.Unlock()
+		sources = len(s.feed.inventories)
+	}
+	return backoff.Exponential{Initial: absentRetry, Max: min(time.Duration(sources)*absentRetry, maxRetry)}
+}
+
+// wait waits for the delay or for a wakeup. It returns false if ctx is done.
+func (s *source) wait(ctx context.Context, delay time.Duration) bool {
+	elapsed := time.After(delay)
+	wakeable := time.After(minWakeupDelay)
+	var wakeup <-chan struct{}
+	for {
 		select {
 		case <-ctx.Done():
-		case <-time.After(delay):
+			return false
+		case <-elapsed:
+			return true
+		case <-wakeable:
+			wakeup = s.wakeup
+		case <-wakeup:
+			return true
 		}
 	}
 }
@@ -122,20 +193,21 @@ func isAbsent(err error) bool {
 // runReflector runs a reflector until ctx is done or the kind becomes absent or forbidden. The
 // source counts as healthy only once a watch is established, because lists can succeed while
 // watches fail.
-func (s *source) runReflector(ctx context.Context) {
-	var checking sync.WaitGroup
-	defer checking.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
+//
+// It returns whether a watch was established, and the error that stopped the reflector. An open
+// watch keeps delivering events after its permission is revoked, so the views stay current until
+// the reflector renews it.
+func (s *source) runReflector(ctx context.Context) (watched bool, err error) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	handleError := func(err error) {
 		if err != nil && ctx.Err() == nil {
 			s.feed.markFailing(s)
 		}
 		if isAbsent(err) || apierrors.IsForbidden(err) {
-			stop()
+			stop(err)
 		}
 	}
-	checking.Go(func() { handleError(s.waitUntilForbidden(ctx)) })
 	lw := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
 			list, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, opts))
@@ -151,6 +223,7 @@ func (s *source) runReflector(ctx context.Context) {
 			s.feed.mu.Lock()
 			defer s.feed.mu.Unlock()
 			s.feed.markHealthy(s)
+			watched = true
 			return watcherrors.Observe(w, handleError), nil
 		},
 	}
@@ -158,33 +231,20 @@ func (s *source) runReflector(ctx context.Context) {
 	cache.NewReflectorWithOptions(lw, s.Example, s, cache.ReflectorOptions{
 		Name: "viewfeed", TypeDescription: s.Kind, Logger: &logger,
 	}).RunWithContext(ctx)
+	return watched, context.Cause(ctx)
 }
 
-// waitUntilForbidden returns the error with which the cluster denies access to the kind, or nil
-// when ctx is done. kube-apiserver authorizes a watch only when it starts, so a revoked permission
-// would otherwise go unnoticed for up to ten minutes. The request is served from the watch cache
-// and selects no object. Unlike an access review, it does not appear as a write in audit logs.
-func (s *source) waitUntilForbidden(ctx context.Context) error {
-	opts := s.AddSelectors(s.namespace, metav1.ListOptions{ResourceVersion: "0"})
-	opts.FieldSelector = "metadata.name=holdfast-permission-check"
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(permissionCheckInterval):
-		}
-		checkCtx, cancel := context.WithTimeout(ctx, permissionCheckInterval)
-		_, err := s.feed.config.Client.List(checkCtx, s.Kind, s.namespace, opts)
-		cancel()
-		if apierrors.IsForbidden(err) { // the reflector handles all other failures
-			return err
-		}
+// read is ingest for an object of the stream. Objects outside the served namespaces are not decoded.
+func (s *source) read(obj any) (*inventory.Object, error) {
+	if o, ok := obj.(metav1.Object); ok && !s.feed.serves(o.GetNamespace()) {
+		return &inventory.Object{Kind: s.Kind, Namespace: o.GetNamespace(), Name: o.GetName()}, nil
 	}
+	return ingest(obj)
 }
 
 // Transformer discards content before the reflector buffers the objects.
 func (s *source) Transformer() cache.TransformFunc {
-	return func(obj any) (any, error) { return ingest(obj) }
+	return func(obj any) (any, error) { return s.read(obj) }
 }
 
 // Add implements cache.ReflectorStore.
@@ -192,11 +252,11 @@ func (s *source) Add(obj any) error { return s.Update(obj) }
 
 // Update implements cache.ReflectorStore.
 func (s *source) Update(obj any) error {
-	fact, err := ingest(obj)
+	fact, err := s.read(obj)
 	if err != nil {
 		return err
 	}
-	s.feed.put(fact)
+	s.feed.applyEvent(s, fact.Namespace, func(stored *inventory.Namespace) { stored.Put(s.feed.trackRenewal(fact)) })
 	return nil
 }
 
@@ -206,7 +266,7 @@ func (s *source) Delete(obj any) error {
 	if err != nil {
 		return fmt.Errorf("reading metadata of deleted %s: %w", s.Kind, err)
 	}
-	s.feed.withInventory(gone.GetNamespace(), func(stored *inventory.Namespace) {
+	s.feed.applyEvent(s, gone.GetNamespace(), func(stored *inventory.Namespace) {
 		s.feed.remove(stored, task{gone.GetNamespace(), inventory.File{Kind: s.Kind, Name: gone.GetName()}})
 	})
 	return nil
@@ -216,11 +276,13 @@ func (s *source) Delete(obj any) error {
 func (s *source) Replace(objects []any, _ string) error {
 	facts := make([]*inventory.Object, 0, len(objects))
 	for i, obj := range objects {
-		fact, err := ingest(obj)
+		fact, err := s.read(obj)
 		if err != nil {
 			return err
 		}
-		facts = append(facts, fact)
+		if s.feed.serves(fact.Namespace) {
+			facts = append(facts, fact)
+		}
 		// Release each object now, so that its content can be garbage collected.
 		objects[i] = nil
 	}

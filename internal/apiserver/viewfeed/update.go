@@ -1,7 +1,6 @@
 package viewfeed
 
 import (
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -46,6 +45,20 @@ func (f *Feed) put(o *inventory.Object) {
 	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.Put(f.trackRenewal(o)) })
 }
 
+// applyEvent is withInventory for a watch event, which may also change the sources that the
+// namespace needs.
+func (f *Feed) applyEvent(src *source, namespace string, do func(stored *inventory.Namespace)) {
+	if !f.serves(namespace) {
+		return
+	}
+	f.withInventory(namespace, func(stored *inventory.Namespace) {
+		if !src.removed {
+			do(stored)
+			f.syncSources(namespace)
+		}
+	})
+}
+
 // remove handles an object that disappeared from its stream. Secrets are watched with a label
 // selector, so a Secret that lost its label also looks deleted. A referenced Secret is therefore
 // fetched again.
@@ -65,6 +78,10 @@ func (f *Feed) remove(stored *inventory.Namespace, t task) {
 func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState) (stateChanged bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if src.removed {
+		return false
+	}
+	defer f.advanceStartup()
 	if to == stateForbidden && src.required {
 		return f.setState(src, to)
 	}
@@ -95,7 +112,17 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 	for _, o := range objects {
 		f.inventoryFor(o.Namespace).Put(f.trackRenewal(o))
 	}
+	// Add sources before the state changes, so that an unavailable namespace stays so until they sync.
+	for namespace := range f.inventories {
+		if src.covers(namespace) {
+			f.syncSources(namespace)
+		}
+	}
+	restored := src.state == stateForbidden
 	stateChanged = f.setState(src, to)
+	if restored {
+		f.retryForbidden(src.namespace) // one RoleBinding usually grants several kinds
+	}
 	for namespace, stored := range f.inventories {
 		if !src.covers(namespace) {
 			continue
@@ -109,8 +136,7 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 	return stateChanged
 }
 
-// setState sets the state of a source and reports whether it changed. When the last source
-// finishes its initial sync, setState evaluates all views for the first time.
+// setState sets the state of a source and reports whether it changed.
 func (f *Feed) setState(src *source, to streamState) bool {
 	before := src.state
 	if before != "" {
@@ -119,45 +145,13 @@ func (f *Feed) setState(src *source, to streamState) bool {
 	src.state = to
 	f.config.Metrics.Streams.WithLabelValues(src.Kind, string(to)).Inc()
 	src.synced = src.synced || to != stateWaiting && (to != stateForbidden || !src.required)
-
-	if !f.started && !slices.ContainsFunc(f.sources, f.blocksStartup) {
-		f.started = true
-		for namespace, stored := range f.inventories {
-			f.initialReads[namespace] = sets.Set[task]{}
-			stored.MarkAll()
-			f.flush(namespace)
-		}
-		// No client has seen the changes made so far.
-		f.config.Views.Checkpoints.DropHistory()
-		f.config.Views.Intents.DropHistory()
-		f.updateInitialVerification()
-	}
 	return before != to
 }
 
-// blocksStartup reports whether the feed must still wait for a source's initial sync. A forbidden
-// source does not block if the same kind has synced in another namespace. Otherwise one tenant
-// could make the API unavailable for all by revoking a permission.
-func (f *Feed) blocksStartup(src *source) bool {
-	return !src.synced && !(src.state == stateForbidden && slices.ContainsFunc(f.sources, func(other *source) bool {
-		return other.Kind == src.Kind && other.synced
-	}))
-}
-
-// stateOf returns the state of the stream of a kind in a namespace.
-func (f *Feed) stateOf(kind, namespace string) streamState {
-	for _, src := range f.sources {
-		if src.Kind == kind && src.covers(namespace) {
-			return src.state
-		}
-	}
-	// The kind is not watched. This applies to Secrets with --without-secrets.
-	return stateForbidden
-}
-
-// flush evaluates the stale views of a namespace. It does nothing before all sources have synced.
+// flush evaluates the stale views of a namespace. It does nothing before the namespace's sources
+// have synced, because objects would wrongly appear to be missing.
 func (f *Feed) flush(namespace string) {
-	if f.started {
+	if f.started && f.isSynced(namespace) {
 		f.inventories[namespace].SetTime(time.Now())
 		f.inventories[namespace].Update(
 			func(j *inventory.Evaluation) *views.RetainedCheckpoint { return f.setCheckpoint(namespace, j) },

@@ -124,6 +124,9 @@ func (r *checkpointEntry) checksumOf(evidence string) (checksum string, known bo
 	return "", false
 }
 
+// HasViews reports whether the namespace has a template or a checkpoint.
+func (n *Namespace) HasViews() bool { return len(n.templates) > 0 || len(n.checkpoints) > 0 }
+
 // markTemplate marks a template's intent and all its checkpoints as stale.
 func (n *Namespace) markTemplate(name string) {
 	n.staleTemplates.Insert(name)

@@ -15,6 +15,8 @@ components:
 # To run without access to Secrets, add the following. Certificates, and checkpoints that contain
 # them, are then reported as Unknown.
 # - ../../components/without-secrets
+# To serve many namespaces with one watch per kind, add:
+# - ../../components/cluster-wide-watches
 patches:
 - target:
     kind: Deployment

@@ -81,7 +81,7 @@ func TestOverlays_AreAcceptedAndHaveNoAPIService(t *testing.T) {
 				t.Error("the overlay contains an APIService")
 			}
 			checkAccepted(t, objects)
-			added := []string{"components/without-secrets", "components/monitoring"}
+			added := []string{"components/without-secrets", "components/monitoring", "components/cluster-wide-watches"}
 			if name != "full" { // the full overlay already includes it
 				added = append(added, "components/high-availability")
 			}

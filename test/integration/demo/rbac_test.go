@@ -109,6 +109,13 @@ func TestRBAC_ServiceAccountsHaveLeastPrivilege(t *testing.T) {
 			{"get", "", "secrets", fleet}: false, {"get", "", "pods", fleet}: false, {"list", views.GroupName, "retainedcheckpoints", fleet}: false,
 		},
 		account(system, "holdfast-apiserver"): {
+			{"watch", "", "pods", fleet}:                           true,
+			{"watch", "", "events", fleet}:                         true,
+			{"list", "", "pods", web}:                              false,
+			{"list", "", "events", web}:                            false,
+			{"get", "", "pods/log", fleet}:                         false,
+			{"delete", "", "pods", fleet}:                          false,
+			{"create", "", "events", fleet}:                        false,
 			{"get", "", "secrets", fleet}:                          true,
 			{"get", "", "secrets", web}:                            false,
 			{"get", "", "secrets", system}:                         false,

@@ -1,3 +1,15 @@
+{{- define "holdfast.servedRules" -}}
+rules:
+- apiGroups: [haproxy-haptic.org]
+  resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
+  verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, list, watch]
+- apiGroups: [""]
+  resources: [pods, events]
+  verbs: [list, watch]
+{{- end }}
 {{- range $namespace := include "holdfast.namespaces" . | fromJsonArray }}
 ---
 # The API server reads these objects in a served namespace. It never writes there.
@@ -7,13 +19,7 @@ metadata:
   name: holdfast-apiserver
   namespace: {{ $namespace | quote }}
   {{- include "holdfast.labels" (list $) }}
-rules:
-- apiGroups: [haproxy-haptic.org]
-  resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
-  verbs: [get, list, watch]
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  verbs: [get, list, watch]
+{{ include "holdfast.servedRules" $ }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -58,4 +64,28 @@ subjects:
   name: holdfast-apiserver
   namespace: {{ include "holdfast.apiserverNamespace" $ | quote }}
 {{- end }}
+{{- end }}
+{{- if and .Values.apiserver.enabled .Values.apiserver.clusterWideWatches }}
+---
+# Lets the API server use one watch per kind for all namespaces. It does not include Secrets.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: holdfast-apiserver:cluster-wide-watches
+  {{- include "holdfast.labels" (list $) }}
+{{ include "holdfast.servedRules" $ }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: holdfast-apiserver:cluster-wide-watches
+  {{- include "holdfast.labels" (list $) }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: holdfast-apiserver:cluster-wide-watches
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: {{ include "holdfast.apiserverNamespace" $ | quote }}
 {{- end }}
