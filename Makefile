@@ -361,7 +361,7 @@ conformance: build helm ## Compare the API server with a built-in resource and t
 # The skipped tests install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
 .PHONY: test-api
 test-api: build ## Run the faster tests of make conformance.
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|Partition)_' $(API_TESTS)
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition)_' $(API_TESTS)
 
 SOAK ?= 10m
 CHECKPOINTS ?= 100

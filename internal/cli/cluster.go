@@ -232,7 +232,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 		switch {
 		case strings.Contains(warning.Text, notServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.namespace)
-		case strings.HasPrefix(warning.Text, coverageWarning):
+		case strings.HasPrefix(warning.Text, coverageWarning), strings.HasPrefix(warning.Text, omittedWarning):
 			c.coverage.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, verifyingWarning):
 			c.verifying.Store(true)

@@ -130,6 +130,12 @@ func TestStatus_SuggestsLeastPrivilege(t *testing.T) {
 	}
 }
 
+func TestStatus_AllNamespacesSaysWhichAreOmitted(t *testing.T) {
+	const warning = "holdfast-apiserver cannot read these namespaces, so their views are omitted: a"
+	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), "", deniedToViewer, emptyWithWarning(warning)))
+	wantText(t, screen, warning)
+}
+
 func TestStatus_AllNamespacesSaysWhichAreServed(t *testing.T) {
 	const warning = "holdfast-apiserver serves only these namespaces: a, b"
 	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), "", deniedToViewer, emptyWithWarning(warning)))

@@ -34,6 +34,7 @@ const (
 const (
 	notServedWarning = "is not served by holdfast-apiserver"
 	coverageWarning  = "holdfast-apiserver serves only these namespaces"
+	omittedWarning   = "holdfast-apiserver cannot read these namespaces"
 	verifyingWarning = "holdfast-apiserver is still verifying checkpoints"
 )
 

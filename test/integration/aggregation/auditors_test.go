@@ -183,7 +183,7 @@ func (uncontestedTerm) OnCheckpointResult(error)                          {}
 func retain(t *testing.T) *checkpoint.Output {
 	t.Helper()
 	o := newOutput(t, "audited")
-	uid := string(templateUID(t))
+	uid := string(templateUID(t, edge))
 	content := []byte("-----BEGIN CERTIFICATE-----\n")
 	o.Artifacts = append(o.Artifacts, checkpoint.Artifact{
 		Descriptor: checkpoint.Descriptor{Family: checkpoint.Certificate, Name: "site.pem", Path: certificate, RuntimePath: certificate}, Content: content,
@@ -216,7 +216,7 @@ func retain(t *testing.T) *checkpoint.Output {
 	}
 	config := owncluster.Config(t)
 	clients := publish.NewClients(versioned.NewForConfigOrDie(config), core(t), edge)
-	settings := publish.SettingsFor(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: template, Namespace: edge, UID: templateUID(t)}})
+	settings := publish.SettingsFor(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: template, Namespace: edge, UID: templateUID(t, edge)}})
 	publisher := publish.New(settings, clients, uncontestedTerm{intent}, uncontestedTerm{}, publish.NewMetrics(prometheus.NewRegistry()))
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
@@ -240,7 +240,7 @@ func retain(t *testing.T) *checkpoint.Output {
 // sharedMap returns the name of the only checkpoint's HAProxyMapFile.
 func sharedMap(t *testing.T) string {
 	t.Helper()
-	maps, err := hapticClient(t).HAProxyMapFiles(edge).List(t.Context(), metav1.ListOptions{LabelSelector: v1alpha1.LabelRetainedFor + "=" + string(templateUID(t))})
+	maps, err := hapticClient(t).HAProxyMapFiles(edge).List(t.Context(), metav1.ListOptions{LabelSelector: v1alpha1.LabelRetainedFor + "=" + string(templateUID(t, edge))})
 	if err != nil || len(maps.Items) != 1 {
 		t.Fatalf("found %d checkpoint map files, want 1: %v", len(maps.Items), err)
 	}

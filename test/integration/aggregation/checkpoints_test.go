@@ -24,13 +24,13 @@ const (
 // names of the HAProxyCfg and the HAProxyMapFile.
 func storeCheckpoint(t *testing.T, marker string) (name, file string) {
 	t.Helper()
-	return storeOutput(t, newOutput(t, marker))
+	return storeOutput(t, edge, newOutput(t, marker))
 }
 
-func storeOutput(t *testing.T, output *checkpoint.Output) (name, file string) {
+func storeOutput(t *testing.T, namespace string, output *checkpoint.Output) (name, file string) {
 	t.Helper()
 	haptic := hapticClient(t)
-	uid := templateUID(t)
+	uid := templateUID(t, namespace)
 	payload, err := checkpoint.EncodePayload(output)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func storeOutput(t *testing.T, output *checkpoint.Output) (name, file string) {
 	sum := checkpoint.FileChecksum(content)
 	file = checkpoint.SharedChildName(output.Artifacts[0].Descriptor, sum, template, string(uid))
 	entries, compressed := checkpoint.EncodeContent(content, 1<<20)
-	_, err = haptic.HAProxyMapFiles(edge).Create(t.Context(), &v1alpha1.HAProxyMapFile{
+	_, err = haptic.HAProxyMapFiles(namespace).Create(t.Context(), &v1alpha1.HAProxyMapFile{
 		ObjectMeta: owned(file, uid),
 		Spec:       v1alpha1.HAProxyMapFileSpec{MapName: "hosts.map", Path: hostsMap, Entries: entries, Compressed: compressed, Checksum: sum},
 	}, metav1.CreateOptions{})
@@ -50,7 +50,7 @@ func storeOutput(t *testing.T, output *checkpoint.Output) (name, file string) {
 	meta := owned(checkpoint.CheckpointName(template, output.Checksum(), payload), uid)
 	meta.Labels[v1alpha1.LabelTemplateConfig] = template
 	meta.Annotations = map[string]string{v1alpha1.AnnotationAuxiliarySetID: set}
-	created, err := haptic.HAProxyCfgs(edge).Create(t.Context(), &v1alpha1.HAProxyCfg{
+	created, err := haptic.HAProxyCfgs(namespace).Create(t.Context(), &v1alpha1.HAProxyCfg{
 		ObjectMeta: meta,
 		Spec:       v1alpha1.HAProxyCfgSpec{Path: output.ConfigurationPath, Content: string(output.Configuration), Checksum: output.Checksum(), RetainedPlan: payload},
 	}, metav1.CreateOptions{})
@@ -58,19 +58,19 @@ func storeOutput(t *testing.T, output *checkpoint.Output) (name, file string) {
 		t.Fatal(err)
 	}
 	created.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{
-		SetID: set, MapFiles: []v1alpha1.FileReference{{Kind: v1alpha1.KindMapFile, Name: file, Namespace: edge}},
+		SetID: set, MapFiles: []v1alpha1.FileReference{{Kind: v1alpha1.KindMapFile, Name: file, Namespace: namespace}},
 	}
 	created.Status.DeployedToPods = []v1alpha1.PodDeploymentStatus{{
 		PodName: "proxy-1", PodUID: "p1", PodRuntimeID: "r1", Checksum: output.Checksum(),
 		AppliedPlanID: output.Plan.ID, RunningPlanID: output.Plan.ID, Mode: v1alpha1.ModeReload,
 	}}
-	if _, err := haptic.HAProxyCfgs(edge).UpdateStatus(t.Context(), created, metav1.UpdateOptions{}); err != nil {
+	if _, err := haptic.HAProxyCfgs(namespace).UpdateStatus(t.Context(), created, metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
-		err := haptic.HAProxyCfgs(edge).Delete(ctx, created.Name, metav1.DeleteOptions{})
-		if err := errors.Join(err, haptic.HAProxyMapFiles(edge).Delete(ctx, file, metav1.DeleteOptions{})); err != nil {
+		err := haptic.HAProxyCfgs(namespace).Delete(ctx, created.Name, metav1.DeleteOptions{})
+		if err := errors.Join(err, haptic.HAProxyMapFiles(namespace).Delete(ctx, file, metav1.DeleteOptions{})); err != nil {
 			t.Error(err)
 		}
 	})
@@ -110,9 +110,9 @@ func outputWith(t *testing.T, marker string, hosts []byte) *checkpoint.Output {
 
 // templateUID returns the UID of the template that owns all checkpoints, and creates the template
 // on first use.
-func templateUID(t *testing.T) types.UID {
+func templateUID(t *testing.T, namespace string) types.UID {
 	t.Helper()
-	templates := hapticClient(t).HAProxyTemplateConfigs(edge)
+	templates := hapticClient(t).HAProxyTemplateConfigs(namespace)
 	if found, err := templates.Get(t.Context(), template, metav1.GetOptions{}); err == nil {
 		return found.UID
 	}

@@ -66,7 +66,7 @@ func TestKubectl_Output(t *testing.T) {
 		_, err := tryKube(ctx, "explain", "rckpt")
 		return err
 	})
-	names := strings.NewReplacer(soundMap, "MAP-OF-SOUND", damagedMap, "MAP-OF-DAMAGED", string(templateUID(t)), "UID-OF-TEMPLATE")
+	names := strings.NewReplacer(soundMap, "MAP-OF-SOUND", damagedMap, "MAP-OF-DAMAGED", string(templateUID(t, edge)), "UID-OF-TEMPLATE")
 	for name, args := range kubectlCommands {
 		t.Run(name, func(t *testing.T) {
 			got := normalize(names.Replace(kube(t, strings.Split(args, " ")...)))

@@ -30,7 +30,7 @@ const (
 func TestMemory_StaysWithinLimitUnderAbuse(t *testing.T) {
 	s := serve(t, "")
 	filling := append([]byte("large.example web\n# "), bytes.Repeat([]byte("x"), largeFile)...)
-	name, _ := storeOutput(t, outputWith(t, "large", append(filling, '\n')))
+	name, _ := storeOutput(t, edge, outputWith(t, "large", append(filling, '\n')))
 	eventually(t, "the checkpoint is served", settleTimeout, s.servesCheckpoint(edge, name))
 	before := s.memory("VmRSS")
 

@@ -38,7 +38,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 	s := serve(t, "")
 	namespaces := core(t).CoreV1().Namespaces()
 	output := newOutput(t, "outage")
-	storeOutput(t, output)
+	storeOutput(t, edge, output)
 	const temporary = "passing"
 	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: temporary}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)

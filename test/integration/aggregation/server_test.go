@@ -40,6 +40,7 @@ type server struct {
 	*testing.T
 	kubeconfig string
 	address    string
+	namespaces []string
 	// flags are added to the flags that every server gets.
 	flags   []string
 	ca      *certificates.Authority
@@ -68,7 +69,7 @@ func serve(t *testing.T, kubeconfig string) *server {
 
 // newServer returns a server that is not started yet. The server is killed when the test ends.
 func newServer(t *testing.T, kubeconfig string, ca *certificates.Authority, address string, flags ...string) *server {
-	s := &server{T: t, kubeconfig: kubeconfig, ca: ca, address: address, flags: flags, log: &logBuffer{}}
+	s := &server{T: t, kubeconfig: kubeconfig, ca: ca, address: address, namespaces: servedNamespaces, flags: flags, log: &logBuffer{}}
 	s.certs = newSecretVolume(t, servingKeyPair(ca, 1))
 	t.Cleanup(func() {
 		if s.process != nil {
@@ -130,7 +131,7 @@ func (s *server) start() {
 func (s *server) launch() {
 	s.Helper()
 	cmd := exec.Command(owncluster.Binary("holdfast-apiserver"), append(s.flags,
-		"--kubeconfig="+s.kubeconfig, "--bind-address="+s.address, "--secure-port="+serverPort, "--namespaces="+strings.Join(servedNamespaces, ","),
+		"--kubeconfig="+s.kubeconfig, "--bind-address="+s.address, "--secure-port="+serverPort, "--namespaces="+strings.Join(s.namespaces, ","),
 		"--tls-cert-file="+s.certs.path("tls.crt"), "--tls-private-key-file="+s.certs.path("tls.key"), "--shutdown-delay-duration=0s")...)
 	cmd.Env = append(os.Environ(), "GOMEMLIMIT=440MiB") // as in the manifests
 	cmd.Stdout = s.log

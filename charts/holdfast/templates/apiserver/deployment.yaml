@@ -18,6 +18,11 @@
 {{- if not $v.secretAccess }}
 {{- $args = append $args "--without-secrets" }}
 {{- end }}
+{{- if $v.clusterWideWatches }}
+{{- /* The annotation restarts the server, which tries cluster-wide watches only when it starts. */}}
+{{- $annotations := merge (dict "retained.haproxy-haptic.org/cluster-wide-watches" "true") ($v.podAnnotations | default dict) }}
+{{- $v = set (deepCopy $v) "podAnnotations" $annotations }}
+{{- end }}
 {{- $served := concat (include "holdfast.namespaces" . | fromJsonArray) ($v.extraNamespaces | default list) | uniq }}
 {{- $args = append $args (printf "--namespaces=%s" (join "," $served)) }}
 {{- $env := list (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 880))) }}
