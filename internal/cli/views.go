@@ -206,7 +206,11 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 	report := c.reportFromViews(checkpoints, intents)
 	if coverage := c.coverage.Load(); coverage != nil {
 		report.templatesUnknown = true
-		report.addNotice("", checkpoint.Note, reasonNotServed, "%s", printable(*coverage))
+		state := checkpoint.Note
+		if strings.HasPrefix(*coverage, omittedWarning) {
+			state = checkpoint.Unknown // a fleet that should be visible is not
+		}
+		report.addNotice("", state, reasonNotServed, "%s", printable(*coverage))
 	}
 	return report, nil
 }

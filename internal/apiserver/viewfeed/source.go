@@ -102,7 +102,7 @@ func (s *source) run(ctx context.Context) {
 	var missing, denied, failed int
 	// Until the first successful watch, a single NotFound or Forbidden response is conclusive.
 	hasWatched := false
-	for {
+	for ctx.Err() == nil {
 		_, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, metav1.ListOptions{Limit: 1}))
 		listed := err == nil
 		if listed {
@@ -148,8 +148,8 @@ func (s *source) run(ctx context.Context) {
 			s.feed.markFailing(s)
 			logger.V(2).Info("Listing stored objects failed, will retry", "err", err)
 		}
-		if !s.wait(ctx, delay) {
-			return
+		if woken := s.wait(ctx, delay); woken {
+			denied = 0 // someone has seen the error, and may be about to fix it
 		}
 	}
 }
@@ -165,8 +165,8 @@ func (s *source) absentBackoff() backoff.Exponential {
 	return backoff.Exponential{Initial: absentRetry, Max: min(time.Duration(sources)*absentRetry, maxRetry)}
 }
 
-// wait waits for the delay or for a wakeup. It returns false if ctx is done.
-func (s *source) wait(ctx context.Context, delay time.Duration) bool {
+// wait waits until the delay has passed, ctx is done, or a wakeup arrives.
+func (s *source) wait(ctx context.Context, delay time.Duration) (woken bool) {
 	elapsed := time.After(delay)
 	wakeable := time.After(minWakeupDelay)
 	var wakeup <-chan struct{}
@@ -175,7 +175,7 @@ func (s *source) wait(ctx context.Context, delay time.Duration) bool {
 		case <-ctx.Done():
 			return false
 		case <-elapsed:
-			return true
+			return false
 		case <-wakeable:
 			wakeup = s.wakeup
 		case <-wakeup:
