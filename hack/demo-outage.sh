@@ -35,6 +35,8 @@ kube() { "$cluster" kubectl "$@"; }
 
 # show_status ignores the plugin's exit code, which is not 0 during an outage.
 show_status() {
+	printf '\n$ kubectl get deploymentintents -n %s\n' "$fleet"
+	kube get deploymentintents -n "$fleet"
 	printf '\n$ kubectl retained status -n %s\n' "$fleet"
 	PATH=$PWD/bin:$PATH kube retained status -n "$fleet" || true
 	echo
@@ -57,6 +59,8 @@ pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{
 
 condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
 intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
+state_is() { [[ $(field deploymentintent "$template" '{.status.state}') == "$1" ]]; }
+template_is_held_back() { [[ $(field deploymentintent "$template" '{.status.heldBack[?(@.input=="template")].earlierRevision}') == true ]]; }
 pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
 pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
 two_are_ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == 2/2 ]] && pod_count_is "$2" 2; }
@@ -113,7 +117,7 @@ served_without() {
 
 is_healthy() {
 	two_are_ready proxy "$proxies" && two_are_ready holdfast-controller "$controllers" &&
-		condition_is Validated True && gauge_is 0 && intent_is Recoverable True && intent_is Active False
+		condition_is Validated True && gauge_is 0 && intent_is Ready True && state_is Recoverable
 }
 
 # edit_template OLD NEW replaces text in the template. It fails if it conflicts with a status update.
@@ -165,7 +169,7 @@ finish_act() {
 	local repaired_at
 	repaired_at=$(now)
 	await "the template to be valid" condition_is Validated True
-	await "the fallback to end" condition_is UsingLastKnownGood False
+	await "the fleet to be Ready" intent_is Ready True
 	await "the checkpoint to be out of use" gauge_is 0
 	say "back to normal, $(elapsed "$repaired_at") s after the repair"
 	scale "$fleet" proxy 2
@@ -179,8 +183,8 @@ act_one() {
 	await "the template to be updated" edit_template "$correct" "$typo"
 	await "the typo to be reported" condition_is Validated False
 	say "the template is rejected: $(condition Validated message)"
-	await "the fallback to be reported" condition_is UsingLastKnownGood True
-	say "$(condition UsingLastKnownGood message)"
+	await "the fallback to be reported" template_is_held_back
+	say "the leader uses the last known good template"
 	kill_controllers
 	show_traffic
 	await_leader
@@ -222,7 +226,7 @@ act_two() {
 	await_new_proxy
 	await "the gauge to report the checkpoint" gauge_is 1
 	say "the leader's metrics: $(gauge)"
-	await "the DeploymentIntent to report the checkpoint" intent_is Active True
+	await "the DeploymentIntent to report the checkpoint" state_is Recovering
 	show_traffic
 	show_status
 

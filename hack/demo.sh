@@ -130,6 +130,8 @@ wait_ready() {
 		((SECONDS < deadline)) || die "no recoverable checkpoint after a minute: ${kubectl[*]} -n $fleet get rckpt"
 		sleep 0.5
 	done
+	kube -n "$fleet" wait --for=condition=Ready --timeout=60s deploymentintents --all >/dev/null ||
+		die "the fleet is not Ready after a minute: ${kubectl[*]} -n $fleet get deploymentintents"
 }
 
 # routes_of_newest prints the name of the HAProxyMapFile that holds the newest checkpoint's

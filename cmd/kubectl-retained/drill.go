@@ -59,7 +59,7 @@ func newDrillCommand(o *options) *cobra.Command {
 
 		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
+			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}

@@ -53,7 +53,7 @@ func newExportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a directory or a .tar file")
 			}
-			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
+			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}

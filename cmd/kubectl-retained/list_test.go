@@ -57,7 +57,7 @@ func TestCommands_WarnWhenAggregatedAPIIsDown(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", code, out, errOut)
 	}
 	code, out, errOut = runPlugin(t, "", "kubectl-retained", "status", "-n", "edge", "--server", server.URL)
-	if code != 2 || !strings.Contains(out, "No HAProxyTemplateConfig") || !strings.Contains(errOut, "the aggregated API is unavailable, so kubectl get") {
+	if code != 2 || !strings.Contains(out, "No HAProxyTemplateConfig") || !strings.Contains(errOut, "the aggregated API is unavailable, so the stored objects were read") {
 		t.Errorf("status: exit code %d\n%s%s", code, out, errOut)
 	}
 }

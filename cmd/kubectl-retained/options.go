@@ -16,7 +16,6 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/client-go/rest"
-	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/util/logflags"
@@ -91,13 +90,13 @@ func (o *options) fromFiles() bool { return len(o.files) > 0 }
 type clusterQuery func(*cli.Cluster, context.Context) (*cli.Report, error)
 
 // read builds a report from the files given with -f, or otherwise by running query against the
-// cluster. includePods only applies to files.
-func (o *options) read(ctx context.Context, includePods bool, query clusterQuery) (*cli.Report, error) {
+// cluster.
+func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, error) {
 	if err := o.validate(ctx); err != nil {
 		return nil, err
 	}
 	if o.fromFiles() {
-		return o.readFiles(ctx, includePods)
+		return o.readFiles(ctx)
 	}
 	cluster, err := o.cluster()
 	if err != nil {
@@ -113,7 +112,7 @@ func (o *options) read(ctx context.Context, includePods bool, query clusterQuery
 // readViews is like read, for queries that prefer the aggregated API. It warns if the query fell
 // back to the stored objects.
 func (o *options) readViews(ctx context.Context, query clusterQuery) (*cli.Report, error) {
-	report, err := o.read(ctx, false, query)
+	report, err := o.read(ctx, query)
 	if err == nil && report.APIError != nil {
 		err = o.warnOfFallback(report.APIError)
 	}
@@ -133,15 +132,15 @@ func (o *options) warnOfFallback(apiErr error) error {
 // readContents is like read, for commands that show the content of checkpoints. It says what could
 // not be read.
 func (o *options) readContents(ctx context.Context) (*cli.Report, error) {
-	report, err := o.read(ctx, false, (*cli.Cluster).Contents)
+	report, err := o.read(ctx, (*cli.Cluster).Contents)
 	if err != nil {
 		return nil, err
 	}
 	return report, report.PrintOmissions(o.ErrOut)
 }
 
-func (o *options) readFiles(ctx context.Context, includePods bool) (*cli.Report, error) {
-	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace, IncludePods: includePods}
+func (o *options) readFiles(ctx context.Context) (*cli.Report, error) {
+	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}
 	if o.allNamespaces && files.Namespace != "" {
 		return nil, errors.New("-A and -n cannot be used together")
 	}

@@ -15,22 +15,21 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const statusHelp = `Answer two questions for each template. Do the proxies serve the current
-configuration? Would a replacement pod start: from a fresh render, from the last
-known good inputs, or from the checkpoint? The status also lists each problem
-and when it began, the leader, the checkpoint, and the number of ready proxies.
+const statusHelp = `Print the DeploymentIntent of each template: whether the fleet is Ready,
+Rendering, Serving and Recoverable, each problem with advice, the leader, the
+checkpoint, and the proxies. It suggests only commands that you may run.
 
-The command reads the stored objects directly, so it also works while the
-aggregated API is unavailable, and prints a warning in that case. If you cannot
-read all stored objects, the result comes from the aggregated API, which
-requires the retained-viewer role. Notes at the end say what was left out for
-lack of permission. The command never modifies the cluster or connects to pods.
+The verdicts come from the aggregated API, which requires the retained-viewer
+role, and are the same for every user. If that API is unavailable, the command
+prints a warning and computes them from the stored objects that you can read.
+Files are judged as of their newest timestamp. The command never modifies the
+cluster or connects to pods.
 
 Exit codes:
-  0  replacement pods would start for every template, even if rendering failed
-  1  a recovery would not start them for at least one template
-  2  unknown: a checkpoint is being written, no proxy pod is Ready, some objects
-     could not be read, the namespace is not served, or there is no template
+  0  every fleet is Ready and Recoverable, as far as its controller reports
+  1  at least one fleet is not Ready or not Recoverable
+  2  unknown: a change or a checkpoint is in progress, evidence is missing, the
+     namespace is not served, or there is no template
   3  invalid usage, or the input cannot be read`
 
 const statusExamples = `  # Show the templates in one namespace
@@ -44,9 +43,7 @@ const statusExamples = `  # Show the templates in one namespace
     %[1]s status -f -`
 
 // statusExitCodes maps the overall result to an exit code. Keep it in sync with statusHelp.
-var statusExitCodes = map[cli.Recoverability]int{
-	cli.RecoverabilityYes: 0, cli.RecoverabilityNo: 1, cli.RecoverabilityPending: 2, cli.RecoverabilityUnknown: 2,
-}
+var statusExitCodes = map[cli.Health]int{cli.Healthy: 0, cli.Unhealthy: 1, cli.HealthUnknown: 2}
 
 // statusHighlighter colors the keywords on the status screen.
 var statusHighlighter = func() *strings.Replacer {
@@ -55,17 +52,12 @@ var statusHighlighter = func() *strings.Replacer {
 	highlight := func(before, word, color string) {
 		pairs = append(pairs, before+word, before+"\x1b[1;"+color+"m"+word+"\x1b[0m")
 	}
-	for _, question := range []string{"configuration: ", "start: "} {
-		highlight(question, "YES", green)
-		for _, answer := range []string{"NOW", "PARTLY", "PENDING", "UNKNOWN"} { // NOW must be tried before NO
-			highlight(question, answer, yellow)
-		}
-		highlight(question, "NO", red)
-		highlight(question, "ONLY", red)
-	}
-	for _, word := range []string{"NOT RENDERING", "FROZEN", "GONE"} {
-		highlight(" ", word, red)
-	}
+	const afterLabel = "  " // wrapped text never has two spaces between words
+	highlight(afterLabel, "True", green)
+	highlight(afterLabel, "Unknown", yellow)
+	highlight(afterLabel, "Pending", yellow)
+	highlight(afterLabel, "False", red)
+	highlight(afterLabel, "FROZEN", red)
 	return strings.NewReplacer(pairs...)
 }()
 
@@ -83,7 +75,7 @@ func newStatusCommand(o *options) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status [-f FILE|DIR|-]...",
-		Short:   "Show whether the fleet is current and replacement pods would start",
+		Short:   "Show whether each fleet is ready and recoverable",
 		Long:    statusHelp,
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
@@ -98,14 +90,14 @@ func newStatusCommand(o *options) *cobra.Command {
 				return errors.New("--watch cannot be used with -f")
 			}
 			for {
-				found, err := readStatus(ctx, o)
+				found, err := readStatus(ctx, o, (*cli.Cluster).Status)
 				if watch && ctx.Err() != nil {
 					return nil
 				}
 				if err != nil {
 					return err
 				}
-				*o.exitCode = statusExitCodes[found.Overall()]
+				*o.exitCode = statusExitCodes[found.Health]
 				var screen strings.Builder
 				if err := found.Print(&screen, o.output); err != nil {
 					return err
@@ -129,17 +121,12 @@ func newStatusCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-func readStatus(ctx context.Context, o *options) (*cli.Status, error) {
-	report, err := o.read(ctx, true, (*cli.Cluster).Status)
+func readStatus(ctx context.Context, o *options, query clusterQuery) (*cli.Status, error) {
+	report, err := o.readViews(ctx, query)
 	if err != nil {
 		return nil, err
 	}
-	if errors.Is(report.APIError, cli.ErrNotServed) {
-		err = o.warnOfFallback(report.APIError)
-	} else if report.APIError != nil {
-		_, err = fmt.Fprintf(o.ErrOut, "the aggregated API is unavailable, so kubectl get retainedcheckpoints will fail (the stored objects were read instead): %v\n", report.APIError)
-	}
-	return cli.NewStatus(report), err
+	return cli.NewStatus(report), nil
 }
 
 const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
@@ -173,7 +160,7 @@ func newReportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a file, or - for standard output")
 			}
-			found, err := readStatus(cmd.Context(), o)
+			found, err := readStatus(cmd.Context(), o, (*cli.Cluster).StatusWithDetails)
 			if err != nil {
 				return err
 			}

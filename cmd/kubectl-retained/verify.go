@@ -42,7 +42,7 @@ func newVerifyCommand(o *options) *cobra.Command {
 		Example: verifyExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := o.read(cmd.Context(), false, (*cli.Cluster).Verify)
+			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}

@@ -246,7 +246,7 @@ var remedies = map[Reason]string{
 	ReasonBlobReferences:     "Keep the source of these blobs reachable. New pods can only start while a running pod or the source has them.",
 	ReasonUnknownMembers:     remedyUpgrade,
 	ReasonLabelMismatch:      "Restore the checkpoint label shown in the message. Garbage collection finds checkpoints by this label.",
-	ReasonNoLeader:           "Start a controller. If one is running, the TermRefused event on the template explains why it is not the leader.",
+	ReasonNoLeader:           "Check that a controller runs and can write its Lease. If etcd is full, or RBAC or a webhook rejects the write, the controller's log has the error.",
 	ReasonReceiptMissing:     "Wait until a pod has applied the output. If none does, check lastError in status.deployedToPods of the HAProxyCfg.",
 }
 

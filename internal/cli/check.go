@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,6 +17,19 @@ import (
 
 // apiServiceName is the name of the APIService that registers the aggregated API.
 const apiServiceName = "v1alpha1." + views.GroupName
+
+var (
+	describeAPIServer = command{
+		line:    "kubectl -n holdfast-system describe pods",
+		purpose: "check the pods in namespace holdfast-system",
+		needs:   permission{Verb: "list", Resource: "pods", Namespace: "holdfast-system"},
+	}
+	apiServerLogs = command{
+		line:    "kubectl -n holdfast-system logs deployment/holdfast-apiserver",
+		purpose: "read the logs of holdfast-apiserver",
+		needs:   permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: "holdfast-system"},
+	}
+)
 
 // Check verifies that the aggregated API is installed, reachable, permitted for this user and up
 // to date, and that it serves the namespace. It returns one line for each problem, with a suggested
@@ -40,12 +52,12 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 	switch {
 	case apierrors.IsNotFound(err):
 		add("installed", "APIService "+apiServiceName+" does not exist; it is created once the API server is ready",
-			"apply the manifests, then run kubectl -n holdfast-system get pods")
+			"install Holdfast; if it is installed, "+c.advise(ctx, describeAPIServer))
 	case !reachable:
-		add("reachable", c.unavailableReason(ctx, err), "kubectl -n holdfast-system describe pods")
+		add("reachable", c.unavailableReason(ctx, err), c.advise(ctx, describeAPIServer))
 	}
 
-	permitted, err := c.canListCheckpoints(ctx)
+	permitted, err := c.isPermitted(ctx, permission{Verb: "list", Group: views.GroupName, Resource: checkpointViews, Namespace: c.namespace})
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +77,7 @@ func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 		case errors.Is(err, ErrNotServed):
 			add("served", err.Error(), c.namespaceFix(serveNamespaceFix))
 		case err != nil:
-			add("current", err.Error(), "kubectl -n holdfast-system logs deployment/holdfast-apiserver")
+			add("current", err.Error(), c.advise(ctx, apiServerLogs))
 		case c.verifying.Load():
 			add("current", "the API server has just started, and some verdicts are still unknown", "wait, for example with --wait")
 		}
@@ -97,17 +109,4 @@ func (c *Cluster) unavailableReason(ctx context.Context, requestErr error) strin
 		}
 	}
 	return requestErr.Error()
-}
-
-func (c *Cluster) canListCheckpoints(ctx context.Context) (bool, error) {
-	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
-		ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "list", Group: views.GroupName, Resource: checkpointViews, Namespace: c.namespace},
-	}}
-	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) error {
-		return c.client.Post().AbsPath("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews").Body(review).Do(ctx).Into(review)
-	})
-	if err != nil {
-		return false, fmt.Errorf("creating a SelfSubjectAccessReview: %w", err)
-	}
-	return review.Status.Allowed, nil
 }

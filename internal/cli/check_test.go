@@ -27,7 +27,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		{name: "API server is down", kinds: 503, list: 503, readsAPIService: true, want: []string{"not reachable: MissingEndpoints: no addresses; fix: "}},
 		{name: "API server is down and the APIService is forbidden", kinds: 503, list: 503, want: []string{"not reachable: injected error; fix: "}},
 		{name: "user has no list permission", kinds: 200, list: 403, forbidden: true, want: []string{"not permitted: you cannot list retainedcheckpoints in namespace edge; fix: "}},
-		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: ", "not permitted: "}},
+		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: injected error; fix: ask an administrator to check the pods", "not permitted: "}},
 		{name: "API server is still verifying", kinds: 200, list: 200, warning: verifyingWarning, want: []string{"not current: the API server has just started"}},
 		{name: "API server has stale data", kinds: 200, list: 503, want: []string{"not current: injected error; fix: "}},
 	}

@@ -14,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
@@ -32,22 +31,13 @@ const (
 	clientQPS, clientBurst = 50, 100
 )
 
-// resources lists the resources in the order they are read: first the stored objects that are
-// verified, then Pods and Events.
-var resources = slices.Concat(inventory.Resources, []inventory.Resource{
-	{Kind: KindPod, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("pods"), Example: &corev1.Pod{}},
-	{Kind: KindEvent, GroupVersionResource: corev1.SchemeGroupVersion.WithResource("events"), Example: &corev1.Event{}},
-})
-
-func isPodOrEvent(kind string) bool { return kind == KindPod || kind == KindEvent }
-
 // resourceOf returns the resource for a kind, or nil if this package does not read the kind.
 func resourceOf(kind string) *inventory.Resource {
-	i := slices.IndexFunc(resources, func(r inventory.Resource) bool { return r.Kind == kind })
+	i := slices.IndexFunc(inventory.Resources, func(r inventory.Resource) bool { return r.Kind == kind })
 	if i < 0 {
 		return nil
 	}
-	return &resources[i]
+	return &inventory.Resources[i]
 }
 
 // Cluster reads stored objects and views from a live cluster.
@@ -104,16 +94,16 @@ func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 // Verify reads the stored objects from the cluster and verifies them. The report has a note for
 // each kind that the user has no permission to read.
 func (c *Cluster) Verify(ctx context.Context) (*Report, error) {
-	return c.verifyWithRetry(ctx, false, func(r *Report) bool { return r.Result() != ResultDamaged })
+	return c.verifyWithRetry(ctx, func(r *Report) bool { return r.Result() != ResultDamaged })
 }
 
 // verifyWithRetry reads and verifies the stored objects, and retries once if the report is not
 // acceptable. The lists are not a consistent snapshot: the controller may have published or
 // garbage collected a checkpoint between two of them.
-func (c *Cluster) verifyWithRetry(ctx context.Context, includePods bool, acceptable func(*Report) bool) (*Report, error) {
+func (c *Cluster) verifyWithRetry(ctx context.Context, acceptable func(*Report) bool) (*Report, error) {
 	var report *Report
 	for range 2 {
-		in, err := c.read(ctx, includePods)
+		in, err := c.read(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -143,15 +133,11 @@ func (c *Cluster) templatesInAllNamespaces(ctx context.Context) []string {
 	return found
 }
 
-// read lists the stored objects. If includePods is true, it also lists Pods and Events.
-func (c *Cluster) read(ctx context.Context, includePods bool) (*Input, error) {
+// read lists the stored objects, the proxy pods and the Events of templates.
+func (c *Cluster) read(ctx context.Context) (*Input, error) {
 	in := newInput(true)
-	in.includePods = includePods
-	for i := range resources {
-		resource := &resources[i]
-		if isPodOrEvent(resource.Kind) && !includePods {
-			continue
-		}
+	for i := range inventory.Resources {
+		resource := &inventory.Resources[i]
 		err := c.readAll(ctx, in, resource)
 		switch {
 		case err == nil, apierrors.IsNotFound(err):
@@ -176,9 +162,6 @@ func (c *Cluster) read(ctx context.Context, includePods bool) (*Input, error) {
 // readAll adds all objects of one resource to the input.
 func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Resource) error {
 	options := resource.AddSelectors(c.namespace, metav1.ListOptions{Limit: pageSize})
-	if resource.Kind == KindEvent {
-		options.FieldSelector = fields.OneTermEqualSelector("involvedObject.kind", v1alpha1.KindTemplateConfig).String()
-	}
 	items, err := c.list(ctx, resource.GroupVersion(), resource.Resource, options)
 	for _, item := range items {
 		if err == nil {

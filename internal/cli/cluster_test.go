@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -33,6 +34,8 @@ type fakeAPIServer struct {
 	failures map[string]int
 	// requests records each request as "verb resource".
 	requests []string
+	// granted is the only "verb resource" that a SelfSubjectAccessReview allows.
+	granted string
 	// before, if set, is called before each request is handled.
 	before func(request string)
 }
@@ -40,6 +43,10 @@ type fakeAPIServer struct {
 func (s *fakeAPIServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews") {
+		s.review(w, r)
+		return
+	}
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	i := slices.Index(parts, "namespaces")
 	inNamespace := ""
@@ -70,6 +77,17 @@ func (s *fakeAPIServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serveObjects(w, r, inNamespace, resource, name)
 }
 
+func (s *fakeAPIServer) review(w http.ResponseWriter, r *http.Request) {
+	var review authorizationv1.SelfSubjectAccessReview
+	if err := json.NewDecoder(r.Body).Decode(&review); err != nil {
+		s.t.Errorf("decoding a review: %v", err)
+		return
+	}
+	p := review.Spec.ResourceAttributes
+	review.Status.Allowed = s.granted == strings.TrimSuffix(p.Verb+" "+p.Resource+"/"+p.Subresource, "/")
+	s.write(w, http.StatusCreated, review)
+}
+
 func (s *fakeAPIServer) status(w http.ResponseWriter, code int) {
 	reason := map[int]metav1.StatusReason{
 		http.StatusForbidden: metav1.StatusReasonForbidden, http.StatusNotFound: metav1.StatusReasonNotFound,
@@ -96,7 +114,7 @@ func (s *fakeAPIServer) serveObjects(w http.ResponseWriter, r *http.Request, inN
 	}
 	var items []any
 	kind := ""
-	for _, candidate := range resources {
+	for _, candidate := range inventory.Resources {
 		if candidate.Resource == resource {
 			kind = candidate.Kind
 		}
@@ -124,7 +142,7 @@ func (s *fakeAPIServer) serveObjects(w http.ResponseWriter, r *http.Request, inN
 	if end < len(items) {
 		next = fmt.Sprint(end)
 	}
-	apiVersion := map[string]string{"Secret": "v1", KindPod: "v1", KindEvent: "v1", inventory.KindLease: "coordination.k8s.io/v1"}[kind]
+	apiVersion := map[string]string{"Secret": "v1", inventory.KindPod: "v1", inventory.KindEvent: "v1", inventory.KindLease: "coordination.k8s.io/v1"}[kind]
 	if apiVersion == "" {
 		apiVersion = v1alpha1.SchemeGroupVersion.String()
 	}

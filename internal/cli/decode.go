@@ -15,14 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	kjson "sigs.k8s.io/json"
 
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-)
-
-// Kinds that are read for the status, but not verified.
-const (
-	KindPod   = "Pod"
-	KindEvent = "Event"
 )
 
 // maxLists limits the nesting depth of Lists.
@@ -129,7 +124,7 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 		return fmt.Errorf("%s contains an object with an invalid apiVersion", where)
 	}
 	known := resourceOf(kind.Kind)
-	if known == nil || known.GroupVersion() != gv || isPodOrEvent(kind.Kind) && !in.includePods {
+	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(kind.Kind, raw) {
 		in.Ignored++
 		if gv.Group == v1alpha1.GroupName {
 			in.unsupportedKinds[gv.String()+" "+kind.Kind]++
@@ -140,6 +135,25 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 		return err
 	}
 	return in.decode(raw, known, where)
+}
+
+// isUnrelatedPodOrEvent reports whether an object is a Pod or an Event that the API server does not watch.
+// A backup of a whole cluster has so many of them that they would exceed the input's limits.
+func isUnrelatedPodOrEvent(kind string, raw json.RawMessage) bool {
+	if kind != inventory.KindPod && kind != inventory.KindEvent {
+		return false
+	}
+	var head struct {
+		Metadata       metav1.ObjectMeta      `json:"metadata"`
+		InvolvedObject corev1.ObjectReference `json:"involvedObject"`
+	}
+	if json.Unmarshal(raw, &head) != nil {
+		return true
+	}
+	if kind == inventory.KindEvent {
+		return head.InvolvedObject.Kind != v1alpha1.KindTemplateConfig
+	}
+	return head.Metadata.UID == "" || head.Metadata.Labels[fleetstatus.ProxyLabel] != fleetstatus.ProxyLabelValue
 }
 
 // decode decodes an object of a relevant kind and adds it to the input. Duplicate fields are

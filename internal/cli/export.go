@@ -9,10 +9,12 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -46,6 +48,8 @@ type ExportManifest struct {
 	ExportedAt  time.Time `json:"exportedAt"`
 	ExportedBy  string    `json:"exportedBy"`
 	FromCluster bool      `json:"fromCluster"`
+	// ObservedAt is the cluster's time when the objects were read. It shows whether their Leases had expired.
+	ObservedAt time.Time `json:"observedAt,omitzero"`
 	// Secrets is true if the export includes private keys.
 	Secrets    bool   `json:"secrets"`
 	Namespace  string `json:"namespace"`
@@ -104,7 +108,7 @@ func NewExport(report *Report, settings ExportSettings) (*Export, error) {
 		Manifest: ExportManifest{
 			Format: ExportFormat, ExportedAt: settings.Now.UTC(), ExportedBy: settings.Version, FromCluster: report.input.live,
 			Secrets: settings.Secrets, Namespace: namespace, Checkpoint: name, Verdict: verdict.State,
-			Findings: []ExportFinding{}, LeftOut: []LeftOut{},
+			ObservedAt: report.input.timeOf(namespace).UTC(), Findings: []ExportFinding{}, LeftOut: []LeftOut{},
 		},
 	}
 	for _, f := range verdict.Findings {
@@ -274,7 +278,7 @@ func (x *Export) addObjects() error {
 	return err
 }
 
-// requiredObjects returns the keys of the stored objects needed to verify the checkpoint.
+// requiredObjects returns the keys of the objects needed to verify the checkpoint and to compute its fleet's status.
 func (x *Export) requiredObjects() []objectKey {
 	namespace := x.cfg.Namespace
 	template, _ := convert.TemplateOf(x.cfg)
@@ -284,9 +288,17 @@ func (x *Export) requiredObjects() []objectKey {
 		{v1alpha1.KindCfg, namespace, x.cfg.Name},
 	}, referencesOf(x.cfg)...)
 	if t := x.report.input.templateIn(namespace, template); t != nil {
-		election, retained := inventory.LeaseNames(t)
-		for _, name := range append(election, retained) {
+		for _, name := range inventory.LeaseNames(t) {
 			wanted = append(wanted, objectKey{inventory.KindLease, namespace, name})
+		}
+	}
+	for _, pod := range objectsOf[*corev1.Pod](x.report.input, namespace) {
+		wanted = append(wanted, objectKey{inventory.KindPod, namespace, pod.Name})
+	}
+	for _, e := range objectsOf[*corev1.Event](x.report.input, namespace) {
+		// HAPTIC reports a recovery in no other way.
+		if e.InvolvedObject.Name == template && (e.Reason == selection.EventActive || e.Reason == selection.EventUnavailable) {
+			wanted = append(wanted, objectKey{inventory.KindEvent, namespace, e.Name})
 		}
 	}
 	return wanted
@@ -321,8 +333,18 @@ func (x *Export) redact(id objectKey, value map[string]any) error {
 	spec, _ := value["spec"].(map[string]any)
 	switch {
 	case id.kind == v1alpha1.KindTemplateConfig:
-		value["spec"] = map[string]any{"podSelector": spec["podSelector"], "controller": electionOf(spec)}
-		x.leaveOut(object, "spec is reduced to the pod selector and leader election settings; verification needs nothing else")
+		value["spec"] = map[string]any{
+			"podSelector": spec["podSelector"],
+			"controller":  onlyField(spec["controller"], "leaderElection"),
+			"dataplane":   onlyField(spec["dataplane"], "configPublishInterval"),
+		}
+		x.leaveOut(object, "spec is reduced to the pod selector, the leader election settings and the publish interval; verification needs nothing else")
+	case id.kind == inventory.KindPod:
+		delete(value, "spec")
+		delete(meta, "annotations")
+		delete(meta, "managedFields")
+		redactPodStatus(value["status"])
+		x.leaveOut(object+", spec, annotations and messages of containers", "they can contain credentials")
 	case id.kind == v1alpha1.KindCfg && id.name != x.cfg.Name:
 		delete(spec, "content")
 		delete(spec, "compressed")
@@ -351,7 +373,24 @@ func (x *Export) redact(id objectKey, value map[string]any) error {
 	return nil
 }
 
-func electionOf(spec map[string]any) map[string]any {
-	controller, _ := spec["controller"].(map[string]any)
-	return map[string]any{"leaderElection": controller["leaderElection"]}
+func onlyField(object any, name string) map[string]any {
+	all, _ := object.(map[string]any)
+	return map[string]any{name: all[name]}
+}
+
+// redactPodStatus removes the messages of containers, which can quote their command, environment or log.
+func redactPodStatus(value any) {
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			redactPodStatus(item)
+		}
+	case map[string]any:
+		delete(v, "message")
+		for name, field := range v {
+			if name != "conditions" {
+				redactPodStatus(field)
+			}
+		}
+	}
 }

@@ -35,8 +35,6 @@ type Files struct {
 	// Namespace, if set, restricts the input to one namespace. It is also the default for objects
 	// that have no namespace.
 	Namespace string
-	// IncludePods also reads Pods and Events.
-	IncludePods bool
 }
 
 // Read reads and decodes all paths. It returns an error if the input is malformed or exceeds a
@@ -44,7 +42,6 @@ type Files struct {
 func (f *Files) Read() (*Input, error) {
 	in := newInput(false)
 	in.namespace = f.Namespace
-	in.includePods = f.IncludePods
 	for i, path := range f.Paths {
 		if path == standardInput && slices.Contains(f.Paths[:i], standardInput) {
 			return nil, errors.New("standard input can be read only once")

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -41,6 +42,9 @@ type fixture struct {
 	crtLists            []*v1alpha1.HAProxyCRTListFile
 	secrets             []*corev1.Secret
 	leader, retained    *coordinationv1.Lease
+	// report, if set, is on a Lease that was renewed at the time reported.
+	report   *fleetstatus.Report
+	reported time.Time
 	// others are objects that are irrelevant to verification.
 	others []runtime.Object
 }
@@ -298,6 +302,10 @@ func (e *fixture) stored() []runtime.Object {
 		if o != nil {
 			add(o, "coordination.k8s.io/v1", inventory.KindLease)
 		}
+	}
+	if e.report != nil {
+		lease := &coordinationv1.Lease{ObjectMeta: e.meta(checkpoint.ReportLeaseName(templateName), "report-uid")}
+		add(fleetstatus.WithReport(lease, e.template, e.report, e.reported), "coordination.k8s.io/v1", inventory.KindLease)
 	}
 	return append(objects, e.others...)
 }

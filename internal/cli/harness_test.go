@@ -66,10 +66,10 @@ func mustVerify(t testing.TB, input []byte) *Report {
 }
 
 // statusAt returns the status of a fake cluster that serves the fixture and reports now as its
-// time.
+// time. It has no aggregated API.
 func (e *fixture) statusAt(t *testing.T, now time.Time) *Status {
 	t.Helper()
-	server := &fakeAPIServer{t: t, objects: e.stored()}
+	server := &viewServer{fakeAPIServer: fakeAPIServer{t: t, objects: e.stored()}, code: http.StatusNotFound}
 	report, err := clusterOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
 		server.ServeHTTP(w, r)

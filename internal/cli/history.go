@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -43,7 +43,8 @@ func Histories(ctx context.Context, report *Report, template string, patch bool)
 			continue
 		}
 		h := History{Namespace: intent.Namespace, Template: intent.Name, Entries: []HistoryRow{}, Canaries: canariesOf(intent)}
-		if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionReadable); c.Status != metav1.ConditionTrue {
+		c := intentCondition(intent, views.ConditionRecoverable)
+		if intent.Status.Intent == nil && (c.Status == metav1.ConditionUnknown || c.Reason == string(checkpoint.ReasonIntentUnreadable)) {
 			h.Unknown = c.Reason + ": " + c.Message
 		}
 		for _, e := range intent.Status.History {
@@ -150,4 +151,12 @@ func recoveryDuration(e *views.HistoryEntry) string {
 		return ""
 	}
 	return " for " + duration.HumanDuration(e.LastTime.Sub(e.FirstTime.Time))
+}
+
+// canariesOf returns the running canary, if there is one, followed by the last rejected ones.
+func canariesOf(intent *views.DeploymentIntent) []views.Canary {
+	if c := intent.Status.Canary; c != nil && c.State == views.CanaryRunning {
+		return append([]views.Canary{*c}, intent.Status.RejectedCanaries...)
+	}
+	return intent.Status.RejectedCanaries
 }

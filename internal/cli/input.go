@@ -30,8 +30,6 @@ type Input struct {
 	// namespace, if set, is the default for objects that have none. Objects in other namespaces
 	// are dropped.
 	namespace string
-	// includePods is true if Pods and Events are read too.
-	includePods bool
 	// lenient skips documents that are not Kubernetes objects instead of failing.
 	lenient bool
 	// live is true if the input comes from a cluster. A missing object then does not exist,
@@ -57,7 +55,7 @@ type Input struct {
 	// UID.
 	withoutUID int
 	exports    []*exportedFiles
-	// now is the API server's time. It is zero for files, where Lease expiry cannot be evaluated.
+	// now is the API server's time. It is zero for files. See timeOf.
 	now time.Time
 }
 
@@ -227,6 +225,8 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 	}
 	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
 		switch {
+		case hasKind[kind] && (kind == inventory.KindPod || kind == inventory.KindEvent):
+			return checkpoint.Missing
 		case !hasKind[kind], in.objects[objectKey{kind, namespace, name}] != nil, kind != inventory.KindLease && referencedBy == nil:
 			return checkpoint.NotInInput
 		case kind == inventory.KindLease:
@@ -301,4 +301,40 @@ func (in *Input) templateIn(namespace, name string) *unstructured.Unstructured {
 		return g.object.(*unstructured.Unstructured)
 	}
 	return nil
+}
+
+// timeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in
+// that namespace, because a backup tool can take minutes to get from one namespace to the next.
+func (in *Input) timeOf(namespace string) time.Time {
+	if in.live || !in.now.IsZero() {
+		return in.now
+	}
+	times := []time.Time{{}}
+	for _, x := range in.exports {
+		if x.manifest.Namespace == namespace {
+			times = append(times, x.manifest.ObservedAt)
+		}
+	}
+	for _, id := range in.keysIn(namespace) {
+		times = append(times, timestampsOf(in.objects[id].object)...)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// timestampsOf returns the times at which an object was written. It omits deletionTimestamp, which can
+// be in the future.
+func timestampsOf(object metav1.Object) []time.Time {
+	times := []time.Time{object.GetCreationTimestamp().Time}
+	for _, entry := range object.GetManagedFields() {
+		if entry.Time != nil {
+			times = append(times, entry.Time.Time)
+		}
+	}
+	switch o := object.(type) {
+	case *coordinationv1.Lease:
+		times = append(times, convert.RenewedAt(o))
+	case *corev1.Event:
+		times = append(times, o.LastTimestamp.Time)
+	}
+	return times
 }

@@ -32,10 +32,10 @@ var (
 			"Secrets hold private keys, so no Holdfast role for people grants it. The API server's verdict, which the list command shows, covers them",
 		},
 	}
-	// statusOmissions covers the kinds that only the status and the HTML report read.
+	// statusOmissions covers the kinds that matter only to the status and the HTML report.
 	statusOmissions = []omission{
-		{KindPod, "proxy pods are not shown", "A Role that allows only listing pods in the fleet's namespace is enough"},
-		{KindEvent, "past incidents, such as tampering that was repaired, are not shown", auditorGrantsIt},
+		{inventory.KindPod, "proxy pods are known only from the leader's report", "A Role that allows only listing pods in the fleet's namespace is enough"},
+		{inventory.KindEvent, "past incidents, such as tampering that was repaired, are not shown", auditorGrantsIt},
 	}
 )
 

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -63,7 +64,7 @@ func emptyWithWarning(text string) http.HandlerFunc {
 // statusOf returns the status and its screen, with line breaks removed.
 func statusOf(t *testing.T, c *Cluster) (*Status, string) {
 	t.Helper()
-	report, err := c.Status(t.Context())
+	report, err := c.StatusWithDetails(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,8 +92,8 @@ func TestCluster_UnservedNamespaceIsNeverEmpty(t *testing.T) {
 	_, page := pageOf(t, status)
 	for _, text := range []string{screen, page} {
 		wantText(t, text, "UNKNOWN", "does not serve namespace edge")
-		if strings.Contains(text, "nothing is retained") || status.Overall() != RecoverabilityUnknown {
-			t.Errorf("Overall() = %s, want Unknown:\n%s", status.Overall(), text)
+		if strings.Contains(text, "nothing is retained") || status.Health != HealthUnknown {
+			t.Errorf("Health = %s, want Unknown:\n%s", status.Health, text)
 		}
 	}
 	for name, query := range queries {
@@ -118,12 +119,11 @@ func TestCluster_UnservedNamespaceIsNeverEmpty(t *testing.T) {
 }
 
 func TestStatus_SuggestsLeastPrivilege(t *testing.T) {
-	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), namespace, deniedToViewer, nil))
-	wantText(t, screen, "read the stored objects. The retained-auditor role grants it")
-	_, screen = statusOf(t, clusterAs(t, newFixture(t).withAPI(t), namespace, deniedToAuditor, nil))
+	s := newFixture(t).withAPI(t)
+	s.code = http.StatusServiceUnavailable
+	_, screen := statusOf(t, clusterAs(t, s, namespace, deniedToAuditor, nil))
 	wantText(t, screen, "read pods. A Role that allows only listing pods")
 
-	s := newFixture(t).withAPI(t)
 	s.code = http.StatusForbidden
 	if _, err := clusterAs(t, s, namespace, deniedToViewer, nil).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "requires the retained-viewer role") {
 		t.Errorf("Status() without any role: error %v, want it to name retained-viewer", err)
@@ -140,9 +140,6 @@ func TestStatus_AllNamespacesSaysWhichAreServed(t *testing.T) {
 	const warning = "holdfast-apiserver serves only these namespaces: a, b"
 	_, screen := statusOf(t, clusterAs(t, newFixture(t).withAPI(t), "", deniedToViewer, emptyWithWarning(warning)))
 	wantText(t, screen, "UNKNOWN", warning)
-	// An auditor still sees the templates of the other namespaces.
-	_, screen = statusOf(t, clusterAs(t, newFixture(t).withAPI(t), "", deniedToAuditor, emptyWithWarning(warning)))
-	wantText(t, screen, "replacement pods start: UNKNOWN", warning)
 }
 
 func TestCluster_ReportsServerExplanationWhenFallbackFails(t *testing.T) {
@@ -176,15 +173,15 @@ func TestWriteHTML_ShowsRepairedTamperingOrSaysItCannot(t *testing.T) {
 		denied []string
 		want   []string
 	}{
-		{"auditor", deniedToAuditor, []string{"start: YES", "Checkpoint repaired the map was edited", "no permission to read pods", "no permission to read secrets"}},
-		{"viewer", deniedToViewer, []string{"start: YES", "Incomplete", "no permission to read events", "no permission to read the stored objects"}},
-		{"viewer who can read events", []string{"haproxycfgs"}, []string{"Checkpoint repaired the map was edited"}},
+		{"auditor", deniedToAuditor, []string{"Recoverable: True", "CheckpointRepaired the map was edited"}},
+		{"viewer", deniedToViewer, []string{"Recoverable: True", "Incomplete", "no permission to read events", "requires permission to read the stored objects"}},
+		{"viewer who can read events", []string{"haproxycfgs"}, []string{"CheckpointRepaired the map was edited"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			e := newFixture(t)
 			s := e.withAPI(t)
 			s.objects = append(s.objects, &corev1.Event{
-				TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: KindEvent}, ObjectMeta: e.meta("repair", "repair"),
+				TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: inventory.KindEvent}, ObjectMeta: e.meta("repair", "repair"),
 				InvolvedObject: corev1.ObjectReference{Kind: v1alpha1.KindTemplateConfig, Name: templateName},
 				Reason:         "CheckpointRepaired", Message: "the map was edited", FirstTimestamp: created,
 			})

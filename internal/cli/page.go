@@ -40,12 +40,11 @@ type page struct {
 }
 
 type pageTemplate struct {
-	*TemplateStatus
-	// ServingAnswer and Answer are the two headlines of the status screen.
-	ServingAnswer, Answer string
-	Rows                  []row
-	Timeline              []timelineEntry
-	Checkpoints           []pageCheckpoint
+	Name        string
+	Health      Health
+	Screen      *screen
+	Timeline    []timelineEntry
+	Checkpoints []pageCheckpoint
 }
 
 type pageCheckpoint struct {
@@ -64,17 +63,15 @@ type pageCheckpoint struct {
 func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.report.input.live || s.report.viewSource != nil, Elsewhere: s.report.otherTemplates, Notices: s.report.Notices}
 	p.NoTemplate = s.report.noTemplateText()
-	p.NoEvents = s.report.input.isUnreadable(KindEvent)
+	p.NoEvents = s.report.input.isUnreadable(inventory.KindEvent)
 	var names []string
-	for i := range s.Templates {
-		t := &s.Templates[i]
-		intent := s.report.Intents[i]
-		names = append(names, t.Namespace+"/"+t.Template)
+	for _, intent := range s.Intents {
 		checkpoints := s.report.checkpointsOf(intent)
 		shown := pageTemplate{
-			TemplateStatus: t, ServingAnswer: t.servingHeadline(), Answer: t.headline(), Rows: t.rows(s.report.input.now),
-			Timeline: s.report.input.timeline(t, intent, checkpoints),
+			Name: intent.Namespace + "/" + intent.Name, Health: healthOf(intent), Screen: s.report.screenOf(intent),
+			Timeline: s.report.input.timeline(intent, checkpoints),
 		}
+		names = append(names, shown.Name)
 		for k, c := range checkpoints {
 			shown.Checkpoints = append(shown.Checkpoints, s.report.input.pageCheckpoint(c, checkpoints[k+1:]))
 		}
@@ -83,7 +80,8 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p.Title = cmp.Or(strings.Join(names, ", "), "no template")
 	// Hide file digests. The page may be shared, and a digest lets a reader confirm a guess at a
 	// short secret.
-	plain := s.report.shorten("…")
+	shorten := s.report.shorten("…", func(string) string { return "does not have the expected value" })
+	plain := func(text string) string { return shorten(withoutCommands(text)) }
 	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "about": func(path, text string) string {
 		return strings.TrimPrefix(plain(text), path+": ")
 	}}).Parse(pageText)
@@ -140,10 +138,14 @@ func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.Reta
 // longDigest matches a file digest, including one that is part of an object name.
 var longDigest = regexp.MustCompile(`"?([a-z0-9-]+:)?([0-9a-fA-F]{8})[0-9a-fA-F]{24,}"?`)
 
+// comparison matches the two values of a finding about a mismatch.
+var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?, found ("[^"]*")`)
+
 // shorten returns a function that abbreviates a message. It replaces checkpoint names with the
 // first eight digits of their checksum, file object names with their path, and digests with the
-// given regexp replacement.
-func (r *Report) shorten(digest string) func(string) string {
+// given regexp replacement. If that would make the two values of a comparison look equal, the
+// comparison is passed to ambiguous instead.
+func (r *Report) shorten(digest string, ambiguous func(string) string) func(string) string {
 	var names []string
 	for i := range r.Checkpoints {
 		v := r.Checkpoints[i].View
@@ -156,14 +158,25 @@ func (r *Report) shorten(digest string) func(string) string {
 			}
 		}
 	}
-	short := strings.NewReplacer(names...)
-	return func(text string) string { return longDigest.ReplaceAllString(short.Replace(text), digest) }
+	replacer := strings.NewReplacer(names...)
+	short := func(text string) string { return longDigest.ReplaceAllString(replacer.Replace(text), digest) }
+	return func(text string) string {
+		var out strings.Builder
+		for _, match := range comparison.FindAllStringSubmatch(text, -1) {
+			if short(match[1]) == short(match[2]) {
+				before, after, _ := strings.Cut(text, match[0])
+				out.WriteString(short(before) + ambiguous(match[0]))
+				text = after
+			}
+		}
+		return out.String() + short(text)
+	}
 }
 
 // terminalText returns a function that abbreviates and sanitizes a message for a terminal. Digests
 // are cut to eight digits.
 func (r *Report) terminalText() func(string) string {
-	shorten := r.shorten("$2…")
+	shorten := r.shorten("$2…", func(whole string) string { return whole })
 	return func(text string) string { return printable(shorten(text)) }
 }
 
@@ -182,8 +195,8 @@ var outcomeDescriptions = map[views.HistoryOutcome]string{
 }
 
 // timeline returns the recorded history of a fleet, newest first. It combines the intent's
-// history, the last transition of each condition, and Events, which a cluster keeps for an hour.
-func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, checkpoints []*views.RetainedCheckpoint) []timelineEntry {
+// history, the False conditions, and Events, which a cluster keeps for an hour.
+func (in *Input) timeline(intent *views.DeploymentIntent, checkpoints []*views.RetainedCheckpoint) []timelineEntry {
 	var found []timelineEntry
 	add := func(at time.Time, bad bool, what, format string, args ...any) {
 		found = append(found, timelineEntry{at, what, fmt.Sprintf(format, args...), bad})
@@ -209,41 +222,27 @@ func (in *Input) timeline(t *TemplateStatus, intent *views.DeploymentIntent, che
 			add(v.CreationTimestamp.Time, false, "Checkpoint", "%.8s was stored", v.Status.Checksum)
 		}
 	}
-	for _, c := range t.Blocked {
-		add(c.LastTransitionTime.Time, true, cmp.Or(conditionTexts[c.Reason].title, conditionTexts[c.Type].title), "%s", c.Message)
+	for _, conditionType := range shownConditions {
+		if c := intentCondition(intent, conditionType); c.Status == metav1.ConditionFalse && !isPending(intent, c) {
+			add(c.LastTransitionTime.Time, true, c.Reason, "%s", c.Message)
+		}
 	}
-	conditions := inventory.StoredConditions(in.templateIn(t.Namespace, t.Template))
-	if c := inventory.FindCondition(conditions, v1alpha1.ConditionValidated); c.Status == metav1.ConditionTrue {
-		add(c.LastTransitionTime.Time, false, cmp.Or(conditionTexts[c.Reason].title, conditionTexts["Accepted"].title), "%s", c.Message)
-	}
-	switch c := inventory.FindCondition(intent.Status.Conditions, views.ConditionRehearsed); c.Status {
-	case metav1.ConditionTrue:
-		add(c.LastTransitionTime.Time, false, "Rehearsal", "Replacement pods would start from this point on") // names no checkpoint, because the newest one may have changed since
-	case metav1.ConditionFalse:
-		add(c.LastTransitionTime.Time, true, "Rehearsal", "Replacement pods would not start: %s", c.Message)
-	}
-	if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionFenced); c.Reason == string(checkpoint.ReasonLeaderRecorded) {
-		add(c.LastTransitionTime.Time, false, "Leader", "%s became leader in epoch %d", podOf(intent.Status.Intent.Holder), intent.Status.Intent.Epoch)
-	}
-	if l := t.Leader; l != nil && l.Expired {
-		add(*l.Renewed, true, "Leader", "%s was last seen", podOf(l.Holder))
-	}
-	for _, e := range objectsOf[*corev1.Event](in, t.Namespace) {
+	for _, e := range objectsOf[*corev1.Event](in, intent.Namespace) {
 		at := e.FirstTimestamp.Time
 		// Skip Events about other objects, and recovery Events that the history already covers in
 		// more detail.
-		if e.InvolvedObject.Kind != v1alpha1.KindTemplateConfig || e.InvolvedObject.Name != t.Template ||
+		if e.InvolvedObject.Kind != v1alpha1.KindTemplateConfig || e.InvolvedObject.Name != intent.Name ||
 			e.Reason == selection.EventActive && slices.ContainsFunc(recoveries, func(r time.Time) bool { return at.Sub(r).Abs() < time.Minute }) {
 			continue
 		}
-		add(at, e.Type == corev1.EventTypeWarning, cmp.Or(conditionTexts[e.Reason].title, e.Reason), "%s", e.Message)
+		add(at, e.Type == corev1.EventTypeWarning, e.Reason, "%s", e.Message)
 	}
 	for _, c := range canariesOf(intent) {
 		switch {
 		case c.State == views.CanaryRunning:
 			add(c.Since.Time, false, "Canary", "%s", c.Message)
 		case !slices.ContainsFunc(found, func(e timelineEntry) bool { return quotes(e.Text, c.Message) }): // add the rejection unless a condition or Event already reports it
-			add(c.Since.Time, true, conditionTexts[reasonCanaryFailed].title, "%s", c.Message)
+			add(c.Since.Time, true, string(checkpoint.ReasonCanaryFailed), "%s", c.Message)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b timelineEntry) int { return b.Time.Compare(a.Time) })

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -56,7 +57,7 @@ func pageOf(t *testing.T, s *Status) (page, text string) {
 // statusFrom returns the status of the given file content, using now as the cluster's time.
 func statusFrom(t *testing.T, raw []byte, now time.Time) *Status {
 	t.Helper()
-	in, err := (&Files{Paths: []string{"-"}, Stdin: strings.NewReader(string(raw)), IncludePods: true}).Read()
+	in, err := (&Files{Paths: []string{"-"}, Stdin: strings.NewReader(string(raw))}).Read()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,48 +69,44 @@ func statusFrom(t *testing.T, raw []byte, now time.Time) *Status {
 	return NewStatus(report)
 }
 
-func notRendering(e *fixture, message string) {
-	e.template.Status.Conditions = []metav1.Condition{{
-		Type: v1alpha1.ConditionValidated, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(created.Add(time.Hour)), Message: message,
-	}}
-}
-
 func TestWriteHTML_Content(t *testing.T) {
 	tests := []struct {
 		name     string
 		edit     func(e *fixture)
 		wantText []string
 	}{
-		{"healthy fleet", func(e *fixture) { e.addProxy("proxy-0", corev1.ConditionTrue) }, []string{
-			"edge/web: would replacement pods start?", "Replacement pods start: YES", "proxies 1 of 1 ready", "2026-03-01 12:00:00 UTC",
+		{"healthy fleet", func(*fixture) {}, []string{
+			"edge/web: fleet status", "Ready: True", "Recoverable: True", "proxies 1 of 1 ready", "2026-03-01 12:00:00 UTC",
 			"Newest: Verified", "Predecessor: Verified", "acknowledged by pod proxy-0", "7 auxiliary files, all verified",
 			"maps/hosts.map changed, rows added: 1, removed: 1",
 		}},
 		{"rendering fails and the checkpoint is damaged", func(e *fixture) {
-			notRendering(e, "unexpected {{end}}")
+			e.freeze("unexpected {{end}}")
 			for _, m := range e.maps {
 				m.Spec.Entries += "x"
 			}
 		}, []string{
-			"Replacement pods start: NO", "inputs NOT RENDERING since", "2026-03-01 13:00:00 UTC Rendering failed unexpected {{end}}",
-			"Newest: Damaged", "2 not verified", "hosts.map Map Damaged: checksum: expected …, found …",
+			"Recoverable: False", "Rendering: False for 10m", "2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}",
+			"Newest: Damaged", "2 not verified", "hosts.map Map Damaged: checksum: does not have the expected value",
 		}},
 		{"an export without Leases", func(e *fixture) {
 			e.leader = nil
 			e.retained = nil
-		}, []string{"Replacement pods start: UNKNOWN", "recovery NotGiven"}},
+			e.report = nil
+		}, []string{"Recoverable: Unknown", "why NotGiven"}},
 		{"nothing was ever retained", func(e *fixture) {
 			*e = fixture{template: e.template, leader: e.leader}
-		}, []string{"No events are recorded.", "No checkpoints are stored."}},
+		}, []string{"No checkpoints are stored."}},
 		{"markup in messages is escaped", func(e *fixture) {
-			notRendering(e, "<script>alert(1)</script>")
+			e.freeze("<script>alert(1)</script>")
 			holder := `"><img src=x>`
 			e.leader.Spec.HolderIdentity = &holder
-		}, []string{"Rendering failed <script>alert(1)</script>", `leader "><img src=x>`}},
+			e.report.Holder = holder
+		}, []string{"RenderFailed <script>alert(1)</script>", `leader "><img src=x>`}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			e := newFixture(t)
+			e := newFleet(t)
 			tc.edit(e)
 			_, text := pageOf(t, statusFrom(t, e.yaml(t), time.Time{}))
 			for _, want := range tc.wantText {
@@ -131,11 +128,11 @@ func TestWriteHTML_ListsTemplatesInOtherNamespaces(t *testing.T) {
 
 // The timeline merges the intent's history, conditions and Events, newest first.
 func TestWriteHTML_Timeline(t *testing.T) {
-	e := newFixture(t)
-	notRendering(e, "unexpected {{end}}")
-	for name, about := range map[string]string{"ours": v1alpha1.KindTemplateConfig, "another": KindPod} {
+	e := newFleet(t)
+	e.freeze("unexpected {{end}}")
+	for name, about := range map[string]string{"ours": v1alpha1.KindTemplateConfig, "another": inventory.KindPod} {
 		e.others = append(e.others, &corev1.Event{
-			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: KindEvent}, ObjectMeta: e.meta(name, name),
+			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: inventory.KindEvent}, ObjectMeta: e.meta(name, name),
 			InvolvedObject: corev1.ObjectReference{Kind: about, Name: templateName},
 			Type:           corev1.EventTypeWarning, Reason: "CheckpointDamaged", Message: name, FirstTimestamp: metav1.NewTime(created.Add(62 * time.Minute)),
 		})
@@ -146,14 +143,14 @@ func TestWriteHTML_Timeline(t *testing.T) {
 	}
 	s.report.Intents[0].Status.History = []views.HistoryEntry{
 		{Checksum: e.newest.Spec.Checksum, FirstTime: at(61), LastTime: at(63), Epoch: 3, Outcome: views.OutcomeRecovery, Message: "TemplateInvalid"},
-		{Checksum: "0123456789abcdef", FirstTime: at(50), LastTime: at(50), Epoch: 3, Outcome: views.OutcomeRefused},
+		{Checksum: "0123456789abcdef", FirstTime: at(48), LastTime: at(48), Epoch: 3, Outcome: views.OutcomeRefused},
 		{Checksum: e.newest.Spec.Checksum, FirstTime: at(40), LastTime: at(45), Epoch: 2, Routes: 7, Backends: 5, Outcome: views.OutcomeRetained},
 	}
 	_, text := pageOf(t, s)
-	want := "Details 2026-03-01 13:02:00 UTC Checkpoint damaged ours 2026-03-01 13:01:00 UTC Recovery New pods were started from checkpoint " + e.newest.Spec.Checksum[:8] +
+	want := "Details 2026-03-01 13:02:00 UTC CheckpointDamaged ours 2026-03-01 13:01:00 UTC Recovery New pods were started from checkpoint " + e.newest.Spec.Checksum[:8] +
 		" for 2m because rendering failed: TemplateInvalid" +
-		" 2026-03-01 13:00:00 UTC Rendering failed unexpected {{end}} 2026-03-01 13:00:00 UTC Leader controller-1 became leader in epoch 3" +
-		" 2026-03-01 12:50:00 UTC Output 01234567 of epoch 3, 0 routes and 0 backends: rejected by every pod that responded" +
+		" 2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}" +
+		" 2026-03-01 12:48:00 UTC Output 01234567 of epoch 3, 0 routes and 0 backends: rejected by every pod that responded" +
 		" 2026-03-01 12:40:00 UTC Output " + e.newest.Spec.Checksum[:8] + " of epoch 2, 7 routes and 5 backends: retained as a checkpoint; endpoints or routes changed until 2026-03-01 12:45Z" +
 		" 2026-03-01 12:00:00 UTC Checkpoint " + e.predecessor.Spec.Checksum[:8] + " was stored Checkpoints"
 	if !strings.Contains(text, want) {
@@ -197,4 +194,12 @@ func TestWriteHTML_HidesContentAndFileDigests(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestWriteHTML_FrozenFleetIsNotGreen(t *testing.T) {
+	e := newFleet(t)
+	e.freeze("a typo")
+	page, text := pageOf(t, statusFrom(t, e.yaml(t), time.Time{}))
+	wantText(t, text, "Recoverable: True")
+	wantText(t, page, `<div class="answer Unhealthy">`, ".Unhealthy, .False, .Damaged { --state: var(--bad); }")
 }

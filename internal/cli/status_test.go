@@ -1,144 +1,148 @@
 package cli
 
 import (
+	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
+
+// fleetTime is the time at which the leader of newFleet last renewed its Leases.
+var fleetTime = created.Add(time.Hour)
+
+// newFleet returns a fixture with one Ready proxy and a leader that reports no problem.
+func newFleet(t *testing.T) *fixture {
+	t.Helper()
+	e := newFixture(t)
+	e.template.Generation = 1
+	e.setCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue, "Accepted", "")
+	e.addProxy("proxy-0", corev1.ConditionTrue)
+	e.leader.Spec.RenewTime = &metav1.MicroTime{Time: fleetTime}
+	e.leader.Spec.LeaseDurationSeconds = new(int32(15))
+	e.leader.Spec.AcquireTime.Time = created.Time
+	e.reported = fleetTime
+	e.report = &fleetstatus.Report{
+		TemplateUID: templateUID, Holder: "controller-1", Generation: 1, Source: fleetstatus.SourceFreshRender,
+		Rendering: fleetstatus.True(checkpoint.ReasonRendering, ""), InUse: fleetstatus.True(checkpoint.ReasonReady, ""),
+		Routing:   &fleetstatus.Routing{Routes: 8, Backends: 4},
+		Rehearsal: &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Checksum: e.newest.Spec.Checksum, Epoch: 3},
+	}
+	e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent})
+	return e
+}
+
+func (e *fixture) reportProxy(progress fleetstatus.Progress) {
+	e.report.SetPods([]fleetstatus.Pod{{Name: "proxy-0", UID: "proxy-0-uid", Ready: true, Created: created.Time, Progress: progress}})
+}
+
+// freeze reports that nothing has been rendered for ten minutes.
+func (e *fixture) freeze(message string) {
+	e.report.Rendering = fleetstatus.False("RenderFailed", "%s", message).At(fleetTime.Add(-10 * time.Minute))
+	e.report.Source = fleetstatus.SourceCheckpoint
+}
+
+func (e *fixture) refuseRecovery(reason, message string) {
+	e.report.Rehearsal.Answer = fencing.RehearsalFalse
+	e.report.Rehearsal.Reason = reason
+	e.report.Rehearsal.Message = message
+}
+
+func (e *fixture) quarantine(input string) {
+	e.report.HeldBack = append(e.report.HeldBack, fleetstatus.HeldInput{Input: input, Reason: "CertificateInvalid", Since: created.Time, EarlierRevision: true})
+}
+
+func (e *fixture) damageMaps() {
+	for _, m := range e.maps {
+		m.Spec.Entries += "x"
+	}
+}
 
 // addProxy adds a pod that matches the template's selector.
 func (e *fixture) addProxy(name string, ready corev1.ConditionStatus) {
 	m := e.meta(name, name+"-uid")
-	m.Labels = map[string]string{"app": "proxy"}
+	m.Labels = map[string]string{"app": "proxy", fleetstatus.ProxyLabel: fleetstatus.ProxyLabelValue}
 	e.others = append(e.others, &corev1.Pod{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: KindPod}, ObjectMeta: m,
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: inventory.KindPod}, ObjectMeta: m,
 		Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready}}},
 	})
 }
 
-func TestStatus_Print(t *testing.T) {
-	now := created.Add(time.Hour)
-	tests := []struct {
-		name     string
-		edit     func(e *fixture)
-		want     Recoverability
-		wantText []string
-	}{
-		{"healthy fleet", func(*fixture) {}, RecoverabilityYes, []string{"replacement pods start: YES\n", "fully verified", "proxies    1 of 2 ready; not ready: proxy-1"}},
-		{"rendering fails", func(e *fixture) {
-			e.template.Status.Conditions = []metav1.Condition{{
-				Type: v1alpha1.ConditionValidated, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "unexpected {{end}}",
-			}}
-		}, RecoverabilityYes, []string{"NOT RENDERING for 10m, since 2026-03-01 12:50Z", "why        unexpected {{end}}", "do         Fix the template."}},
-		{"an object is quarantined", func(e *fixture) {
-			e.template.Status.Conditions = []metav1.Condition{{
-				Type: v1alpha1.ConditionInputsAccepted, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "ingresses a/1",
-			}}
-		}, RecoverabilityYes, []string{"objects are quarantined for 10m, since", "why        ingresses a/1"}},
-		{"the fleet has room", func(e *fixture) {
-			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionTrue, "BelowHighWaterMark", "3% used; routes: 2, certificates: 1")
-		}, RecoverabilityYes, []string{"  capacity   3% used; routes: 2, certificates: 1\n"}},
-		{"the fleet is full", func(e *fixture) {
-			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionFalse, "EndpointsLimited", "98% used")
-		}, RecoverabilityYes, []string{"PARTLY, some endpoints do not fit", "capacity   FULL for 60m, since 2026-03-01 12:00Z: 98% used", "add a second fleet"}},
-		{"the newest output cannot be stored", func(e *fixture) {
-			e.template.Status.Conditions = []metav1.Condition{{
-				Type: v1alpha1.ConditionRetained, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(now.Add(-10 * time.Minute)), Message: "spec.retainedPlan is missing",
-			}}
-		}, RecoverabilityYes, []string{"retained   the running output is NOT STORED for 10m, since 2026-03-01 12:50Z", "why        spec.retainedPlan is missing"}},
-		{"the intent has had no checkpoint for an hour", func(e *fixture) {
-			e.leader.Spec.AcquireTime.Time = created.Time
-			e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = `{"uid":"` + templateUID + `","epoch":3,"claim":"c","planID":"p","checksum":"s"}`
-		}, RecoverabilityNo, []string{"replacement pods start: NO\n  recovery   NotCheckpointed"}},
-		{"pods run a different HAProxy version than the controller", func(e *fixture) {
-			e.retained.Annotations[convert.AnnotationRehearsal] = (&fencing.Rehearsal{
-				Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonHAProxyDiffers), Message: "proxy-1 runs 3.0.11",
-				Checksum: e.newest.Spec.Checksum, Epoch: 3,
-			}).Encode()
-		}, RecoverabilityYes, []string{"  haproxy    proxy-1 runs 3.0.11\n"}},
-		{"the input has no Leases", func(e *fixture) {
-			e.leader = nil
-			e.retained = nil
-		}, RecoverabilityUnknown, []string{"UNKNOWN\n  recovery   NotGiven"}},
-		{"the leader is dead", func(e *fixture) {
-			seconds := int32(15)
-			e.leader.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(-time.Minute)}
-			e.leader.Spec.LeaseDurationSeconds = &seconds
-		}, RecoverabilityNo, []string{"recovery   NoLeader", "is GONE, last renewed 60 s ago"}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			e := newFixture(t)
-			e.addProxy("proxy-0", corev1.ConditionTrue)
-			e.addProxy("proxy-1", corev1.ConditionFalse)
-			tc.edit(e)
-			status := statusFrom(t, e.yaml(t), now)
-			var out strings.Builder
-			if err := status.Print(&out, "table"); err != nil {
-				t.Fatal(err)
-			}
-			if status.Overall() != tc.want {
-				t.Errorf("Overall() = %s, want %s", status.Overall(), tc.want)
-			}
-			for _, want := range tc.wantText {
-				if !strings.Contains(out.String(), want) {
-					t.Errorf("%q is not on the screen:\n%s", want, out.String())
-				}
-			}
-			for line := range strings.Lines(out.String()) {
-				if len(line) > screenWidth+1 && len(strings.Fields(line)) > 2 {
-					t.Errorf("a line has %d columns: %s", len(line)-1, line)
-				}
-			}
-		})
-	}
-	if none := (&Status{}); none.Overall() != RecoverabilityUnknown {
-		t.Errorf("Overall() without templates = %s, want Unknown", none.Overall())
-	}
+// addStuckProxy adds a pod whose image cannot be pulled.
+func (e *fixture) addStuckProxy(name string) {
+	e.addProxy(name, corev1.ConditionFalse)
+	e.others[len(e.others)-1].(*corev1.Pod).Status.ContainerStatuses = []corev1.ContainerStatus{{
+		Name: "haproxy", Image: "example.org/haproxy:typo", State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}},
+	}}
 }
 
-// The local clock can be off by minutes. See kubernetes/client-go#448.
-func TestStatus_UsesAPIServerClock(t *testing.T) {
-	now := created.Add(time.Hour)
-	for age, answer := range map[time.Duration]Recoverability{time.Second: RecoverabilityYes, time.Minute: RecoverabilityNo} {
-		e := newFixture(t)
-		seconds := int32(15)
-		e.leader.Spec.RenewTime = &metav1.MicroTime{Time: now.Add(-age)}
-		e.leader.Spec.LeaseDurationSeconds = &seconds
-		if got := e.statusAt(t, now).Overall(); got != answer {
-			t.Errorf("Lease renewed %s ago: got %s, want %s", age, got, answer)
-		}
-	}
+// setCondition adds a condition to the template.
+func (e *fixture) setCondition(conditionType string, status metav1.ConditionStatus, reason, message string) {
+	e.template.Status.Conditions = slices.DeleteFunc(e.template.Status.Conditions, func(c metav1.Condition) bool { return c.Type == conditionType })
+	e.template.Status.Conditions = append(e.template.Status.Conditions, metav1.Condition{
+		Type: conditionType, Status: status, Reason: reason, Message: message, LastTransitionTime: created,
+	})
 }
 
-// Pods that were started by a recovery are counted, and do not make the result Unknown.
-func TestStatus_DuringRecovery(t *testing.T) {
-	e := newFixture(t)
-	e.addProxy("proxy-0", corev1.ConditionTrue)
-	e.addProxy("proxy-started", corev1.ConditionTrue)
-	e.ordinary.Status.DeployedToPods[0].PodUID = "proxy-0-uid"
-	e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.Replace(
-		e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent], "{", `{"active":{"checksum":"`+e.newest.Spec.Checksum+`","since":"2026-03-01T12:30:00Z"},`, 1)
-	status := statusFrom(t, e.yaml(t), time.Time{})
+// deployAt records an intent that has no checkpoint.
+func (e *fixture) deployAt(at time.Time) {
+	e.retained = convert.WithIntent(e.retained, fencing.Intent{
+		UID: templateUID, Epoch: 3, Claim: "CLAIM", Holder: "controller-1", PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6",
+		History: fencing.History{{PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", First: at, Last: at, Epoch: 3}},
+	})
+}
+
+// checkScreen checks the size of the status screen, its commands and its text. A text that starts
+// with "!" must be absent. Line breaks are ignored, except in a text that ends with one.
+func checkScreen(t *testing.T, status *Status, want Health, texts []string) {
+	t.Helper()
+	const screenHeight = 24
 	var out strings.Builder
 	if err := status.Print(&out, "table"); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"start: YES, from the checkpoint", "2 of 2 ready, 1 of them started from the checkpoint"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is not on the screen:\n%s", want, out.String())
+	t.Log("\n" + out.String()) // shown if the test fails
+	if status.Health != want {
+		t.Errorf("Health = %s, want %s", status.Health, want)
+	}
+	for _, text := range texts {
+		text, absent := strings.CutPrefix(text, "!")
+		shown := out.String()
+		if !strings.HasSuffix(text, "\n") {
+			shown = strings.Join(strings.Fields(shown), " ")
+		}
+		if strings.Contains(shown, text) == absent {
+			t.Errorf("%q is on the screen: %t, want %t", text, absent, !absent)
+		}
+	}
+	if lines := strings.Count(out.String(), "\n"); lines > screenHeight {
+		t.Errorf("the screen has %d lines", lines)
+	}
+	for line := range strings.Lines(out.String()) {
+		switch isCommand := strings.HasPrefix(line, "  run "); {
+		case isCommand && !strings.Contains(line, " -n edge ") && !strings.Contains(line, " -A "):
+			t.Errorf("a command has no namespace: %s", line)
+		case !isCommand && strings.Contains(line, "kubectl"):
+			t.Errorf("a command is part of a wrapped text: %s", line)
+		case !isCommand && len([]rune(line)) > screenWidth+1:
+			t.Errorf("a line is too long: %s", line)
 		}
 	}
 }
@@ -154,103 +158,280 @@ func pageHeadings(t *testing.T, s *Status) []string {
 	return regexp.MustCompile(`<h4>.*</h4>|<summary>.*</summary>`).FindAllString(page.String(), -1)
 }
 
-// A user who can only read the views gets the same result and reason as an administrator.
-func TestStatus_ViewerMatchesAdministrator(t *testing.T) {
-	for name, edit := range map[string]func(e *fixture){
-		"healthy fleet": func(*fixture) {},
-		"the intent has no checkpoint yet": func(e *fixture) {
-			e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = `{"uid":"` + templateUID + `","epoch":3,"claim":"c","planID":"p","checksum":"s"}`
-		},
-		"no controller leads": func(e *fixture) { e.leader.Spec.HolderIdentity = nil },
-	} {
-		t.Run(name, func(t *testing.T) {
-			e := newFixture(t)
-			edit(e)
+// exportedStatus exports the newest checkpoint of a report, and returns the status of the export.
+func exportedStatus(t *testing.T, r *Report) *Status {
+	t.Helper()
+	x, err := NewExport(r, ExportSettings{Checkpoint: r.checkpointsOf(r.Intents[0])[0].Name, Secrets: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	to := filepath.Join(t.TempDir(), "export")
+	if err := x.Write(t.Context(), to); err != nil {
+		t.Fatal(err)
+	}
+	return NewStatus(verifyDirectory(t, to))
+}
+
+func wantSameVerdicts(t *testing.T, source string, want, got *Status) {
+	t.Helper()
+	verdicts := func(s *Status) []string {
+		found := []string{string(s.Health)}
+		for _, conditionType := range shownConditions {
+			c := intentCondition(s.Intents[0], conditionType)
+			found = append(found, fmt.Sprintf("%s %s %s", c.Type, c.Status, c.Reason))
+		}
+		return found
+	}
+	if diff := cmp.Diff(verdicts(want), verdicts(got)); diff != "" {
+		t.Errorf("verdicts of %s (-want +got):\n%s", source, diff)
+	}
+}
+
+func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
+	tests := []struct {
+		name  string
+		edit  func(e *fixture)
+		want  Health
+		texts []string
+	}{
+		{"healthy", func(*fixture) {}, Healthy, []string{
+			"Ready True Rendering True Serving True Recoverable True", "start from a fresh render", "leader controller-1", "fully verified",
+			"routes: 8, backends: 4", "1 of 1 ready", "as of 2026-03-01 13:00Z", "!why", "!not asked",
+		}},
+		{"frozen while a Secret is quarantined", func(e *fixture) {
+			e.freeze("a typo")
+			e.quarantine("certificates web/tls")
+			e.report.Rehearsal.Frozen = fencing.FrozenEndpoints{Served: 40, Stale: 12}
+			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent, Recovered: true})
+		}, Unhealthy, []string{
+			"Ready False for 10m (RenderFailed) Rendering False", "Recoverable True why RenderFailed: a typo do Fix the template. held back certificates web/tls for 60m",
+			"FROZEN: 12 of 40", "1 of them started from the checkpoint",
+		}},
+		{"a long error ends with a suggestion", func(e *fixture) { e.freeze("line 3:" + strings.Repeat(" and so on", 200) + " Did you mean 'deny'?") }, Unhealthy,
+			[]string{"line 3:", "Did you mean 'deny'?"}},
+		{"1,500 objects are quarantined", func(e *fixture) {
+			for i := range 1500 {
+				e.quarantine(fmt.Sprint("certificates web/tls-", i))
+			}
+		}, Healthy, []string{"held back 1497 more"}},
+		{"the template is newer than the report", func(e *fixture) { e.template.Generation++ }, HealthUnknown, []string{"Ready Unknown", "Progressing"}},
+		{"the canary failed", func(e *fixture) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "override annotation to 2-abc"}},
+		{"the report is stale", func(e *fixture) { e.reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},
+		{"the leader cannot renew its Lease", func(e *fixture) {
+			e.leader.Spec.RenewTime.Time = created.Time
+			e.reported = created.Time
+			e.ordinary.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &metav1.Time{Time: fleetTime}}}
+		}, Unhealthy, []string{"Rendering False", "NoLeader", "If etcd is full", "!Start a controller", "!new pods"}},
+		{"the fleet is full", func(e *fixture) {
+			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionFalse, "EndpointsLimited", "98% used")
+		}, Healthy, []string{"warning EndpointsLimited:", "98% used", "add a second fleet"}},
+		{"the checkpoint is damaged", (*fixture).damageMaps, Unhealthy, []string{"Ready True", "Recoverable False", "Find out who modified"}},
+		{"independent obstacles to a recovery", func(e *fixture) {
+			e.damageMaps()
+			e.refuseRecovery("QuotaExceeded", "no more pods")
+		}, Unhealthy, []string{"no more pods", "NotVerified:"}},
+		{"a recovery has limitations", func(e *fixture) {
+			e.report.Rehearsal.Reason = string(checkpoint.ReasonHAProxyDiffers)
+			e.report.Rehearsal.Message = "proxy-0 runs 3.0.11" + inventory.CaveatSeparator + "pod creation was not tested"
+			e.report.Rehearsal.Ignored = []string{"proxy-1 (unreachable)"}
+		}, Healthy, []string{"haproxy proxy-0 runs 3.0.11", "but pod creation was not tested", "ignored proxy-1 (unreachable)"}},
+		{"a proxy rejects the output", func(e *fixture) {
+			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodOverdue, Error: "port in use"})
+		}, Unhealthy,
+			[]string{"Serving False", "failing proxy-0: port in use"}},
+		{"one image cannot be pulled", func(e *fixture) { e.addStuckProxy("proxy-1") }, Unhealthy,
+			[]string{"Serving True", "PodsCannotStart", "stuck proxy-1: container haproxy is in ErrImagePull with image example.org/haproxy:typo"}},
+		{"no image can be pulled", func(e *fixture) {
+			e.others = nil
+			for i := range 60 {
+				e.addStuckProxy(fmt.Sprint("proxy-", i))
+			}
+		}, Unhealthy, []string{"Serving False", "0 of 60 ready", "and 57 more", "!new pods"}},
+		{"the checkpoint is being written", func(e *fixture) { e.deployAt(fleetTime.Add(-3 * time.Second)) }, HealthUnknown, []string{"Ready True", "Recoverable Pending", "!why"}},
+		{"the publish interval is long", func(e *fixture) {
+			e.deployAt(fleetTime.Add(-time.Minute))
+			e.template.Spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: 2 * time.Minute}
+		}, HealthUnknown, []string{"Recoverable Pending"}},
+		{"the checkpoint is overdue", func(e *fixture) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NotCheckpointed"}},
+		{"no checkpoint follows outputs that keep changing", func(e *fixture) {
+			e.deployAt(fleetTime)
+			e.refuseRecovery("IntentOutranCheckpoint", "no checkpoint holds it")
+		}, Unhealthy, []string{"Recoverable False"}},
+		{"the checkpoint cannot be stored", func(e *fixture) {
+			e.deployAt(fleetTime)
+			e.setCondition(v1alpha1.ConditionRetained, metav1.ConditionFalse, "CheckpointNotStored", "denied")
+		}, Unhealthy, []string{"denied"}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			e := newFleet(t)
+			tc.edit(e)
+			backup := statusFrom(t, e.yaml(t), time.Time{})
+			checkScreen(t, backup, tc.want, tc.texts)
+
+			stored := e.statusAt(t, fleetTime)
+			wantSameVerdicts(t, "the stored objects", backup, stored)
+			wantSameVerdicts(t, "an export", backup, exportedStatus(t, stored.report))
 			s := e.withAPI(t)
-			read := func() *Status {
-				report, err := clusterOf(t, s, namespace).Status(t.Context())
-				if err != nil {
-					t.Fatal(err)
+			for user, denied := range map[string][]string{"a viewer": deniedToViewer, "an auditor": deniedToAuditor, "an administrator": nil} {
+				served, _ := statusOf(t, clusterAs(t, s, namespace, denied, nil))
+				wantSameVerdicts(t, user, backup, served)
+				if diff := cmp.Diff(pageHeadings(t, backup), pageHeadings(t, served)); diff != "" {
+					t.Errorf("checkpoints on the page of %s (-want +got):\n%s", user, diff)
 				}
-				return NewStatus(report)
-			}
-			full := read()
-			s.failures = map[string]int{}
-			for _, r := range resources {
-				s.failures["list "+r.Resource] = http.StatusForbidden
-				s.failures["get "+r.Resource] = http.StatusForbidden
-			}
-			viewer := read()
-			if diff := cmp.Diff(pageHeadings(t, full), pageHeadings(t, viewer)); diff != "" {
-				t.Errorf("the page (-administrator +viewer):\n%s", diff)
-			}
-			want := full.Templates[0]
-			got := viewer.Templates[0]
-			if got.Starts != want.Starts || got.Reason != want.Reason || got.Message != want.Message {
-				t.Errorf("viewer got %s %s: %s\nadministrator got %s %s: %s", got.Starts, got.Reason, got.Message, want.Starts, want.Reason, want.Message)
-			}
-			if got.Checkpoint == nil != (want.Checkpoint == nil) || got.Blocked != nil {
-				t.Errorf("checkpoint %v, blocked %v", got.Checkpoint, got.Blocked)
 			}
 		})
 	}
 }
 
-// A Yes shows the same caveats as the Recoverable condition.
-func TestStatus_ShowsRecoverableCaveats(t *testing.T) {
-	for file, want := range map[string]string{
-		"16-blob-reference.yaml":       "but only while a running pod or the original source has the blobs that are not stored in Kubernetes (1 in total)",
-		"h01-written-by-holdfast.json": "but only a leader can start pods, and no controller holds the Lease",
-	} {
-		var out strings.Builder
-		status := NewStatus(verifyDirectory(t, "../convert/testdata/exports/"+file))
-		if err := status.Print(&out, "table"); err != nil || status.Overall() != RecoverabilityYes || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
-			t.Errorf("%s: Overall() = %s, %v, want Yes and %q in\n%s", file, status.Overall(), err, want, out.String())
+func TestStatus_PrintsServedViewsForAdministrator(t *testing.T) {
+	s := newFleet(t).withAPI(t)
+	meta.SetStatusCondition(&s.intents[0].Status.Conditions, metav1.Condition{Type: views.ConditionRecoverable, Status: metav1.ConditionUnknown, Reason: "Verifying"})
+	report, err := clusterOf(t, s, namespace).Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkScreen(t, NewStatus(report), HealthUnknown, []string{"(Verifying)"})
+	if len(s.requests) > 0 {
+		t.Errorf("requests for stored objects: %v", s.requests)
+	}
+}
+
+func TestStatus_ReadsStoredObjectsIfViewsAreForbidden(t *testing.T) {
+	s := newFleet(t).withAPI(t)
+	s.code = http.StatusForbidden
+	if status, _ := statusOf(t, clusterAs(t, s, namespace, nil, nil)); len(status.Intents) != 1 || status.report.APIError == nil {
+		t.Errorf("%d intents and APIError %v, want one and an error", len(status.Intents), status.report.APIError)
+	}
+}
+
+func TestStatus_SuggestsOnlyPermittedCommands(t *testing.T) {
+	commands := map[string]string{
+		"get pods":                     "kubectl describe pod -n edge proxy-1",
+		"get pods/log":                 "kubectl logs -n edge proxy-0",
+		"delete pods":                  "kubectl delete pod -n edge proxy-2 --force --grace-period=0",
+		"get daemonsets":               "kubectl describe daemonset -n edge proxy",
+		"list events":                  "kubectl get events -A",
+		"patch haproxytemplateconfigs": "kubectl -n edge annotate --overwrite haproxytemplateconfig web haproxy-haptic.org/override=2-abc",
+	}
+	e := newFleet(t)
+	e.rejectCanary()
+	e.quarantine("certificates web/tls")
+	e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodOverdue, Error: "port in use"})
+	e.refuseRecovery("PodUnreachable", "Delete the pod: "+commands["delete pods"]+". Check its events: "+commands["get daemonsets"])
+	s := e.withAPI(t)
+	proxies := s.intents[0].Status.Proxies
+	proxies.Pods = append(proxies.Pods, views.Proxy{Name: "proxy-1", StartError: "a"}, views.Proxy{Name: "x --server=evil.example", StartError: "b"})
+	for granted, want := range commands {
+		s.granted = granted
+		status, screen := statusOf(t, clusterOf(t, s, namespace))
+		_, page := pageOf(t, status)
+		for _, text := range []string{screen, strings.Replace(page, "kubectl retained report", "", 1)} {
+			if !strings.Contains(text, want) || strings.Count(text, "kubectl ") != 1 || strings.Count(text, "An administrator can") != len(commands)-1 {
+				t.Errorf("with permission to %s, want only the command %q:\n%s", granted, want, text)
+			}
 		}
 	}
 }
 
-func TestStatus_ShowsFallbackAndOverride(t *testing.T) {
-	tests := map[string]struct {
-		conditions []any
-		want       []string
-	}{
-		"the previous template is rendered": {
-			conditions: []any{
-				map[string]any{"type": "Validated", "status": "False", "reason": "GateRefused"},
-				map[string]any{"type": "UsingLastKnownGood", "status": "True", "reason": "UsingLastKnownGood", "message": "Using template."},
-			},
-			want: []string{"the newest template is NOT IN USE", "fallback   Using template.\n"},
-		},
-		"the previous template fails too": {
-			conditions: []any{
-				map[string]any{"type": "Validated", "status": "False", "reason": "GateRefused"},
-				map[string]any{"type": "UsingLastKnownGood", "status": "True", "reason": "RenderingBlocked"},
-			},
-			want: []string{"NOT RENDERING"},
-		},
-		"routes would be removed": {
-			conditions: []any{map[string]any{"type": "Validated", "status": "False", "reason": "WouldRemoveRoutes"}},
-			want:       []string{"NOT RENDERING", " kubectl -n edge annotate --overwrite haproxytemplateconfig web haproxy-haptic.org/override=7-abc\n"},
-		},
+// Nothing is written after the leader's death, so only the export's manifest shows that time has passed.
+func TestExport_KeepsVerdictAboutDeadLeader(t *testing.T) {
+	live := newFleet(t).statusAt(t, fleetTime.Add(time.Hour))
+	checkScreen(t, exportedStatus(t, live.report), Unhealthy, []string{"NoLeader", "as of 2026-03-01 14:00Z"})
+}
+
+func TestExport_OmitsCredentialsOfPods(t *testing.T) {
+	const password = "hunter2"
+	e := newFleet(t)
+	pod := e.others[len(e.others)-1].(*corev1.Pod)
+	pod.Annotations = map[string]string{"a": password}
+	pod.Spec.Containers = []corev1.Container{{Args: []string{password}}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Message: password}}}}
+	exported := exportedStatus(t, mustVerify(t, e.yaml(t))).report.input.objects[objectKey{inventory.KindPod, namespace, pod.Name}]
+	if exported == nil || strings.Contains(string(exported.raw), password) {
+		t.Error("the export has no pod, or has its password")
 	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			template := &unstructured.Unstructured{Object: map[string]any{
-				"metadata": map[string]any{"namespace": "edge", "name": "web", "generation": int64(7)},
-				"status":   map[string]any{"conditions": tc.conditions, "override": "7-abc"},
-			}}
-			status := TemplateStatus{Namespace: "edge", Starts: RecoverabilityYes, Blocked: failedConditions(template)}
-			status.readHoldfast(nil, template)
-			var screen strings.Builder
-			for _, r := range status.rows(time.Time{}) {
-				wrap(&screen, r.Label, r.Text)
+}
+
+func TestTerminalText_KeepsDifferentValuesApart(t *testing.T) {
+	report := mustVerify(t, newFixture(t).yaml(t))
+	stored := report.Checkpoints[0].View.Status
+	copied := report.Checkpoints[0].View.DeepCopy()
+	copied.Status.StoredName = "copy"
+	report.Checkpoints = append(report.Checkpoints, Checkpoint{View: copied})
+	digest := "sha256:" + strings.Repeat("a", 63)
+	for expected, found := range map[string]string{stored.StoredName: "copy", digest + "1": digest + "2"} {
+		finding := fmt.Sprintf(": expected %q, found %q", expected, found)
+		if diff := cmp.Diff(stored.Checksum[:8]+finding, report.terminalText()(stored.StoredName+finding)); diff != "" {
+			t.Errorf("text (-want +got):\n%s", diff)
+		}
+	}
+}
+
+func TestStatus_ShowsRecoverableCaveats(t *testing.T) {
+	var out strings.Builder
+	if err := NewStatus(verifyDirectory(t, "../convert/testdata/exports/16-blob-reference.yaml")).Print(&out, "table"); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, strings.Join(strings.Fields(out.String()), " "), "Recoverable True", "but only while a running pod or the original source has the blobs")
+}
+
+// Lease expiry must not depend on the leader's clock. See kubernetes/client-go#448.
+func TestStatus_IgnoresLeaderClockSkew(t *testing.T) {
+	for name, tc := range map[string]struct {
+		clock, silent time.Duration
+		want          Health
+	}{
+		"leader is alive and its clock is a minute behind": {-time.Minute, time.Second, Healthy},
+		"leader is dead and its clock is an hour ahead":    {time.Hour, 10 * time.Minute, Unhealthy},
+	} {
+		e := newFleet(t)
+		seconds := int32(15)
+		wrote := metav1.NewTime(fleetTime.Add(-tc.silent))
+		e.leader.Spec.RenewTime = &metav1.MicroTime{Time: wrote.Add(tc.clock)}
+		e.leader.Spec.LeaseDurationSeconds = &seconds
+		e.leader.ManagedFields = []metav1.ManagedFieldsEntry{{
+			Manager: "holdfast-controller", Operation: metav1.ManagedFieldsOperationUpdate, Time: &wrote, FieldsType: "FieldsV1",
+			FieldsV1: metav1.NewFieldsV1(`{"f:spec":{"f:renewTime":{}}}`),
+		}}
+		if s := e.statusAt(t, fleetTime); s.Health != tc.want {
+			t.Errorf("%s: %s, want %s", name, s.Health, tc.want)
+		}
+	}
+}
+
+// The files hold objects in the form that HAPTIC writes.
+func TestStatus_ReadsHAPTICSignals(t *testing.T) {
+	const rejected, refused = "haptic-change-rejected.json", "haptic-recovery-refused.json"
+	tests := []struct {
+		name, file string
+		// replace holds pairs of old and new text.
+		replace []string
+		want    Health
+		texts   []string
+	}{
+		{"the leader continues with the previous template", rejected, nil, Unhealthy,
+			[]string{"Ready False", "ConfigInvalid:", "Recoverable True", "!Rendering False", "start from the last known good inputs"}},
+		{"no new controller can start", rejected, []string{"ConfigInvalid", "LoadGateFailed"}, Unhealthy, []string{"Recoverable False", "do not restart a running controller"}},
+		{"HAProxy rejects the output", rejected, []string{"ConfigInvalid", "HAProxyValidationFailed"}, Unhealthy, []string{"Rendering False", "Recoverable True"}},
+		{"an unknown reason", rejected, []string{"ConfigInvalid", "Other"}, Unhealthy, []string{"Ready False", "!Rendering False"}},
+		{"a recovery was refused", refused, nil, Unhealthy,
+			[]string{"Rendering False", "Recoverable False", "the HAProxy that runs now refuses the checkpoint"}},
+		{"no pod waits after a refusal", refused, []string{`"False"`, `"True"`}, Unhealthy, []string{"Recoverable Unknown"}},
+		{"a recovery is active", refused, []string{"RetainedConfigUnavailable", "RetainedConfigActive"}, Unhealthy,
+			[]string{"Rendering False", "Recoverable True", "start from the checkpoint"}},
+		{"a checkpoint was stored after the refusal", refused, []string{"2026-12-01T10:05:00Z", "2026-12-01T09:05:00Z"}, Healthy,
+			[]string{"Rendering Unknown (NotReported)", "Recoverable True", "!why"}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			raw, err := os.ReadFile("testdata/" + tc.file)
+			if err != nil {
+				t.Fatal(err)
 			}
-			for _, want := range tc.want {
-				if !strings.Contains(screen.String(), want) {
-					t.Errorf("the screen lacks %q:\n%s", want, screen.String())
-				}
-			}
+			status := statusFrom(t, []byte(strings.NewReplacer(tc.replace...).Replace(string(raw))), time.Time{})
+			checkScreen(t, status, tc.want, append(tc.texts, "Pods and HAProxy were not asked"))
+			wantSameVerdicts(t, "an export", status, exportedStatus(t, status.report))
 		})
 	}
 }

@@ -35,6 +35,8 @@ type Report struct {
 	otherTemplates []string
 	// templatesUnknown is true if templates may exist that the report does not include.
 	templatesUnknown bool
+	// permitted says which of the commands that the status suggests the user may run. It is nil for files.
+	permitted map[permission]bool
 }
 
 // Checkpoint is the verification result for one stored checkpoint.
@@ -155,8 +157,10 @@ func Verify(in *Input) (*Report, error) {
 
 func (r *Report) verifyNamespace(namespace string) error {
 	inv := inventory.New(namespace, r.input.absence(namespace))
+	now := r.input.timeOf(namespace)
+	inv.SetTime(now)
 	for _, id := range r.input.keysIn(namespace) {
-		if g := r.input.objects[id]; !isPodOrEvent(id.kind) && (r.input.live || !isStripped(g.object)) {
+		if g := r.input.objects[id]; r.input.live || !isStripped(g.object) {
 			object, err := inventory.Read(g.object)
 			if err != nil {
 				return err
@@ -164,7 +168,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 			if lease, ok := g.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
 				object.Renewed = convert.RenewedAt(lease)
 			}
-			if !r.input.now.IsZero() && !object.Renewed.IsZero() && r.input.now.Sub(object.Renewed) > object.Duration {
+			if !now.IsZero() && !object.Renewed.IsZero() && now.Sub(object.Renewed) > object.Duration {
 				object = object.Expired()
 			}
 			inv.Put(object)

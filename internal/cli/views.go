@@ -1,14 +1,12 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -86,90 +84,6 @@ func bothFailed(apiErr, storedErr error) error {
 		return fmt.Errorf("%w (the stored objects cannot be used instead, because you have no permission to read them)", apiErr)
 	}
 	return fmt.Errorf("%w; reading the stored objects instead: %w", apiErr, storedErr)
-}
-
-// Status returns a report with everything that NewStatus needs. It reads the stored objects, Pods
-// and Events. If the user lacks the permissions for a conclusive result, it also queries the
-// aggregated API.
-func (c *Cluster) Status(ctx context.Context) (*Report, error) {
-	report, err := c.verifyWithRetry(ctx, true, func(r *Report) bool { return NewStatus(r).Overall() == RecoverabilityYes || r.needsViews() })
-	switch {
-	case apierrors.IsForbidden(err):
-		report, err = c.statusFromViews(ctx, err)
-	case err != nil:
-	case report.needsViews():
-		report = c.completeWithViews(ctx, report)
-	default:
-		report.APIError = c.ProbeAggregatedAPI(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	report.noteUnreadable(statusOmissions)
-	if len(report.Intents) == 0 && c.namespace != "" {
-		report.otherTemplates = c.templatesInAllNamespaces(ctx)
-	}
-	return report, nil
-}
-
-// needsViews reports whether missing permissions may be why a status is Unknown.
-func (r *Report) needsViews() bool {
-	templates := NewStatus(r).Templates
-	unknown := len(templates) == 0 || slices.ContainsFunc(templates, func(t TemplateStatus) bool { return t.Starts == RecoverabilityUnknown })
-	return unknown && len(r.input.unreadable(storedOmissions)) > 0
-}
-
-// statusFromViews builds the report for a user who was denied the stored objects with storedErr.
-func (c *Cluster) statusFromViews(ctx context.Context, storedErr error) (*Report, error) {
-	report, err := c.readViews(ctx)
-	if errors.Is(err, ErrNotServed) {
-		report = &Report{input: newInput(true), templatesUnknown: true}
-		report.addNotice("", checkpoint.Unknown, reasonNotServed, "%v; fix: %s", bothFailed(err, storedErr), c.namespaceFix(serveNamespaceFix))
-		return report, nil
-	}
-	if apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("%w; fix: %s", err, c.namespaceFix("ask an administrator to bind that role"))
-	}
-	if err != nil {
-		return nil, bothFailed(err, storedErr)
-	}
-	report.addNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted,
-		"proxies, rendering errors and leader liveness are not shown because you have no permission to read the stored objects. "+
-			"%s. Proxies also need permission to list pods", auditorGrantsIt)
-	report.input.includePods = true
-	err = c.readAll(ctx, report.input, resourceOf(KindEvent))
-	report.input.forbiddenKinds[KindEvent] = apierrors.IsForbidden(err)
-	if err != nil && !apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("listing events: %w", err)
-	}
-	return report, nil
-}
-
-// completeWithViews replaces the results of a report with those of the aggregated API, which can
-// read every stored object. Results that the API does not provide are kept.
-func (c *Cluster) completeWithViews(ctx context.Context, stored *Report) *Report {
-	report, err := c.readViews(ctx)
-	if err != nil {
-		if isUnavailable(err) {
-			stored.APIError = err
-		}
-		return stored
-	}
-	report.input = stored.input // keep the templates, pods and events that were readable
-	served := map[string]bool{}
-	for _, intent := range report.Intents {
-		served[intent.Namespace] = true
-	}
-	for _, c := range report.Checkpoints {
-		served[c.View.Namespace] = true
-	}
-	report.Intents = append(report.Intents, slices.DeleteFunc(stored.Intents, func(i *views.DeploymentIntent) bool { return served[i.Namespace] })...)
-	report.Checkpoints = append(report.Checkpoints, slices.DeleteFunc(stored.Checkpoints, func(c Checkpoint) bool { return served[c.View.Namespace] })...)
-	slices.SortStableFunc(report.Intents, func(a, b *views.DeploymentIntent) int { return cmp.Compare(a.Namespace, b.Namespace) })
-	slices.SortStableFunc(report.Checkpoints, func(a, b Checkpoint) int { return cmp.Compare(a.View.Namespace, b.View.Namespace) })
-	report.addNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted,
-		"the verdicts come from the aggregated API because you have no permission to read %s", strings.Join(report.input.unreadable(storedOmissions), ", "))
-	return report
 }
 
 // Contents returns a report for reading the content of checkpoints. It uses the stored objects if

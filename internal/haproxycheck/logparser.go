@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/redact"
 )
 
 const (
@@ -99,7 +100,7 @@ func (p *logParser) flushMessage() {
 	switch {
 	case strings.HasPrefix(p.message, "Error(s) found in") || strings.HasPrefix(p.message, "Fatal errors found"):
 	case p.severity == "ALERT":
-		p.alerts.add(p.message, maxAlerts)
+		p.alerts.add(redact.OmitKeywordLists(p.message), maxAlerts)
 	case p.severity == "WARNING":
 		p.warnings.add(truncate(p.message, maxWarningBytes), maxWarnings)
 	}

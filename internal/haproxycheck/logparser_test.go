@@ -89,3 +89,10 @@ func TestLogParser_JoinsContinuationLines(t *testing.T) {
 		}
 	}
 }
+
+func TestCheck_KeepsSuggestionAfterListOfKeywords(t *testing.T) {
+	got, err := New(requires.HAProxy(t), "").Check(t.Context(), output(listener+"  http-request set-hedaer a b\n"), NewOutput)
+	if want := "expects a valid keyword, but got 'set-hedaer'. Did you mean 'set-header'"; err != nil || !strings.Contains(got.Message, want) {
+		t.Errorf("Check() = %v, %v; want %q", got, err, want)
+	}
+}

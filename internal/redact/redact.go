@@ -53,6 +53,8 @@ var (
 	number   = regexp.MustCompile(`^\d+$`)
 	// keyword matches text that could be one of HAProxy's keywords.
 	keyword = regexp.MustCompile(`^[a-z][a-z._ -]{3,}$`)
+	// keywordList matches HAProxy's list of all keywords that a directive accepts, if it has more than twelve.
+	keywordList = regexp.MustCompile(`\b(expects|supports) '[\w.()*<>-]+'(?:,? (?:and |or )?'[\w.()*<>-]+'){12,}`)
 	// credential matches a credential that is written literally in a template.
 	credential = regexp.MustCompile(`(?i)\b(?:password|auth|bearer|basic)\\?[ \t]+[^\s{]+`)
 	// unquote removes the characters that HAProxy removes when it parses a word.
@@ -100,9 +102,16 @@ func (f *Filter) Quote(text string) string {
 	return Placeholder
 }
 
+// OmitKeywordLists removes long lists of valid keywords from a message of HAProxy. They would be partly
+// redacted, and would push the invalid word and HAProxy's suggestion past the limit of a message.
+func OmitKeywordLists(text string) string {
+	return keywordList.ReplaceAllString(text, "$1 a valid keyword")
+}
+
 // Message truncates text to 4 KiB and replaces every quotation that is not public, and every other
 // word that occurs in private data, with Placeholder. Line numbers are kept.
 func (f *Filter) Message(text string) string {
+	text = OmitKeywordLists(text)
 	if len(text) > maxTextBytes {
 		text = strings.ToValidUTF8(text[:maxTextBytes], "") + " " + ellipsis
 	}

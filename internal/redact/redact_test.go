@@ -31,6 +31,8 @@ func TestForOutput_KeepsOnlyPublicQuotations(t *testing.T) {
 		{"one character", "unexpected character 'H'", "unexpected character '[redacted]'"},
 		{"file content", "<198.51.100.0/24> near alrXUtnFEM", "<[redacted]> near [redacted]"},
 		{"cut off", "near ...fish Hunt …", "near [redacted] [redacted] …"},
+		{"long list of keywords", "expects " + strings.Repeat("'sc-inc-gpc0(*)', ", 300) + "but got 'sever'. Did you mean 'server' maybe ?",
+			"expects a valid keyword, but got 'sever'. Did you mean 'server' maybe ?"},
 		{"literal credential", "got 'root:Literal9'", "got '[redacted]'"},
 	}
 	for _, tc := range tests {

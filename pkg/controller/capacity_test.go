@@ -91,7 +91,7 @@ func (s *scenario) fill() {
 func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		s.restart()
-		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True BelowHighWaterMark", "routes: 1, certificates: 1")
+		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True BelowHighWaterMark", "route units: 1, certificates: 1")
 		s.fill()
 		pass(usageInterval)
 		s.expectWarning(eventQuarantined, "the fleet is full: new routes of namespace filler")

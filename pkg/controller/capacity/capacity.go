@@ -87,11 +87,12 @@ func MayBeServed(i *networkingv1.Ingress, served, output sets.Set[string]) bool 
 }
 
 // Describe summarizes the usage of an output. It omits the number of servers, so that endpoint changes
-// rarely change the text.
+// rarely change the text. Route units are what namespaceLimits counts. They differ from the routes of the
+// views, which are map rows.
 func (l Limit) Describe(usage *ingress.Usage, bytes int) string {
 	text := fmt.Sprintf("%d%% used", (100*bytes+l.Bytes()-1)/l.Bytes())
 	if usage.Routes > 0 {
-		text += fmt.Sprintf("; routes: %d, certificates: %d", usage.Routes, usage.Certificates)
+		text += fmt.Sprintf("; route units: %d, certificates: %d", usage.Routes, usage.Certificates)
 	}
 	if bytes > l.Bytes()/2 && usage.Routes > 0 {
 		text += "; largest consumer: namespace " + usage.LargestNamespace()

@@ -54,7 +54,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 	found := checkOtherGroupsDiscovered(t)
 	checkPluginFallback(t, "list", output.Checksum()[:8], "so the stored objects were read")
 	checkPluginFallback(t, "check", "not reachable: ", "")
-	checkPluginFallback(t, "status", "replacement pods start:", "the aggregated API is unavailable")
+	checkPluginFallback(t, "status", "  Recoverable  ", "the aggregated API is unavailable")
 	eventually(t, "the namespace reports the discovery failure", settleTimeout, func(ctx context.Context) error {
 		blocked, err := namespaces.Get(ctx, temporary, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {

@@ -136,12 +136,11 @@ func (w wantedView) checkIntent(ctx context.Context) error {
 	if err := hapticView(ctx, "deploymentintents", w.template, &found); err != nil {
 		return err
 	}
-	var problems []error
-	for _, kind := range []string{views.ConditionReadable, views.ConditionFenced, views.ConditionCheckpointed, views.ConditionRecoverable} {
-		problems = append(problems, wantCondition(found.Status.Conditions, kind, metav1.ConditionTrue))
+	problems := []error{
+		wantCondition(found.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue),
+		// HAPTIC does not record whether it renders.
+		wantCondition(found.Status.Conditions, views.ConditionRendering, metav1.ConditionUnknown),
 	}
-	// HAPTIC does not record whether a recovery is active.
-	problems = append(problems, wantCondition(found.Status.Conditions, views.ConditionActive, metav1.ConditionUnknown))
 	if found.Status.Source == nil || *found.Status.Source != w.source || found.Status.Checkpoint != w.checkpoint {
 		problems = append(problems, fmt.Errorf("source %+v and checkpoint %q, want %+v and %q",
 			found.Status.Source, found.Status.Checkpoint, w.source, w.checkpoint))

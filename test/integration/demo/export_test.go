@@ -46,7 +46,7 @@ func verifyFile(t *testing.T, file, format string) verifyResult {
 
 // export writes the fleet's objects to a file, as an operator's backup would.
 func export(ctx context.Context, file string) error {
-	out, err := tryKube(ctx, "get", "htplcfg,hpcfg,hpmap,hpgf,hpcl,secrets,leases", "-n", fleet, "-o", "yaml", "--show-managed-fields")
+	out, err := tryKube(ctx, "get", "htplcfg,hpcfg,hpmap,hpgf,hpcl,secrets,leases,pods,events", "-n", fleet, "-o", "yaml", "--show-managed-fields")
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ const outageLimit = 8 * time.Minute
 var outageOutput = []string{
 	`Act 1: `,
 	`the template is rejected: .*sever`,
-	`Using the last known good revision of: template`,
+	`the leader uses the last known good template`,
 	`there is no leader until the Lease of \S+ expires`,
 	`https://shop\.example/ through \S+: shop says hello`,
 	`is Ready, \d+\.\d s after the kill`,
@@ -59,6 +59,7 @@ var outageOutput = []string{
 	`is Ready, \d+\.\d s after the kill`,
 	`the leader's metrics: haptic_retained_config_active 1`,
 	`https://shop\.example/ through \S+: shop says hello`,
+	`NAME +READY +PROXIES +RECOVERY +REASON +AGE\nedge +False +3/3 +Recovering +InputUnavailable`,
 	`back to normal, \d+\.\d s after the repair`,
 	`done; the demo is healthy again`,
 }

@@ -69,6 +69,9 @@ func backUp(t *testing.T, excluded []string, selector string) string {
 		return item.GetName() == "kube-root-ca.crt" || item.GetKind() == "ServiceAccount" && item.GetName() == "default"
 	})
 	for _, item := range list.Items {
+		if item.GetKind() == "Lease" {
+			t.Fatalf("the documented command restores Lease %s, so a former leader or its report would come back", item.GetName())
+		}
 		for _, field := range []string{"uid", "resourceVersion", "creationTimestamp", "generation", "ownerReferences", "managedFields"} {
 			unstructured.RemoveNestedField(item.Object, "metadata", field)
 		}

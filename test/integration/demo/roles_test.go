@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -167,10 +168,10 @@ func roleCommands(t *testing.T) []roleCommand {
 		{command: "delete " + rckpt + " " + hpmap + dryRun, needs: noRole},
 
 		{"retained check", viewerRole, 0, "permitted and current"},
-		{"retained status", viewerRole, 0, "because you have no permission"},
+		{"retained status", viewerRole, 0, "2 of 2 ready"},
 		{"retained list -o yaml", viewerRole, 0, sum},
 		{"retained history", viewerRole, 0, sum[:8]},
-		{"retained report -o OUT", viewerRole, 0, "because you have no permission"},
+		{"retained report -o OUT", viewerRole, 0, "2 of 2 ready"},
 		{"retained history -p", configReaderRole, 0, sum[:8]},
 		{"retained config " + sum, configReaderRole, 0, "frontend"},
 		{"retained diff " + sum + " " + sum, configReaderRole, 0, ""},
@@ -285,9 +286,42 @@ func TestPlugin_AuditorSeesRepairedTampering(t *testing.T) {
 			return fmt.Errorf("no event reports the repair: %s", events)
 		}
 		_, page := runAs(t, auditor, fleet, "retained report -o OUT")
-		if !strings.Contains(page, "Checkpoint repaired") || !strings.Contains(page, "it-intruder") || !strings.Contains(page, `Replacement pods start: <span class="state">YES`) {
+		if !strings.Contains(page, "CheckpointRepaired") || !strings.Contains(page, "it-intruder") || !strings.Contains(page, `Recoverable: <span class="state True">`) {
 			return errors.New("the report does not show the repair and a recoverable fleet")
 		}
 		return nil
 	})
+}
+
+func TestRBAC_StatusIsTheSameForEveryRoleAndBackup(t *testing.T) {
+	backup := filepath.Join(t.TempDir(), "backup.yaml")
+	readers := map[string]string{
+		bindRole(t, viewerRole, fleet):  "retained status",
+		bindRole(t, auditorRole, fleet): "retained status",
+		"administrator":                 "retained status --as-group=system:masters",
+		"offline":                       "retained status -f " + backup,
+	}
+	expect := func(wantCode int, pattern string) {
+		t.Helper()
+		for user, command := range readers {
+			eventually(t, "the status for "+user, func(ctx context.Context) error {
+				if err := export(ctx, backup); err != nil {
+					return err
+				}
+				if code, out := runAs(t, user, fleet, command); code != wantCode || !regexp.MustCompile(pattern).MatchString(out) {
+					return fmt.Errorf("exit code %d, want %d and %q: %s", code, wantCode, pattern, out)
+				}
+				return nil
+			})
+		}
+	}
+	setMap := func(value string) {
+		kube(t, "-n", fleet, "patch", "htplcfg", "edge", "--type=merge", "-p", `{"spec":{"maps":{"typo.map":`+value+`}}}`)
+	}
+	defer func() {
+		setMap("null")
+		expect(0, `Ready +True +Rendering +True +Serving +True +Recoverable +True`)
+	}()
+	setMap(`{"template":"{{ .noSuchValue }}"}`)
+	expect(1, `Ready +False for \w+ \(RenderFailed\) +Rendering +True +Serving +True +Recoverable +True .*noSuchValue`)
 }

@@ -66,13 +66,13 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 	if h := status.History; len(h) == 0 || h[0].Checksum != found.Status.Checksum || h[0].Outcome != views.OutcomeRetained || h[0].Routes == 0 {
 		t.Errorf("the history does not start with the newest checkpoint as a retained entry: %+v", h)
 	}
-	for _, kind := range []string{views.ConditionReadable, views.ConditionFenced, views.ConditionCheckpointed, views.ConditionRecoverable} {
+	for _, kind := range []string{views.ConditionReady, views.ConditionRendering, views.ConditionServing, views.ConditionRecoverable} {
 		if err := wantCondition(status.Conditions, kind, metav1.ConditionTrue); err != nil {
 			t.Error(err)
 		}
 	}
-	if err := wantCondition(status.Conditions, views.ConditionActive, metav1.ConditionFalse); err != nil {
-		t.Error(err)
+	if status.State != views.IntentRecoverable || status.Leader == "" {
+		t.Errorf("state %s and leader %q, want Recoverable and a leader", status.State, status.Leader)
 	}
 }
 

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// permission describes a request that RBAC can allow. An empty namespace means all namespaces.
+type permission = authorizationv1.ResourceAttributes
+
+// command is a kubectl command that the status suggests.
+type command struct {
+	line string
+	// purpose completes "An administrator can", which replaces the line for users who may not run it.
+	purpose string
+	needs   permission
+}
+
+// remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
+var remedies = map[checkpoint.Reason]string{
+	checkpoint.ReasonTermRefused:       "Fix the Lease, the RBAC permission or the webhook named above.",
+	checkpoint.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
+	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD.",
+	checkpoint.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
+
+	"TemplateInvalid":   "Fix the template.",
+	"RenderFailed":      "Fix the template.",
+	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
+	"TooLarge":          "Reduce the size of the output, or split the template.",
+	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
+	"GateRefused":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
+	"GateUnknown":       "Find out why the controller cannot validate the change.",
+	"WouldRemoveRoutes": "Fix the named object or the template.",
+	"LoadFailed":        "Fix the cause that the pod reports.",
+
+	// HAPTIC's reasons.
+	"ConfigInvalid":           "Fix the template. Until then, the running leader continues with the previous one.",
+	"LoadGateFailed":          "Fix the template. Until then, do not restart a running controller.",
+	"HAProxyValidationFailed": "Fix the cause that status.validationErrors of the template names.",
+}
+
+var (
+	// quotedCommand matches a command at the end of a clause in a controller's message.
+	quotedCommand = regexp.MustCompile(`(?:\. For details, run)?: kubectl (?:` +
+		`(delete|describe) (pod|daemonset) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)( --force --grace-period=0)?|` +
+		`-n \S+ annotate --overwrite haproxytemplateconfig \S+ \S+=[0-9a-f,-]+)`)
+	// shellSafe matches a command without shell syntax. Names that come from a file or a Lease can contain some.
+	shellSafe = regexp.MustCompile(`^[\w ./=,-]+$`)
+	// safeArgument matches a value that kubectl takes as one argument, and not as a flag.
+	safeArgument = regexp.MustCompile(`^[a-z0-9][a-z0-9.,-]*$`)
+)
+
+// withoutCommands removes the commands from a controller's message, which was written for any reader.
+func withoutCommands(message string) string { return quotedCommand.ReplaceAllString(message, "") }
+
+// podCommandsIn returns the commands about pods that a controller's message suggests.
+func podCommandsIn(namespace, message string) []command {
+	var found []command
+	for _, match := range quotedCommand.FindAllStringSubmatch(message, maxListedNames) {
+		switch kind, name := match[2], match[3]; match[1] {
+		case "describe":
+			found = append(found, describeCommand(namespace, kind, name))
+		case "delete":
+			found = append(found, command{
+				line:    fmt.Sprintf("kubectl delete pod -n %s %s%s", namespace, name, match[4]),
+				purpose: "delete pod " + name,
+				needs:   permission{Verb: "delete", Resource: "pods", Namespace: namespace, Name: name},
+			})
+		}
+	}
+	return found
+}
+
+func describeCommand(namespace, kind, name string) command {
+	group := map[string]string{"daemonset": "apps"}[kind]
+	return command{
+		line:    fmt.Sprintf("kubectl describe %s -n %s %s", kind, namespace, name),
+		purpose: fmt.Sprintf("describe %s %s", kind, name),
+		needs:   permission{Verb: "get", Group: group, Resource: kind + "s", Namespace: namespace, Name: name},
+	}
+}
+
+func logsCommand(namespace, pod string) command {
+	return command{
+		line:    fmt.Sprintf("kubectl logs -n %s %s --all-containers --tail=20", namespace, pod),
+		purpose: "read the logs of pod " + pod,
+		needs:   permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: namespace, Name: pod},
+	}
+}
+
+func overrideCommand(intent *views.DeploymentIntent) command {
+	return command{
+		line:    v1alpha1.OverrideCommand(intent, intent.Status.Override),
+		purpose: "set the template's override annotation to " + intent.Status.Override,
+		needs:   permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name},
+	}
+}
+
+// quarantineEventsCommand covers all namespaces, because the objects are in those of their owners.
+var quarantineEventsCommand = command{
+	line:    "kubectl get events -A --field-selector reason=InputQuarantined",
+	purpose: "list the InputQuarantined events, which give the causes",
+	needs:   permission{Verb: "list", Resource: "events"},
+}
+
+// isSafe reports whether the command can be pasted into a shell.
+func (c command) isSafe() bool {
+	return shellSafe.MatchString(c.line) && (c.needs.Name == "" || safeArgument.MatchString(c.needs.Name))
+}
+
+// reviewAdvice records which of the suggested commands the user may run. A review that fails counts as
+// a denial, because the status is useful without commands.
+func (c *Cluster) reviewAdvice(ctx context.Context, r *Report) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	r.permitted = map[permission]bool{}
+	for _, intent := range r.Intents {
+		for _, suggested := range r.screenOf(intent).commands {
+			if _, reviewed := r.permitted[suggested.needs]; !reviewed {
+				r.permitted[suggested.needs], _ = c.isPermitted(ctx, suggested.needs)
+			}
+		}
+	}
+}
+
+// advise returns the command if the user may run it, and otherwise what to ask an administrator for.
+func (c *Cluster) advise(ctx context.Context, suggested command) string {
+	if permitted, _ := c.isPermitted(ctx, suggested.needs); permitted {
+		return "run " + suggested.line
+	}
+	return "ask an administrator to " + suggested.purpose
+}
+
+func (c *Cluster) isPermitted(ctx context.Context, p permission) (bool, error) {
+	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &p}}
+	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) error {
+		return c.client.Post().AbsPath("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews").Body(review).Do(ctx).Into(review)
+	})
+	if err != nil {
+		return false, fmt.Errorf("creating a SelfSubjectAccessReview: %w", err)
+	}
+	return review.Status.Allowed, nil
+}
