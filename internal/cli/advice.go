@@ -41,9 +41,9 @@ var remedies = map[checkpoint.Reason]string{
 	"LoadFailed":        "Fix the cause that the pod reports.",
 
 	// HAPTIC's reasons.
-	"ConfigInvalid":           "Fix the template. Until then, the running leader continues with the previous one.",
-	"LoadGateFailed":          "Fix the template. Until then, do not restart a running controller.",
-	"HAProxyValidationFailed": "Fix the cause that status.validationErrors of the template names.",
+	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, the running leader continues with the previous one.",
+	checkpoint.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
+	checkpoint.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
 }
 
 var (

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
@@ -160,8 +161,9 @@ func (x *Export) PrintSummary(out, errOut io.Writer, to string) error {
 type exportedFiles struct {
 	key objectKey
 	// secrets is true if the export includes private keys and CA bundles.
-	secrets   bool
-	checksums map[string]string
+	secrets    bool
+	checksums  map[string]string
+	observedAt time.Time
 }
 
 // readExport reads the export in the given directory of a file tree.
@@ -181,7 +183,7 @@ func (in *Input) readExport(t *fileTree, directory string) error {
 	if manifest.Format != ExportFormat {
 		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.name, exportManifest, quoted(manifest.Format), ExportFormat)
 	}
-	e := &exportedFiles{objectKey{v1alpha1.KindCfg, manifest.Namespace, manifest.Checkpoint}, manifest.Secrets, map[string]string{}}
+	e := &exportedFiles{objectKey{v1alpha1.KindCfg, manifest.Namespace, manifest.Checkpoint}, manifest.Secrets, map[string]string{}, manifest.ObservedAt}
 	for name := range t.files {
 		within, inside := strings.CutPrefix(name, directory+"/")
 		if !inside && directory != "." || !strings.HasPrefix(within, exportDirectory+"/") { // not an extracted file of this export

@@ -311,8 +311,8 @@ func (in *Input) timeOf(namespace string) time.Time {
 	}
 	times := []time.Time{{}}
 	for _, x := range in.exports {
-		if x.manifest.Namespace == namespace {
-			times = append(times, x.manifest.ObservedAt)
+		if x.key.namespace == namespace {
+			times = append(times, x.observedAt)
 		}
 	}
 	for _, id := range in.keysIn(namespace) {

@@ -143,7 +143,8 @@ func quotes(message, other string) bool { return other != "" && strings.Contains
 // addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
 func (s *screen) addCanary() {
 	status := &s.intent.Status
-	if c := status.Canary; c != nil && !s.hasShown(c.Message) {
+	// A rejected canary stays on record until the next one starts, even if the template has changed.
+	if c := status.Canary; c != nil && c.Generation == s.intent.Generation && !s.hasShown(c.Message) {
 		s.add("canary", "%s: %s", c.State, c.Message)
 	}
 	if safeArgument.MatchString(status.Override) {

@@ -416,7 +416,7 @@ func TestStatus_ReadsHAPTICSignals(t *testing.T) {
 		{"HAProxy rejects the output", rejected, []string{"ConfigInvalid", "HAProxyValidationFailed"}, Unhealthy, []string{"Rendering False", "Recoverable True"}},
 		{"an unknown reason", rejected, []string{"ConfigInvalid", "Other"}, Unhealthy, []string{"Ready False", "!Rendering False"}},
 		{"a recovery was refused", refused, nil, Unhealthy,
-			[]string{"Rendering False", "Recoverable False", "the HAProxy that runs now refuses the checkpoint"}},
+			[]string{"Rendering False", "Recoverable False", "HAPTIC refused to start pods"}},
 		{"no pod waits after a refusal", refused, []string{`"False"`, `"True"`}, Unhealthy, []string{"Recoverable Unknown"}},
 		{"a recovery is active", refused, []string{"RetainedConfigUnavailable", "RetainedConfigActive"}, Unhealthy,
 			[]string{"Rendering False", "Recoverable True", "start from the checkpoint"}},
