@@ -23,6 +23,8 @@ type command struct {
 	needs   permission
 }
 
+const remedyFull = "Delete unused routes, set namespaceLimits, or add a second fleet."
+
 // remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
 var remedies = map[checkpoint.Reason]string{
 	checkpoint.ReasonTermRefused:       "Fix the Lease, the RBAC permission or the webhook named above.",
@@ -38,10 +40,19 @@ var remedies = map[checkpoint.Reason]string{
 	"GateRefused":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
 	"GateUnknown":       "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",
+	"CanaryFailed":      "Fix the template or its probes.",
 	"LoadFailed":        "Fix the cause that the pod reports.",
 
+	// Reasons of warnings.
+	"HAPTICInstalled":        "Remove HAPTIC and apply Holdfast's CRDs again.",
+	"CheckpointNotStored":    "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
+	"LastKnownGoodNotStored": "Fix the cause. Until then, a new leader may be unable to fall back to the last known good inputs.",
+	"NotCurrent":             "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
+	"AboveHighWaterMark":     remedyFull,
+	"EndpointsLimited":       remedyFull,
+
 	// HAPTIC's reasons.
-	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, the running leader continues with the previous one.",
+	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
 	checkpoint.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
 	checkpoint.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
 }

@@ -88,7 +88,10 @@ func (e *fixture) addProxy(name string, ready corev1.ConditionStatus) {
 // addStuckProxy adds a pod whose image cannot be pulled.
 func (e *fixture) addStuckProxy(name string) {
 	e.addProxy(name, corev1.ConditionFalse)
-	e.others[len(e.others)-1].(*corev1.Pod).Status.ContainerStatuses = []corev1.ContainerStatus{{
+	pod := e.others[len(e.others)-1].(*corev1.Pod)
+	pod.CreationTimestamp.Time = created.Add(time.Minute)
+	pod.Labels["pod-template-hash"] = "new"
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
 		Name: "haproxy", Image: "example.org/haproxy:typo", State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull"}},
 	}}
 }

@@ -14,6 +14,9 @@ var ScreenFormats = []string{"table", "json"}
 // screenWidth is the column at which text is wrapped.
 const screenWidth = 80
 
+// The columns at which the text after a label starts. The status has longer labels than other screens.
+const defaultIndent, statusIndent = 13, 15
+
 // Print prints the status in one of ScreenFormats.
 func (s *Status) Print(out io.Writer, format string) error {
 	if format == "json" {
@@ -23,7 +26,7 @@ func (s *Status) Print(out io.Writer, format string) error {
 	if len(s.Intents) == 0 {
 		text.WriteString(s.report.noTemplateText() + "\n")
 		if len(s.report.otherTemplates) > 0 {
-			wrap(&text, "there is", printable(strings.Join(s.report.otherTemplates, ", ")))
+			wrapAt(&text, statusIndent, "there is", printable(strings.Join(s.report.otherTemplates, ", ")))
 		}
 	}
 	short := s.report.terminalText()
@@ -31,18 +34,18 @@ func (s *Status) Print(out io.Writer, format string) error {
 		fmt.Fprintf(&text, "%s/%s\n", printable(intent.Namespace), printable(intent.Name))
 		shown := s.report.screenOf(intent)
 		for _, v := range shown.Verdicts {
-			wrap(&text, v.Type, printable(v.Status+v.Detail))
+			wrapAt(&text, statusIndent, v.Type, printable(v.Status+v.Detail))
 		}
 		for _, r := range shown.Rows {
 			if r.Label != commandLabel {
 				r.Text = abbreviate(short(r.Text))
 			}
-			wrap(&text, r.Label, r.Text)
+			wrapAt(&text, statusIndent, r.Label, r.Text)
 		}
 	}
 	for _, n := range withoutDeltaNotes(s.report.Notices) {
 		if n.Reason != checkpoint.ReasonNothingFound { // already covered by the message above
-			wrap(&text, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
+			wrapAt(&text, statusIndent, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
 		}
 	}
 	_, err := io.WriteString(out, text.String())
@@ -100,8 +103,10 @@ func podOf(holder string) string {
 
 // wrap writes a label followed by text that is wrapped at screenWidth. Long words are not split,
 // so that they can be copied.
-func wrap(out *strings.Builder, label, text string) {
-	const indent = 15
+func wrap(out *strings.Builder, label, text string) { wrapAt(out, defaultIndent, label, text) }
+
+// wrapAt is like wrap, but starts the text in the given column.
+func wrapAt(out *strings.Builder, indent int, label, text string) {
 	fmt.Fprintf(out, "  %-*s", indent-2, label)
 	column := indent
 	for i, word := range strings.Fields(text) {

@@ -41,8 +41,11 @@ func (t *Template) wasValidatedByHAPTIC() bool {
 func (t *Template) hapticFailure() fleetstatus.Verdict {
 	c := t.validated()
 	reason := checkpoint.Reason(c.Reason)
-	if c.Status != metav1.ConditionFalse || hapticFailures[reason] == "" {
+	if c.Status != metav1.ConditionFalse || reason == hapticInconclusive {
 		return fleetstatus.Verdict{}
+	}
+	if hapticFailures[reason] == "" {
+		reason = checkpoint.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
 	}
 	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", latest(t.Created, c.LastTransitionTime.Time))
 }

@@ -85,6 +85,11 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
+	// Recoverable names only the first obstacle. Damage would remain after that one is removed.
+	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged &&
+		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(checkpoint.ReasonNotVerified) {
+		add(checkpoint.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
+	}
 	for _, conditionType := range warningConditions {
 		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && status.Controller != views.ControllerHAPTIC {
 			add(checkpoint.Reason(c.Reason), c.Message)
