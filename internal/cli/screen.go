@@ -123,7 +123,7 @@ func (s *screen) addProblem(label, reason, message string) {
 		return
 	}
 	s.messages = append(s.messages, message)
-	s.add(label, "%s: %s", reason, withoutCommands(message))
+	s.add(label, "%s: %s", reason, strings.TrimPrefix(withoutCommands(message), reason+": "))
 	cause := checkpoint.Reason(reason)
 	if cause == checkpoint.ReasonNotVerified && s.checkpoint != nil {
 		cause = checkpoint.Reason(conditionOf(s.checkpoint, views.ConditionVerified).Reason)

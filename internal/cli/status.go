@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -27,7 +28,8 @@ const (
 
 // Status is the result of the status command. All its verdicts are those of the views.
 type Status struct {
-	// Health is the worst result among the intents. It is Unknown if there are none.
+	// Health is the worst result among the intents. It is at best Unknown if there are none, or if the
+	// API server has omitted a namespace that it should serve.
 	Health  Health                    `json:"health"`
 	Intents []*views.DeploymentIntent `json:"deploymentIntents"`
 	// Notices says what is missing from the status or wrong with its input.
@@ -38,7 +40,8 @@ type Status struct {
 // NewStatus returns the status of the templates in a report.
 func NewStatus(report *Report) *Status {
 	status := &Status{Health: Healthy, Intents: []*views.DeploymentIntent{}, report: report}
-	if len(report.Intents) == 0 {
+	incomplete := slices.ContainsFunc(report.Notices, func(n Notice) bool { return n.Reason == reasonNotServed && n.State == checkpoint.Unknown })
+	if len(report.Intents) == 0 || incomplete {
 		status.Health = HealthUnknown
 	}
 	for _, intent := range report.Intents {

@@ -438,3 +438,16 @@ func TestStatus_ReadsHAPTICSignals(t *testing.T) {
 		})
 	}
 }
+
+func TestStatus_IsNotHealthyIfNamespaceIsOmitted(t *testing.T) {
+	s := newFleet(t).withAPI(t)
+	for warning, want := range map[string]Health{coverageWarning: Healthy, omittedWarning: HealthUnknown} {
+		status, screen := statusOf(t, clusterAs(t, s, "", deniedToViewer, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Warning", fmt.Sprintf("299 - %q", warning))
+			s.ServeHTTP(w, r)
+		}))
+		if status.Health != want {
+			t.Errorf("Health = %s, want %s: %s", status.Health, want, screen)
+		}
+	}
+}
