@@ -210,6 +210,7 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 			d.result.NamesWithoutCertificate = append(d.result.NamesWithoutCertificate, host)
 		}
 	}
+	d.reportHeldRenewals(ingresses, chosen, fallback)
 	d.groupByCertificate(chosen, fallback)
 }
 

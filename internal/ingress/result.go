@@ -171,6 +171,9 @@ const (
 	// ReasonCertificateInvalid means that a Secret has no valid key pair or was rejected, or that its
 	// certificate does not match the host or is outside its validity period.
 	ReasonCertificateInvalid Reason = "CertificateInvalid"
+	// ReasonRenewalHeldBack means that the newest content of a TLS Secret is not in use, so an earlier
+	// certificate is still served. The message has that certificate's expiry time.
+	ReasonRenewalHeldBack Reason = "RenewalHeldBack"
 	// ReasonAnnotationIgnored means that the annotations in the message have no effect, because
 	// they are safe to ignore or were waived.
 	ReasonAnnotationIgnored Reason = "AnnotationIgnored"

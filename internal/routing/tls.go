@@ -292,24 +292,35 @@ func (b *tlsBuilder) readLeaf(file plan.File) (leaf, bool) {
 	return parseLeaf(file.Path, content), content != nil || file.Size == 0
 }
 
-func parseLeaf(path string, content []byte) leaf {
+// ParseCertificate parses the first certificate of a PEM file, and leaves its Path empty. names are its DNS names,
+// or its common name if it has none. ok is false if that certificate is missing or malformed.
+func ParseCertificate(content []byte) (c Certificate, names []string, ok bool) {
 	block, rest := pem.Decode(content)
 	for block != nil && block.Type != "CERTIFICATE" {
 		block, rest = pem.Decode(rest)
 	}
 	if block == nil {
-		return leaf{}
+		return Certificate{}, nil, false
 	}
 	parsed, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return leaf{}
+		return Certificate{}, nil, false
 	}
-	names := parsed.DNSNames
+	names = parsed.DNSNames
 	if len(names) == 0 && parsed.Subject.CommonName != "" {
 		names = []string{parsed.Subject.CommonName}
 	}
 	sum := sha256.Sum256(block.Bytes)
-	l := leaf{Certificate: Certificate{Path: path, Fingerprint: hex.EncodeToString(sum[:]), NotAfter: parsed.NotAfter}, names: sets.New[string]()}
+	return Certificate{Fingerprint: hex.EncodeToString(sum[:]), NotAfter: parsed.NotAfter}, names, true
+}
+
+func parseLeaf(path string, content []byte) leaf {
+	certificate, names, ok := ParseCertificate(content)
+	if !ok {
+		return leaf{}
+	}
+	certificate.Path = path
+	l := leaf{Certificate: certificate, names: sets.New[string]()}
 	for _, name := range names {
 		l.names.Insert(strings.ToLower(name))
 	}

@@ -92,6 +92,7 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 	in.Load = n.loadInput(r, template, in.Leases.Acquired)
 	result.Verdict = in.Verdict
 	result.View = in.view()
+	result.View.Status.Certificates = v.certificates
 	if r.view != nil {
 		keepTransitionTimes(result.View.Status.Conditions, r.view.Status.Conditions, n.now)
 	}
@@ -106,8 +107,9 @@ type verification struct {
 	template checkpoint.Template
 	pointer  *checkpoint.Pointer
 
-	verdict     checkpoint.Verdict
-	storedFiles []views.ArtifactStatus
+	verdict      checkpoint.Verdict
+	storedFiles  []views.ArtifactStatus
+	certificates *views.Certificates
 	// modified is when the checkpoint or one of its files was last written.
 	modified time.Time
 }
@@ -144,6 +146,7 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 		},
 	})
 	v.storedFiles = artifactStatuses(v.verdict.Artifacts)
+	v.certificates = n.checkpointCertificates(&v.verdict)
 	r.pendingChecksum = nil
 	r.verification = nil
 	switch {
@@ -199,6 +202,7 @@ func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquire
 func reuseUnchanged(v, before *views.RetainedCheckpoint) {
 	if before != nil {
 		reuseIfEqual(&v.Status.Configuration, before.Status.Configuration)
+		reuseIfEqual(&v.Status.Certificates, before.Status.Certificates)
 		reuseIfEqual(&v.Status.StoredFiles, before.Status.StoredFiles)
 		reuseIfEqual(&v.Status.Conditions, before.Status.Conditions)
 	}
@@ -265,6 +269,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	in.Published = published
 	v := in.view()
 	v.Status.Published = set
+	v.Status.Certificates = fleetCertificates(in.Checkpoints, v.Status.Checkpoint)
 
 	if before := n.intents[name]; before.templateUID == t.UID {
 		keepTransitionTimes(v.Status.Conditions, before.conditions, n.now)

@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Built-in kinds from which views are computed. Package v1alpha1 defines the other stored kinds.
@@ -129,6 +130,8 @@ type storedFile struct {
 	size int
 	// retained is true if the object has the label of files that checkpoints share.
 	retained bool
+	// certificate is nil unless the file is a certificate that can be parsed.
+	certificate *views.Certificate
 }
 
 // Read runs the checks that need only this object, and returns its metadata and digests. Templates
@@ -169,7 +172,7 @@ func Read(obj any) (*Object, error) {
 		Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name,
 		fact: &storedFile{
 			ChildSummary: *summary, modified: convert.ModifiedAt(meta, false), published: checkpoint.SummarizePublishedChild(stored, summary),
-			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "",
+			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "", certificate: readCertificate(stored, summary),
 		},
 	}, nil
 }

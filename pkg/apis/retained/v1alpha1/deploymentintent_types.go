@@ -124,6 +124,10 @@ type DeploymentIntentStatus struct {
 	// there is none.
 	// +optional
 	Checkpoint string `json:"checkpoint,omitempty"`
+	// certificates describes the certificates of the checkpoint that matches the intent. While there
+	// is none, it describes those of the newest promoted checkpoint. It is absent without either.
+	// +optional
+	Certificates *Certificates `json:"certificates,omitempty"`
 	// active describes the recovery in progress. It is absent if there is none, or if the
 	// controller does not record recoveries.
 	// +optional

@@ -116,6 +116,10 @@ type RetainedCheckpointStatus struct {
 	// configuration describes the main configuration file.
 	// +optional
 	Configuration *ConfigurationSummary `json:"configuration,omitempty"`
+	// certificates counts the certificates and lists those that expire first. It is absent if the
+	// stored plan cannot be read.
+	// +optional
+	Certificates *Certificates `json:"certificates,omitempty"`
 
 	// "kubectl describe" sorts fields by name, so the name of this long list must sort after
 	// "conditions" and "state".

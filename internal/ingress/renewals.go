@@ -1,0 +1,57 @@
+package ingress
+
+import (
+	"bytes"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// reportHeldRenewals reports a Problem on each Ingress with a TLS host whose certificate is not the newest content
+// of its Secret. The site still works, so without the Problem its owner would notice only when the certificate expires.
+func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[string]candidate, fallback candidate) {
+	rejected := make(map[Object]*Secret, len(d.in.RejectedSecrets))
+	for _, s := range d.in.RejectedSecrets {
+		rejected[s.Object] = s
+	}
+	if fallback.pair != nil && fallback.isOutdated(rejected) {
+		d.reportHeldRenewal(fallback.secret.Object, fallback.secret.String(), fallback.pair)
+	}
+	held := sets.New[string]()
+	for host, c := range chosen {
+		if c.isOutdated(rejected) && c.pair.covers(host) {
+			held.Insert(host)
+		}
+	}
+	if len(held) == 0 {
+		return
+	}
+	for _, c := range ingresses {
+		for i := range c.Spec.TLS {
+			for _, host := range d.tlsHosts(c, i) {
+				switch served := chosen[host]; {
+				case !held.Has(host):
+				case served.isDefault:
+					d.reportHeldRenewal(c.object(), "the default certificate", served.pair)
+				default:
+					d.reportHeldRenewal(c.object(), served.secret.String(), served.pair)
+				}
+			}
+		}
+	}
+}
+
+// isOutdated reports whether the newest revision of the candidate's Secret has other content. Either this package
+// has kept the served certificate, or the controller has replaced a rejected revision with an earlier one.
+func (c candidate) isOutdated(rejected map[Object]*Secret) bool {
+	if newest := rejected[c.secret.Object]; newest != nil {
+		return newest.pairOfAnyType == nil || !bytes.Equal(newest.pairOfAnyType.PEM, c.pair.PEM)
+	}
+	return c.kept != nil
+}
+
+// reportHeldRenewal uses a message that stays true after the expiry, because no render may happen at that time.
+func (d *decision) reportHeldRenewal(subject Object, source string, served *KeyPair) {
+	d.report(subject, ReasonRenewalHeldBack, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
+		source, served.notAfter.UTC().Format(time.RFC3339))
+}

@@ -1,0 +1,40 @@
+package v1alpha1
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Certificates summarizes the certificate files of a checkpoint. It does not include CA bundles.
+type Certificates struct {
+	// count is the number of certificate files: those listed, those omitted and those unreadable.
+	Count int32 `json:"count"`
+	// expiringFirst lists up to 10 certificates, earliest expiry first. It includes expired ones.
+	// +optional
+	// +listType=atomic
+	ExpiringFirst []Certificate `json:"expiringFirst,omitempty"`
+	// omitted is the number of further certificates. None of them expires before a listed one.
+	// +optional
+	Omitted int32 `json:"omitted,omitempty"`
+	// unreadable is the number of files whose expiry is unknown, because their Secret cannot be
+	// read, fails verification or has no certificate that can be parsed.
+	// +optional
+	Unreadable int32 `json:"unreadable,omitempty"`
+}
+
+// Certificate describes the first certificate of a file, and not the rest of its chain.
+type Certificate struct {
+	// path is the path of the file, as in the checkpoint's storedFiles.
+	Path string `json:"path"`
+	// names lists up to 5 of the certificate's DNS names, or its common name if it has none.
+	// +optional
+	// +listType=atomic
+	Names []string `json:"names,omitempty"`
+	// omittedNames is the number of further names. A name is always omitted if it is longer than
+	// 253 bytes or is not printable ASCII.
+	// +optional
+	OmittedNames int32 `json:"omittedNames,omitempty"`
+	// notAfter is when the certificate expires.
+	NotAfter metav1.Time `json:"notAfter"`
+	// fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.
+	Fingerprint string `json:"fingerprint"`
+}
