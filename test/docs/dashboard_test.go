@@ -3,6 +3,7 @@ package docs
 import (
 	"encoding/json"
 	"fmt"
+	"image"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,8 +45,22 @@ type panel struct {
 	Type    string `json:"type"`
 	GridPos struct{ X, Y, W, H int }
 	Targets []struct {
-		Expr string `json:"expr"`
+		Expr    string `json:"expr"`
+		Instant bool   `json:"instant"`
 	} `json:"targets"`
+	FieldConfig struct {
+		Defaults struct {
+			Thresholds struct {
+				Steps []struct {
+					Color string
+					Value *float64
+				}
+			}
+			Mappings []struct {
+				Options map[int]struct{ Text string }
+			}
+		}
+	}
 }
 
 func panels(t *testing.T) []panel {
@@ -119,6 +134,108 @@ func TestDashboard_QueriesParse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.CommandContext(t.Context(), promtool, "check", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("promtool: %v\n%s", err, out)
+	}
+}
+
+func TestDashboard_PanelsDoNotOverlap(t *testing.T) {
+	placed := map[string]image.Rectangle{}
+	for _, p := range panels(t) {
+		area := image.Rect(0, 0, p.GridPos.W, p.GridPos.H).Add(image.Pt(p.GridPos.X, p.GridPos.Y))
+		for title, other := range placed {
+			if area.Overlaps(other) {
+				t.Errorf("panel %q overlaps %q", p.Title, title)
+			}
+		}
+		placed[p.Title] = area
+	}
+}
+
+// A tile without data has the color of its first threshold, and a tile with a range query keeps
+// showing a series that has ended.
+func TestDashboard_IsGreenOnlyWhileReady(t *testing.T) {
+	for _, p := range panels(t) {
+		if p.Type != "stat" {
+			continue
+		}
+		steps := p.FieldConfig.Defaults.Thresholds.Steps
+		if len(steps) == 0 || !p.Targets[0].Instant {
+			t.Errorf("tile %q needs thresholds and an instant query", p.Title)
+		}
+		for _, step := range steps {
+			isReady := p.Title == "Ready" && step.Value != nil && *step.Value == float64(p.valueOf("Yes"))
+			if strings.Contains(step.Color, "green") && !isReady {
+				t.Errorf("tile %q can be green while the fleet is not Ready", p.Title)
+			}
+		}
+	}
+}
+
+// valueOf returns the value that the panel displays as text, or -1.
+func (p *panel) valueOf(text string) int {
+	for _, mapping := range p.FieldConfig.Defaults.Mappings {
+		for value, option := range mapping.Options {
+			if option.Text == text {
+				return value
+			}
+		}
+	}
+	return -1
+}
+
+// TestDashboard_TilesShowVerdicts evaluates the queries of the verdict tiles with promtool.
+func TestDashboard_TilesShowVerdicts(t *testing.T) {
+	promtool := requires.Program(t, "promtool")
+	type object = map[string]any
+	fleets := []struct {
+		namespace string
+		// replicas has the status and reason that each API server reports.
+		replicas []string
+		want     string
+	}{
+		{"healthy", []string{"True Ready", "True Ready"}, "Yes"},
+		{"frozen", []string{"False IntentNotRecorded"}, "No"},
+		{"disputed", []string{"True Ready", "False NoReadyProxy"}, "No"},
+		{"silent", []string{"Unknown ReportMissing"}, "Unknown"},
+		{"haptic", []string{"Unknown NotReported"}, "Not reported"},
+		{"unserved", nil, "Unknown"},
+	}
+	byTitle := map[string]panel{}
+	for _, p := range panels(t) {
+		byTitle[p.Title] = p
+	}
+	var tests []object
+	for _, condition := range []string{"Ready", "Rendering", "Serving", "Recoverable"} {
+		p, found := byTitle[condition]
+		if !found {
+			t.Fatalf("there is no panel %q", condition)
+		}
+		var series, want []object
+		for _, fleet := range fleets {
+			series = append(series, object{"values": "1", "series": fmt.Sprintf("holdfast_controller_leading{namespace=%q}", fleet.namespace)})
+			labels := fmt.Sprintf("template_namespace=%q", fleet.namespace)
+			if len(fleet.replicas) > 0 {
+				labels += `,template="web"`
+			}
+			for pod, verdict := range fleet.replicas {
+				status, reason, _ := strings.Cut(verdict, " ")
+				name := fmt.Sprintf(`holdfast_apiserver_intent_condition{%s,pod="%d",condition=%q,status=%q,reason=%q}`, labels, pod, condition, status, reason)
+				series = append(series, object{"values": "1", "series": name})
+			}
+			want = append(want, object{"labels": "{" + labels + "}", "value": p.valueOf(fleet.want)})
+		}
+		query := object{"expr": strings.ReplaceAll(p.Targets[0].Expr, "$namespace", ".*"), "exp_samples": want}
+		tests = append(tests, object{"interval": "1m", "input_series": series, "promql_expr_test": []object{query}})
+	}
+	raw, err := yaml.Marshal(object{"tests": tests})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "tests.yaml")
+	if err := os.WriteFile(file, raw, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 }

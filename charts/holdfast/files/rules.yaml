@@ -7,17 +7,83 @@ spec:
   groups:
   - name: holdfast
     rules:
-    # Leader metrics use max_over_time, because a new leader reports nothing during its first
-    # seconds and would reset the alert.
-    - alert: HAProxyNothingRendered
-      expr: max by (namespace) (max_over_time(holdfast_controller_render_blocked[3m])) == 1
+    - alert: HAProxyNoReadyProxy
+      expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Serving", status="False", reason="NoReadyProxy"})
+      for: 1m
+      labels:
+        severity: critical
+      annotations:
+        summary: No proxy of {{ $labels.template_namespace }}/{{ $labels.template }} is Ready
+        description: 'The fleet serves no requests. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynoreadyproxy
+    # The reason is not a label of the alerts, because a change of reason would reset them.
+    # max_over_time bridges a change of leader, during which the verdicts are Unknown.
+    - alert: HAProxyNotServing
+      expr: max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Serving", status="False", reason!="NoReadyProxy"}[2m]))
+      for: 5m
+      labels:
+        severity: critical
+      annotations:
+        summary: Ready proxies of {{ $labels.template_namespace }}/{{ $labels.template }} do not run the intended configuration
+        description: 'These proxies serve outdated routes and endpoints. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotserving
+    # Suppressed while Holdfast's or HAPTIC's alert reports that the namespace has no leader.
+    - alert: HAProxyNotRendering
+      expr: |-
+        max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Rendering", status="False"}[2m]))
+        unless on (template_namespace) label_replace(ALERTS{alertname=~"HAProxyControllerWithoutLeader|HAProxyControllerNoLeader", alertstate="firing"},
+          "template_namespace", "$1", "namespace", "(.+)")
+      for: 5m
+      labels:
+        severity: critical
+      annotations:
+        summary: Changes do not reach the proxies of {{ $labels.template_namespace }}/{{ $labels.template }}
+        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
+    # NotReported is normal beside HAPTIC.
+    - alert: HAProxyVerdictUnknown
+      expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition=~"Ready|Rendering|Serving|Recoverable", status="Unknown", reason!="NotReported"})
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: It is unknown whether {{ $labels.template_namespace }}/{{ $labels.template }} works
+        description: 'A condition of the DeploymentIntent is Unknown, so its alert cannot fire. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyverdictunknown
+    # The alerts above need the API server and the leader's report. This one needs neither.
+    - alert: HAProxyFleetNotMonitored
+      expr: |-
+        max by (namespace) (max_over_time(holdfast_controller_leading[3m])) == 1
+        unless on (namespace) label_replace(holdfast_apiserver_intent_condition{condition="Rendering", status!="Unknown"},
+          "namespace", "$1", "template_namespace", "(.+)")
       for: 10m
       labels:
         severity: critical
       annotations:
-        summary: No configuration can be rendered for the proxies in {{ $labels.namespace }}
-        description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynothingrendered
+        summary: A controller leads in {{ $labels.namespace }}, but the API server has no verdict on its work
+        description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n {{ $labels.namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
+    - alert: HAProxyMostBackendsEmpty
+      expr: max by (template_namespace, template) (holdfast_apiserver_backends_without_endpoints / holdfast_apiserver_backends) > 0.5
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value | humanizePercentage }} of the backends of {{ $labels.template_namespace }}/{{ $labels.template }} have no endpoints'
+        description: Their routes respond with 503. Check the readiness of the application pods and their nodes.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxymostbackendsempty
+    # last_over_time keeps the alert firing while the API server restarts.
+    - alert: HAProxySiteCertificateExpires
+      expr: min by (template_namespace, template) (last_over_time(holdfast_apiserver_certificate_expiration_timestamp_seconds[10m])) < time() + 14 * 86400
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: A certificate of {{ $labels.template_namespace }}/{{ $labels.template }} is valid only until {{ $value | humanizeTimestamp }}
+        description: 'Clients reject an expired certificate. For its names, see Certificates in: kubectl describe deploymentintent -n {{ $labels.template_namespace }} {{ $labels.template }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysitecertificateexpires
+    # Leader metrics use max_over_time, because a new leader reports nothing during its first
+    # seconds and would reset the alert.
     # The leader counts once a minute, and only while it cannot render.
     - alert: HAProxyServingStaleEndpoints
       expr: max by (namespace) (max_over_time(holdfast_controller_stale_endpoints[2m])) > 0
@@ -64,17 +130,18 @@ spec:
         summary: Replacement proxies in {{ $labels.namespace }} might not start if rendering failed now
         description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
+    # Unlike HAProxyNotServing, this also covers new pods that never become Ready.
     - alert: HAProxyPodsRefuseOutput
       expr: max by (namespace) (max_over_time(holdfast_controller_failing_pods[3m])) > 0
       for: 10m
       labels:
-        severity: critical
+        severity: warning
       annotations:
         summary: '{{ $value }} proxies in {{ $labels.namespace }} cannot apply the current configuration'
         description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxypodsrefuseoutput
-    # This alert and HAProxyDeploymentIntentWithoutCheckpoint are suppressed while one of HAPTIC's
-    # alerts reports their cause. Some HAPTIC releases omit the namespace label.
+    # Suppressed while one of HAPTIC's alerts reports the cause. Some HAPTIC releases omit the
+    # namespace label.
     - alert: HAProxyRetainedConfigurationUnusable
       expr: |-
         max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Recoverable", status="False"}) == 1
@@ -88,28 +155,6 @@ spec:
         summary: Replacement proxies of {{ $labels.template_namespace }}/{{ $labels.template }} would not start if rendering failed now
         description: 'For the cause and the fix, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationunusable
-    - alert: HAProxyRetainedCheckpointsNotLoadable
-      expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Loadable", status="False"}) == 1
-      for: 10m
-      labels:
-        severity: critical
-      annotations:
-        summary: The running HAPTIC release cannot load the checkpoints of {{ $labels.template_namespace }}/{{ $labels.template }}
-        description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointsnotloadable
-    - alert: HAProxyDeploymentIntentWithoutCheckpoint
-      expr: |-
-        max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Checkpointed", status="False"}) == 1
-        unless on (template_namespace) label_replace(ALERTS{alertname=~"HAProxyControllerNoLeader|HAProxyControllerDeploymentFailures", alertstate="firing"},
-          "template_namespace", "$1", "namespace", "(.+)")
-        unless on () ALERTS{alertname="HAProxyControllerNoLeader", alertstate="firing", namespace=""}
-      for: 30m
-      labels:
-        severity: warning
-      annotations:
-        summary: The intent of {{ $labels.template_namespace }}/{{ $labels.template }} has no checkpoint
-        description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxydeploymentintentwithoutcheckpoint
     - alert: HAProxyRetainedCheckpointDamaged
       expr: max without (instance, pod) (holdfast_apiserver_checkpoints{state="Damaged"}) > 0
       for: 5m
@@ -150,15 +195,6 @@ spec:
         summary: No controller of {{ $labels.namespace }} is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
-    - alert: HAProxyInputsStale
-      expr: max by (namespace, resource) (holdfast_controller_stale_inputs and on (namespace, pod) holdfast_controller_leading == 1) == 1
-      for: 5m
-      labels:
-        severity: warning
-      annotations:
-        summary: Changes of {{ $labels.resource }} do not reach the proxies of {{ $labels.namespace }}
-        description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsstale
     - alert: HAProxyInputsQuarantined
       expr: max by (namespace, resource) (holdfast_controller_quarantined_inputs) > 0
       for: 15m

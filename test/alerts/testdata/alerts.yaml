@@ -3,6 +3,198 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
+- name: two API servers report that no proxy is Ready
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Serving",status="False",reason="NoReadyProxy",pod="a"}
+    values: 1x10 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Serving",status="False",reason="NoReadyProxy",pod="b"}
+    values: 1x10 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="sound",template="web",condition="Serving",status="True",reason="ProxiesCurrent"}
+    values: 1x20
+  alert_rule_test:
+  - {eval_time: 0m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
+  - eval_time: 1m
+    alertname: HAProxyNoReadyProxy
+    exp_alerts:
+    - exp_labels: {severity: critical, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: No proxy of edge/web is Ready
+        description: 'The fleet serves no requests. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynoreadyproxy
+  - {eval_time: 10m, alertname: HAProxyNotServing, exp_alerts: []}
+  - {eval_time: 11m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
+- name: a proxy is overdue across a leader change, or only briefly
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Serving",status="False",reason="ProxiesOverdue"}
+    values: 1 1 1 stale 1x10
+  - series: holdfast_apiserver_intent_condition{template_namespace="brief",template="web",condition="Serving",status="False",reason="ProxiesOverdue"}
+    values: 1 1 stale
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyNotServing, exp_alerts: []}
+  - eval_time: 5m
+    alertname: HAProxyNotServing
+    exp_alerts:
+    - exp_labels: {severity: critical, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: Ready proxies of edge/web do not run the intended configuration
+        description: 'These proxies serve outdated routes and endpoints. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotserving
+  - {eval_time: 5m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
+- name: changes are not deployed across a change of leader and reason, or only briefly
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="ChangeWaiting"}
+    values: 1 1 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="Unknown",reason="LeaderChanging"}
+    values: _ _ 1 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="IntentNotRecorded"}
+    values: _x3 1x10 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="brief",template="web",condition="Rendering",status="False",reason="WatchesFailing"}
+    values: 1 1 stale
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyNotRendering, exp_alerts: []}
+  - eval_time: 5m
+    alertname: HAProxyNotRendering
+    exp_alerts:
+    - exp_labels: {severity: critical, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: Changes do not reach the proxies of edge/web
+        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
+  - {eval_time: 17m, alertname: HAProxyNotRendering, exp_alerts: []}
+  - {eval_time: 17m, alertname: HAProxyVerdictUnknown, exp_alerts: []}
+- name: another alert reports the missing leader in all namespaces but one
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="NoLeader"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="standby",template="web",condition="Rendering",status="False",reason="NoLeader"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="haptic",template="web",condition="Rendering",status="False",reason="NoLeader"}
+    values: 1x30
+  - series: holdfast_controller_leading{namespace="standby",pod="c-0"}
+    values: 0x30
+  - series: ALERTS{alertname="HAProxyControllerNoLeader",alertstate="firing",namespace="haptic"}
+    values: _ 1x30
+  alert_rule_test:
+  - eval_time: 5m
+    alertname: HAProxyNotRendering
+    exp_alerts:
+    - exp_labels: {severity: critical, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: Changes do not reach the proxies of edge/web
+        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
+- name: the leader's report is missing, and HAPTIC has none
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Ready",status="Unknown",reason="ReportMissing"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="haptic",template="web",condition="Ready",status="Unknown",reason="NotReported"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="Unknown",reason="ReportMissing"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="haptic",template="web",condition="Rendering",status="Unknown",reason="NotReported"}
+    values: 1x30
+  alert_rule_test:
+  - {eval_time: 14m, alertname: HAProxyVerdictUnknown, exp_alerts: []}
+  - eval_time: 15m
+    alertname: HAProxyVerdictUnknown
+    exp_alerts:
+    - exp_labels: {severity: warning, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: It is unknown whether edge/web works
+        description: 'A condition of the DeploymentIntent is Unknown, so its alert cannot fire. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyverdictunknown
+  - eval_time: 10m
+    alertname: HAProxyFleetNotMonitored
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: edge}
+      exp_annotations:
+        summary: A controller leads in edge, but the API server has no verdict on its work
+        description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
+  - {eval_time: 30m, alertname: HAProxyNotRendering, exp_alerts: []}
+- name: the API server does not serve the namespace of one fleet
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
+    values: 1x30
+  - series: holdfast_controller_leading{namespace="sound",pod="c-0"}
+    values: 1x30
+  - series: holdfast_apiserver_intent_condition{template_namespace="sound",template="web",condition="Rendering",status="True",reason="Rendering",namespace="holdfast-system"}
+    values: 1x30
+  alert_rule_test:
+  - {eval_time: 9m, alertname: HAProxyFleetNotMonitored, exp_alerts: []}
+  - eval_time: 10m
+    alertname: HAProxyFleetNotMonitored
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: edge}
+      exp_annotations:
+        summary: A controller leads in edge, but the API server has no verdict on its work
+        description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
+- name: most backends are empty, exactly half are, or there are none
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_backends{template_namespace="edge",template="web"}
+    values: 8x10
+  - series: holdfast_apiserver_backends_without_endpoints{template_namespace="edge",template="web"}
+    values: 6x10
+  - series: holdfast_apiserver_backends{template_namespace="half",template="web"}
+    values: 8x10
+  - series: holdfast_apiserver_backends_without_endpoints{template_namespace="half",template="web"}
+    values: 4x10
+  - series: holdfast_apiserver_backends{template_namespace="new",template="web"}
+    values: 0x10
+  - series: holdfast_apiserver_backends_without_endpoints{template_namespace="new",template="web"}
+    values: 0x10
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyMostBackendsEmpty, exp_alerts: []}
+  - eval_time: 5m
+    alertname: HAProxyMostBackendsEmpty
+    exp_alerts:
+    - exp_labels: {severity: warning, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: 75% of the backends of edge/web have no endpoints
+        description: Their routes respond with 503. Check the readiness of the application pods and their nodes.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxymostbackendsempty
+- name: a site's certificate is renewed late, and the API server restarts before that
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_certificate_expiration_timestamp_seconds{template_namespace="edge",template="web"}
+    values: 1123200x8 stale _x3 1123200x10 7776000x10
+  - series: holdfast_apiserver_certificate_expiration_timestamp_seconds{template_namespace="sound",template="web"}
+    values: 1296000x40
+  alert_rule_test:
+  - {eval_time: 14m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
+  - eval_time: 15m
+    alertname: HAProxySiteCertificateExpires
+    exp_alerts:
+    - exp_labels: {severity: warning, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: A certificate of edge/web is valid only until 1970-01-14 00:00:00 +0000 UTC
+        description: 'Clients reject an expired certificate. For its names, see Certificates in: kubectl describe deploymentintent -n edge web'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysitecertificateexpires
+  - {eval_time: 25m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
+- name: a site's certificate has expired
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_certificate_expiration_timestamp_seconds{template_namespace="edge",template="web"}
+    values: 60x20
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: HAProxySiteCertificateExpires
+    exp_alerts:
+    - exp_labels: {severity: warning, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: A certificate of edge/web is valid only until 1970-01-01 00:01:00 +0000 UTC
+        description: 'Clients reject an expired certificate. For its names, see Certificates in: kubectl describe deploymentintent -n edge web'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysitecertificateexpires
 - name: a recovery stays active
   interval: 1m
   input_series:
@@ -42,12 +234,9 @@ tests:
     values: _ 1x60
   - series: holdfast_apiserver_intent_condition{template_namespace="haptic",template="web",condition="Recoverable",status="False"}
     values: 1x60
-  - series: holdfast_apiserver_intent_condition{template_namespace="haptic",template="web",condition="Checkpointed",status="False"}
-    values: 1x60
   alert_rule_test:
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
 - name: HAPTIC's alert has no namespace label
   interval: 1m
   input_series:
@@ -57,25 +246,6 @@ tests:
     values: 1x60
   alert_rule_test:
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
-- name: rendering is blocked across a leader change, or only briefly
-  interval: 1m
-  input_series:
-  - series: holdfast_controller_render_blocked{namespace="edge",pod="c-0"}
-    values: 0 1x5 stale
-  - series: holdfast_controller_render_blocked{namespace="edge",pod="c-1"}
-    values: 0x8 1x20
-  - series: holdfast_controller_render_blocked{namespace="passing",pod="c-0"}
-    values: 0 1x5 0x20
-  alert_rule_test:
-  - {eval_time: 10m, alertname: HAProxyNothingRendered, exp_alerts: []}
-  - eval_time: 12m
-    alertname: HAProxyNothingRendered
-    exp_alerts:
-    - exp_labels: {severity: critical, namespace: edge}
-      exp_annotations:
-        summary: No configuration can be rendered for the proxies in edge
-        description: 'The proxies keep their current configuration and receive no route or endpoint changes. For the cause, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynothingrendered
 - name: stale endpoints are served across a leader change, only briefly, or not at all
   interval: 1m
   input_series:
@@ -130,7 +300,7 @@ tests:
   - eval_time: 12m
     alertname: HAProxyPodsRefuseOutput
     exp_alerts:
-    - exp_labels: {severity: critical, namespace: edge}
+    - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: '2 proxies in edge cannot apply the current configuration'
         description: 'These pods keep their previous configuration. DeploymentFailed events on the template show the error of each pod.'
@@ -190,12 +360,6 @@ tests:
   input_series:
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Recoverable",status="False"}
     values: 1x60
-  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Checkpointed",status="False"}
-    values: 1x60
-  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Loadable",status="False"}
-    values: 1x60
-  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="unread",condition="Loadable",status="Unknown"}
-    values: 1x60
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="sound",condition="Recoverable",status="True"}
     values: 1x60
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="unread",condition="Recoverable",status="Unknown"}
@@ -210,24 +374,6 @@ tests:
         summary: Replacement proxies of edge/web would not start if rendering failed now
         description: 'For the cause and the fix, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationunusable
-  - {eval_time: 9m, alertname: HAProxyRetainedCheckpointsNotLoadable, exp_alerts: []}
-  - eval_time: 11m
-    alertname: HAProxyRetainedCheckpointsNotLoadable
-    exp_alerts:
-    - exp_labels: {severity: critical, template_namespace: edge, template: web}
-      exp_annotations:
-        summary: The running HAPTIC release cannot load the checkpoints of edge/web
-        description: HAPTIC cannot recover until the running release has written every retained checkpoint. This usually follows an upgrade. To fix it, make HAPTIC deploy two different configurations.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedcheckpointsnotloadable
-  - {eval_time: 29m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
-  - eval_time: 31m
-    alertname: HAProxyDeploymentIntentWithoutCheckpoint
-    exp_alerts:
-    - exp_labels: {severity: warning, template_namespace: edge, template: web}
-      exp_annotations:
-        summary: The intent of edge/web has no checkpoint
-        description: Either no pod acknowledged the intended output, or the checkpoint cannot be stored. Check the Retained condition and the events of the template.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxydeploymentintentwithoutcheckpoint
 - name: stored objects that were changed
   interval: 1m
   input_series:
@@ -317,29 +463,6 @@ tests:
         summary: The Holdfast API server cannot watch HAProxyCfg objects
         description: The API server returns 503 instead of stale data. Its log shows the cause, usually a missing RBAC permission. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewstale
-- name: a watched resource can no longer be listed
-  interval: 1m
-  input_series:
-  - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
-    values: 1x21
-  - series: holdfast_controller_stale_inputs{namespace="edge",pod="c-0",resource="ingresses"}
-    values: 0 1x20
-  - series: holdfast_controller_leading{namespace="standby",pod="c-1"}
-    values: 0x21
-  - series: holdfast_controller_stale_inputs{namespace="standby",pod="c-1",resource="ingresses"}
-    values: 1x21
-  - series: holdfast_controller_stale_inputs{namespace="edge",pod="c-0",resource="services"}
-    values: 0x21
-  alert_rule_test:
-  - {eval_time: 5m, alertname: HAProxyInputsStale, exp_alerts: []}
-  - eval_time: 7m
-    alertname: HAProxyInputsStale
-    exp_alerts:
-    - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
-      exp_annotations:
-        summary: Changes of ingresses do not reach the proxies of edge
-        description: The controller has been unable to list this watched resource for minutes and renders from its cache. The controller log shows the error.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsstale
 - name: inputs are rejected persistently, or only briefly
   interval: 1m
   input_series:
@@ -393,7 +516,13 @@ tests:
   interval: 1m
   input_series: []
   alert_rule_test:
-  - {eval_time: 60m, alertname: HAProxyNothingRendered, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyNotServing, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyNotRendering, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyVerdictUnknown, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyFleetNotMonitored, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyMostBackendsEmpty, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
@@ -401,12 +530,9 @@ tests:
   - {eval_time: 60m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
-  - {eval_time: 20m, alertname: HAProxyInputsStale, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRecoveryNotReady, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyRetainedCheckpointsNotLoadable, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyDeploymentIntentWithoutCheckpoint, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointDamaged, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyControllerWithoutLeader, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyControllerGone, exp_alerts: []}
