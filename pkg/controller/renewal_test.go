@@ -1,12 +1,17 @@
 package controller
 
 import (
+	"bytes"
+	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
@@ -48,17 +53,38 @@ func TestHeldRenewal_IsReportedOnTheIngressByEachLeader(t *testing.T) {
 	}
 }
 
+// certificateRejecter stands for an HAProxy that rejects a certificate that Go accepts, such as one signed with SHA-1.
+type certificateRejecter struct {
+	*tenants
+	// only identifies the one certificate that shop may have. If it is nil, all are accepted.
+	only atomic.Pointer[string]
+}
+
+func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p haproxycheck.Priority) (haproxycheck.Verdict, error) {
+	only := c.only.Load()
+	for _, a := range o.Artifacts {
+		if only != nil && strings.Contains(a.Path, "shop_tls") && !bytes.Contains(a.Content, []byte(*only)) {
+			return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "ca md too weak"}, nil
+		}
+	}
+	return c.tenants.Check(ctx, o, p)
+}
+
 // The API server deletes events after an hour.
 func TestHeldRenewal_IsReportedEveryHourUntilFixed(t *testing.T) {
 	runTenants(t, func(t *testing.T, s *tenants) {
 		expiry := time.Now().Add(24 * time.Hour)
-		s.enableTLS("shop")
+		served := s.enableTLS("shop")
+		checker := &certificateRejecter{tenants: s}
+		s.checker = checker
 		s.restart()
-		unusableRenewals["wrong key"](s)
+		checker.only.Store(&served)
+		s.issue("shop/tls", nil)
 		pass(55 * time.Minute)
 		if got := s.heldRenewalEvents(expiry); got != 2 {
 			t.Errorf("%d events in the first hour, want 2", got)
 		}
+		checker.only.Store(nil)
 		s.issue("shop/tls", nil)
 		pass(55 * time.Minute)
 		if got := s.heldRenewalEvents(expiry); got != 2 {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/client_golang/prometheus"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -26,15 +26,26 @@ func (p *pipeline) expectExpiry(when string, want time.Time) {
 	got := p.intent().Status.Certificates
 	if got == nil || len(got.ExpiringFirst) != 1 || !got.ExpiringFirst[0].NotAfter.Time.Equal(want) {
 		p.Errorf("%s: certificates = %+v, want one that expires at %s", when, got, want)
-	} else if value := testutil.ToFloat64(p.feed.config.Metrics.CertificateExpiration); value != float64(want.Unix()) {
-		p.Errorf("%s: the metric is %f, want %d", when, value, want.Unix())
 	}
+	p.expectExpiryMetric(float64(want.Unix()))
 }
 
-func (p *pipeline) expectNoExpiryMetric() {
+func (p *pipeline) expectExpiryMetric(want ...float64) {
 	p.Helper()
-	if count := testutil.CollectAndCount(p.feed.config.Metrics.CertificateExpiration); count != 0 {
-		p.Errorf("the metric has %d series, want none", count)
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(p.feed.config.Metrics.fleets)
+	families, err := registry.Gather()
+	if err != nil {
+		p.Error(err)
+	}
+	var got []float64
+	for _, family := range families {
+		if family.GetName() == "holdfast_apiserver_certificate_expiration_timestamp_seconds" {
+			got = append(got, family.GetMetric()[0].GetGauge().GetValue())
+		}
+	}
+	if !slices.Equal(want, got) {
+		p.Errorf("expiry metric = %v, want %v", got, want)
 	}
 }
 
@@ -60,7 +71,7 @@ func TestFeed_CertificatesFollowRenewalWithoutGap(t *testing.T) {
 		p.put(p.fixture.retained)
 		p.expectExpiry("the intent returns to the predecessor", first)
 		p.remove(p.fixture.template)
-		p.expectNoExpiryMetric()
+		p.expectExpiryMetric()
 	})
 }
 
@@ -73,6 +84,6 @@ func TestFeed_ReplacedCertificateIsUnreadable(t *testing.T) {
 		if diff := cmp.Diff(&views.Certificates{Count: 1, Unreadable: 1}, p.intent().Status.Certificates); diff != "" {
 			p.Errorf("certificates (-want +got):\n%s", diff)
 		}
-		p.expectNoExpiryMetric()
+		p.expectExpiryMetric()
 	})
 }

@@ -17,6 +17,7 @@ var (
 	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
 	heldBackDesc      = fleetDesc("held_back_inputs", "Number of inputs whose newest revision is not in use.")
 	recoveringDesc    = fleetDesc("recovering", "1 while replacement pods are started from a checkpoint, otherwise 0.")
+	expirationDesc    = fleetDesc("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read.")
 )
 
 func fleetDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -32,7 +33,7 @@ type fleetCollector struct {
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc} {
+	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc, expirationDesc} {
 		to <- desc
 	}
 }
@@ -60,6 +61,9 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 		gauge(backendsDesc, float64(r.Backends))
 		gauge(emptyBackendsDesc, float64(r.BackendsWithoutEndpoints))
 		gauge(heldBackDesc, float64(len(status.HeldBack)+int(status.OmittedHeldBack)))
+	}
+	if c := status.Certificates; c != nil && len(c.ExpiringFirst) > 0 {
+		gauge(expirationDesc, float64(c.ExpiringFirst[0].NotAfter.Unix()))
 	}
 	recovering := 0.0
 	if status.State == views.IntentRecovering {

@@ -27,8 +27,6 @@ type Metrics struct {
 	InitialVerification prometheus.Gauge
 	// SlowWatchers counts watches that were closed because their clients did not read.
 	SlowWatchers prometheus.Counter
-	// CertificateExpiration holds the Unix time at which the first certificate of each fleet expires.
-	CertificateExpiration *prometheus.GaugeVec
 
 	recoverable *recoverableTime
 	fleets      *fleetCollector
@@ -60,8 +58,6 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Ready:               auto.NewGauge(gauge("ready", "1 once the initial verification of all checkpoints has finished, otherwise 0.")),
 		InitialVerification: auto.NewGauge(gauge("initial_verification_duration_seconds", "Time from the start of the watches to the end of the initial verification of all checkpoints. 0 until then.")),
 		SlowWatchers:        auto.NewCounter(counter("slow_watchers_total", "Number of watches closed because the client stopped reading.")),
-
-		CertificateExpiration: auto.NewGaugeVec(gauge("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read."), []string{"template_namespace", "template"}),
 	}
 }
 
@@ -75,13 +71,4 @@ func (m *Metrics) setIntent(namespace, template string, v *views.DeploymentInten
 	}
 	m.recoverable.set(name, inventory.FindCondition(v.Status.Conditions, views.ConditionRecoverable).Status)
 	m.fleets.statuses.Store(name, &v.Status)
-}
-
-// setCertificates sets the earliest expiry of one template. It removes the series if c is nil or lists nothing.
-func (m *Metrics) setCertificates(namespace, template string, c *views.Certificates) {
-	if c == nil || len(c.ExpiringFirst) == 0 {
-		m.CertificateExpiration.DeleteLabelValues(namespace, template)
-		return
-	}
-	m.CertificateExpiration.WithLabelValues(namespace, template).Set(float64(c.ExpiringFirst[0].NotAfter.Unix()))
 }
