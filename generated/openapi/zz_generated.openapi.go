@@ -56,6 +56,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref),
 		retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref),
 		retainedv1alpha1.Canary{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Canary(ref),
+		retainedv1alpha1.Certificate{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_Certificate(ref),
+		retainedv1alpha1.Certificates{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_Certificates(ref),
 		retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref),
 		retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
@@ -1214,7 +1216,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfig(ref common.ReferenceC
 					},
 					"status": {
 						SchemaProps: spec.SchemaProps{
-							Description: "status reports the result of the last render.",
+							Description: "status says whether the fleet runs the template.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.HAProxyTemplateConfigStatus{}.OpenAPIModelName()),
 						},
@@ -1434,7 +1436,7 @@ func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.Refe
 				Properties: map[string]spec.Schema{
 					"observedGeneration": {
 						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the metadata.generation that the Ready condition is about.",
+							Description: "observedGeneration is the metadata.generation that the Ready condition is about. It is -1 until a controller has seen the template, so that tools such as Helm and Flux wait for that.",
 							Type:        []string{"integer"},
 							Format:      "int64",
 						},
@@ -2229,6 +2231,126 @@ func schema_pkg_apis_retained_v1alpha1_Canary(ref common.ReferenceCallback) comm
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_Certificate(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Certificate describes the first certificate of a file, and not the rest of its chain.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"path": {
+						SchemaProps: spec.SchemaProps{
+							Description: "path is the path of the file, as in the checkpoint's storedFiles.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"names": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "names lists up to 5 of the certificate's DNS names, or its common name if it has none.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"omittedNames": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedNames is the number of further names. A name is always omitted if it is longer than 253 bytes or is not printable ASCII.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"notAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "notAfter is when the certificate expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"fingerprint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"path", "notAfter", "fingerprint"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Certificates summarizes the certificate files of a checkpoint. It does not include CA bundles.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"count": {
+						SchemaProps: spec.SchemaProps{
+							Description: "count is the number of certificate files: those listed, those omitted and those unreadable.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"expiringFirst": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "expiringFirst lists up to 10 certificates, earliest expiry first. It includes expired ones.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.Certificate{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omitted": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omitted is the number of further certificates. None of them expires before a listed one.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"unreadable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "unreadable is the number of files whose expiry is unknown, because their Secret cannot be read, fails verification or has no certificate that can be parsed.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"count"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.Certificate{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2505,6 +2627,12 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Format:      "",
 						},
 					},
+					"certificates": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificates describes the certificates of the checkpoint that matches the intent. While there is none, it describes those of the newest promoted checkpoint. It is absent without either.",
+							Ref:         ref(retainedv1alpha1.Certificates{}.OpenAPIModelName()),
+						},
+					},
 					"active": {
 						SchemaProps: spec.SchemaProps{
 							Description: "active describes the recovery in progress. It is absent if there is none, or if the controller does not record recoveries.",
@@ -2604,7 +2732,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -3377,6 +3505,12 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Ref:         ref(retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName()),
 						},
 					},
+					"certificates": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificates counts the certificates and lists those that expire first. It is absent if the stored plan cannot be read.",
+							Ref:         ref(retainedv1alpha1.Certificates{}.OpenAPIModelName()),
+						},
+					},
 					"storedFiles": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -3445,7 +3579,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName(), retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName(), retainedv1alpha1.PodReport{}.OpenAPIModelName(), retainedv1alpha1.Receipt{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName(), retainedv1alpha1.PodReport{}.OpenAPIModelName(), retainedv1alpha1.Receipt{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 

@@ -23,6 +23,16 @@ func (in Canary) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Certificate) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Certificate"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Certificates) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Certificates"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ConfigurationSummary) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ConfigurationSummary"
 }
