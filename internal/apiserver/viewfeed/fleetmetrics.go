@@ -10,8 +10,12 @@ import (
 )
 
 var (
-	conditionDesc     = fleetDesc("intent_condition", "Conditions of DeploymentIntents. The series with the current status and reason has the value 1.", "condition", "status", "reason")
-	proxiesDesc       = fleetDesc("proxies", "Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.", "state")
+	conditionDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "intent_condition"),
+		"Conditions of DeploymentIntents. The series with the current status and reason has the value 1.",
+		[]string{"template_namespace", "template", "condition", "status", "reason"}, nil)
+	proxiesDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "proxies"),
+		"Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.",
+		[]string{"template_namespace", "template", "state"}, nil)
 	routesDesc        = fleetDesc("routes", "Number of routes in the intended output.")
 	backendsDesc      = fleetDesc("backends", "Number of backends in the intended output.")
 	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
@@ -20,8 +24,8 @@ var (
 	expirationDesc    = fleetDesc("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read.")
 )
 
-func fleetDesc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", name), help, append([]string{"template_namespace", "template"}, labels...), nil)
+func fleetDesc(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", name), help, []string{"template_namespace", "template"}, nil)
 }
 
 // fleetCollector exports the status of each DeploymentIntent. A scrape sees whole statuses, so an update cannot make a
