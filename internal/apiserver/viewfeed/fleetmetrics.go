@@ -10,17 +10,22 @@ import (
 )
 
 var (
-	conditionDesc     = fleetDesc("intent_condition", "Conditions of DeploymentIntents. The series with the current status and reason has the value 1.", "condition", "status", "reason")
-	proxiesDesc       = fleetDesc("proxies", "Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.", "state")
+	conditionDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "intent_condition"),
+		"Conditions of DeploymentIntents. The series with the current status and reason has the value 1.",
+		[]string{"template_namespace", "template", "condition", "status", "reason"}, nil)
+	proxiesDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "proxies"),
+		"Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.",
+		[]string{"template_namespace", "template", "state"}, nil)
 	routesDesc        = fleetDesc("routes", "Number of routes in the intended output.")
 	backendsDesc      = fleetDesc("backends", "Number of backends in the intended output.")
 	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
 	heldBackDesc      = fleetDesc("held_back_inputs", "Number of inputs whose newest revision is not in use.")
 	recoveringDesc    = fleetDesc("recovering", "1 while replacement pods are started from a checkpoint, otherwise 0.")
+	expirationDesc    = fleetDesc("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read.")
 )
 
-func fleetDesc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", name), help, append([]string{"template_namespace", "template"}, labels...), nil)
+func fleetDesc(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", name), help, []string{"template_namespace", "template"}, nil)
 }
 
 // fleetCollector exports the status of each DeploymentIntent. A scrape sees whole statuses, so an update cannot make a
@@ -32,7 +37,7 @@ type fleetCollector struct {
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc} {
+	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc, expirationDesc} {
 		to <- desc
 	}
 }
@@ -60,6 +65,9 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 		gauge(backendsDesc, float64(r.Backends))
 		gauge(emptyBackendsDesc, float64(r.BackendsWithoutEndpoints))
 		gauge(heldBackDesc, float64(len(status.HeldBack)+int(status.OmittedHeldBack)))
+	}
+	if c := status.Certificates; c != nil && len(c.ExpiringFirst) > 0 {
+		gauge(expirationDesc, float64(c.ExpiringFirst[0].NotAfter.Unix()))
 	}
 	recovering := 0.0
 	if status.State == views.IntentRecovering {
