@@ -103,6 +103,9 @@ func NewBase(o *Output, id OutputID) *Base {
 	return &Base{ID: id, output: o, sums: sync.OnceValue(func() []ArtifactSum { return artifactSums(o.Artifacts) })}
 }
 
+// Output returns the checkpoint's output, which the caller must not modify.
+func (b *Base) Output() *Output { return b.output }
+
 // Delta returns the signed delta that turns the base into the output next. The caller must pass
 // the result of next.Digests as digests. Delta rebuilds next from the changes and compares the bytes,
 // so it never returns a delta that Apply would reject. The error is ErrNoDelta, or wraps ErrTooLarge.

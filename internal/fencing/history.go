@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -38,11 +39,10 @@ type Output struct {
 	PlanID, Checksum string
 	// Position is the output's render sequence, with the epoch that the term sends to pods.
 	Position Position
-	// Routes is the number of map rows that name a backend. Backends is the number of backends.
-	Routes, Backends int32
-	// Inherits is true if the HAProxy check was skipped because the result for the previous output
-	// still applies.
-	Inherits bool
+	// Change describes how the output differs from the one with the checksum Previous. It is nil if they differ only
+	// in servers. The history sets its Number and Checksum.
+	Change   *Change
+	Previous string
 	Time     time.Time
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
@@ -55,29 +55,30 @@ type Output struct {
 }
 
 // HistoryEntry describes one recorded output, or a series of outputs that differ only in their
-// endpoints. For a series it identifies the last output and keeps the highest outcome.
+// servers. For a series it identifies the last output and keeps the highest outcome.
 type HistoryEntry struct {
 	PlanID, Checksum string
 	// First and Last are the times at which the first and last output were recorded.
 	First, Last time.Time
 	// Epoch is the epoch of the term that recorded the last output.
-	Epoch            uint64
-	Routes, Backends int32
-	Outcome          DeploymentOutcome
+	Epoch   uint64
+	Outcome DeploymentOutcome
 	// Cause is the render error that made a recovery necessary.
 	Cause string
+	// Change is nil for a recovery.
+	Change *Change
 }
 
 // row returns the fields in their stored order. Entries are stored as JSON arrays without field
-// names to save space.
+// names to save space. Two positions held counts in earlier releases.
 func (e *HistoryEntry) row() []any {
-	return []any{&e.PlanID, &e.Checksum, &e.First, &e.Last, &e.Epoch, &e.Routes, &e.Backends, &e.Outcome, &e.Cause}
+	return []any{&e.PlanID, &e.Checksum, &e.First, &e.Last, &e.Epoch, new(int), new(int), &e.Outcome, &e.Cause, &e.Change}
 }
 
 // MarshalJSON implements json.Marshaler.
 func (e HistoryEntry) MarshalJSON() ([]byte, error) {
 	row := e.row()
-	if e.Cause == "" {
+	if e.Change == nil {
 		row = row[:len(row)-1]
 	}
 	return json.Marshal(row)
@@ -89,7 +90,8 @@ func (e *HistoryEntry) UnmarshalJSON(raw []byte) error {
 	return json.Unmarshal(raw, &row)
 }
 
-// History lists the outputs that were deployed to the fleet, newest first.
+// History lists the outputs that were recently deployed to the fleet, newest first. It is only the buffer from which the
+// API server fills the change log: anyone who may write the Lease can rewrite it.
 type History []HistoryEntry
 
 // UnmarshalJSON implements json.Unmarshaler. A malformed history decodes as empty, so that the
@@ -109,19 +111,31 @@ func (h History) withOutput(o Output, epoch uint64) History {
 		return h // the same output was recorded again, possibly by the next term
 	}
 	now := o.Time.UTC().Truncate(time.Second)
-	next := HistoryEntry{
-		PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch, Routes: o.Routes, Backends: o.Backends,
-	}
+	next := HistoryEntry{PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch}
 	earlier := slices.Clone(h)
 	for i := range earlier {
-		earlier[i].Outcome = max(earlier[i].Outcome, o.Outcomes[earlier[i].Checksum])
+		e := &earlier[i]
+		e.Outcome = max(e.Outcome, o.Outcomes[e.Checksum])
+		if now.Sub(e.First) > changeDetailsFor {
+			e.Change = e.Change.withoutDetails()
+		}
 	}
-	// Merge outputs that differ only in endpoints. Adding or removing a route or backend can skip
-	// the HAProxy check too, but it gets its own entry because operators look for such changes.
-	if len(earlier) > 0 && earlier[0].Outcome != OutcomeRecovery && o.Inherits && o.Routes == earlier[0].Routes && o.Backends == earlier[0].Backends {
-		next.First = earlier[0].First
-		next.Outcome = earlier[0].Outcome
-		earlier = earlier[1:]
+	// The newest output is not the previous one if the response to its write was lost.
+	newest := slices.IndexFunc(earlier, func(e HistoryEntry) bool { return e.Outcome != OutcomeRecovery })
+	continues := newest >= 0 && earlier[newest].Checksum == o.Previous
+	if continues && o.Change == nil {
+		next.First = earlier[newest].First
+		next.Outcome = earlier[newest].Outcome
+		next.Change = earlier[newest].Change
+		return append(History{next}, slices.Delete(earlier, newest, newest+1)...).truncate()
+	}
+
+	next.Change = new(*cmp.Or(o.Change, &Change{}))
+	next.Change.Checksum = o.Checksum
+	next.Change.Incomplete = next.Change.Incomplete || newest >= 0 && !continues
+	next.Change.Number = 1
+	if newest >= 0 && earlier[newest].Change != nil {
+		next.Change.Number += earlier[newest].Change.Number
 	}
 	return append(History{next}, earlier...).truncate()
 }
@@ -144,19 +158,17 @@ func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, n
 	next := HistoryEntry{Checksum: current.Checksum, First: current.Since, Last: current.Since, Epoch: epoch, Outcome: OutcomeRecovery, Cause: current.Cause}
 	if i := slices.IndexFunc(h, func(e HistoryEntry) bool { return e.Checksum == current.Checksum }); i >= 0 {
 		next.PlanID = h[i].PlanID
-		next.Routes = h[i].Routes
-		next.Backends = h[i].Backends
 		h[i].Outcome = max(h[i].Outcome, OutcomeRetained) // recovery only uses retained outputs
 	}
 	return append(History{next}, h...).truncate()
 }
 
-// truncate drops the oldest entries that exceed maxEntries or maxHistoryBytes.
+// truncate drops the oldest entries that exceed maxEntries or maxHistoryBytes. The newest one stays.
 func (h History) truncate() History {
 	size := len("[]")
 	for i, e := range h {
 		raw, err := json.Marshal(e)
-		if size += len(raw) + len(","); err != nil || i == maxEntries || size > maxHistoryBytes {
+		if size += len(raw) + len(","); err != nil || i == maxEntries || i > 0 && size > maxHistoryBytes {
 			return h[:i]
 		}
 	}

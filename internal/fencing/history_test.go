@@ -14,7 +14,8 @@ var noon = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 // entry returns the history entry of output n, recorded n minutes after noon, with edits applied.
 func entry(n int, edits ...func(*HistoryEntry)) HistoryEntry {
 	at := noon.Add(time.Duration(n) * time.Minute)
-	e := HistoryEntry{PlanID: fmt.Sprint("p", n), Checksum: fmt.Sprint("s", n), First: at, Last: at, Epoch: 7, Routes: 3, Backends: 2}
+	e := HistoryEntry{PlanID: fmt.Sprint("p", n), Checksum: fmt.Sprint("s", n), First: at, Last: at, Epoch: 7}
+	e.Change = &Change{Number: uint64(n), Checksum: e.Checksum}
 	for _, edit := range edits {
 		edit(&e)
 	}
@@ -33,13 +34,14 @@ func TestHistory_WithOutput(t *testing.T) {
 	wide := History{entry(2, func(e *HistoryEntry) { e.PlanID = strings.Repeat("p", maxHistoryBytes/2) }), entry(1, func(e *HistoryEntry) { e.PlanID = strings.Repeat("p", maxHistoryBytes/2) })}
 	output := func(n int, edits ...func(*Output)) Output {
 		e := entry(n)
-		o := Output{PlanID: e.PlanID, Checksum: e.Checksum, Routes: e.Routes, Backends: e.Backends, Time: e.First.Add(time.Millisecond)}
+		o := Output{PlanID: e.PlanID, Checksum: e.Checksum, Previous: entry(n - 1).Checksum, Change: &Change{}, Time: e.First.Add(time.Millisecond)}
 		for _, edit := range edits {
 			edit(&o)
 		}
 		return o
 	}
-	inherits := func(o *Output) { o.Inherits = true }
+	onlyServers := func(o *Output) { o.Change = nil }
+	old := func(e *HistoryEntry) { e.First = noon.Add(-changeDetailsFor) }
 	outcomes := func(known map[string]DeploymentOutcome) func(*Output) { return func(o *Output) { o.Outcomes = known } }
 	tests := []struct {
 		name   string
@@ -50,7 +52,8 @@ func TestHistory_WithOutput(t *testing.T) {
 		{"first output", nil, output(1), History{entry(1)}},
 		{"second output", History{entry(1)}, output(2), History{entry(2), entry(1)}},
 		{"recording the latest output again changes nothing", History{entry(1)}, output(1, outcomes(map[string]DeploymentOutcome{"s1": OutcomeRetained})), History{entry(1)}},
-		{"returning to an older output adds an entry", History{entry(2), entry(1)}, output(1), History{entry(1), entry(2), entry(1)}},
+		{"returning to an older output adds an entry", History{entry(2), entry(1)}, output(1, func(o *Output) { o.Previous = "s2" }),
+			History{entry(1, func(e *HistoryEntry) { e.Change.Number = 3 }), entry(2), entry(1)}},
 		{
 			"outcomes of earlier outputs are updated", History{entry(3), entry(2, withOutcome(OutcomeAcknowledged)), entry(1, withOutcome(OutcomeRetained))},
 			output(4, outcomes(map[string]DeploymentOutcome{"s3": OutcomeRefused, "s2": OutcomeRetained, "s1": OutcomeAcknowledged})),
@@ -58,19 +61,20 @@ func TestHistory_WithOutput(t *testing.T) {
 		},
 		{
 			"an endpoint change is merged and keeps the highest outcome", History{entry(2), entry(1)},
-			output(3, inherits, outcomes(map[string]DeploymentOutcome{"s2": OutcomeRetained})),
+			output(3, onlyServers, outcomes(map[string]DeploymentOutcome{"s2": OutcomeRetained})),
 			History{entry(3, func(e *HistoryEntry) {
 				e.First = entry(2).First
+				e.Change = entry(2).Change
 				e.Outcome = OutcomeRetained
 			}), entry(1)},
 		},
 		{
-			"a route change adds an entry even without a check", History{entry(1, func(e *HistoryEntry) { e.Routes = 2 })}, output(2, inherits),
-			History{entry(2), entry(1, func(e *HistoryEntry) { e.Routes = 2 })},
+			"an endpoint change is not merged into an unconfirmed output", History{entry(2), entry(1)}, output(3, onlyServers, func(o *Output) { o.Previous = "s1" }),
+			History{entry(3, func(e *HistoryEntry) { e.Change.Incomplete = true }), entry(2), entry(1)},
 		},
 		{
-			"a backend change adds an entry even without a check", History{entry(1, func(e *HistoryEntry) { e.Backends = 3 })}, output(2, inherits),
-			History{entry(2), entry(1, func(e *HistoryEntry) { e.Backends = 3 })},
+			"an old entry loses its lists", History{entry(1, old, func(e *HistoryEntry) { e.Change.Certificates = []string{"a"} })}, output(2),
+			History{entry(2), entry(1, old, func(e *HistoryEntry) { e.Change.Incomplete = true })},
 		},
 		{"the oldest entry is dropped at the entry limit", long, output(maxEntries + 1), append(History{entry(maxEntries + 1)}, long[:maxEntries-1]...)},
 		{"the oldest entry is dropped at the size limit", wide, output(3), History{entry(3), wide[0]}},
@@ -95,13 +99,14 @@ func TestHistory_KeepsEndedRecovery(t *testing.T) {
 		e.PlanID = "p1"
 		e.Checksum = "s1"
 		e.Cause = "no list"
+		e.Change = nil
 	})
 	began := History{entry(1)}.withRecovery(nil, second, 7, second.Since)
 	if diff := cmp.Diff(History{recovery, entry(1, withOutcome(OutcomeRetained))}, began); diff != "" {
 		t.Errorf("history after the recovery started (-want +got):\n%s", diff)
 	}
-	next := entry(4)
-	recorded := began.withOutput(Output{PlanID: next.PlanID, Checksum: next.Checksum, Routes: 3, Backends: 2, Inherits: true, Time: next.First}, 7)
+	next := entry(2)
+	recorded := began.withOutput(Output{PlanID: next.PlanID, Checksum: next.Checksum, Previous: "s1", Change: &Change{}, Time: next.First}, 7)
 	ended := recorded.withRecovery(second, nil, 7, noon.Add(5*time.Minute))
 	recovery.Last = noon.Add(5 * time.Minute)
 	if diff := cmp.Diff(History{next, recovery, entry(1, withOutcome(OutcomeRetained))}, ended); diff != "" {
@@ -114,14 +119,15 @@ func TestHistory_KeepsEndedRecovery(t *testing.T) {
 }
 
 func TestParseIntent_IgnoresMalformedHistory(t *testing.T) {
-	valid := `["p1","s1","2026-05-04T12:01:00Z","2026-05-04T12:01:00Z",7,3,2,0]`
+	valid := `["p1","s1","2026-05-04T12:01:00Z","2026-05-04T12:01:00Z",7,3,2,0,"",{"number":1,"checksum":"s1"}]`
 	tests := []struct {
 		name, stored string
 		want         History
 	}{
 		{"valid", `[` + valid + `]`, History{entry(1)}},
 		{"absent", `null`, nil},
-		{"extra fields from a later release", `[` + strings.Replace(valid, "]", `,"cause",{"more":1}]`, 1) + `]`, History{entry(1, func(e *HistoryEntry) { e.Cause = "cause" })}},
+		{"extra fields from a later release", `[` + strings.Replace(valid, "]", `,{"more":1}]`, 1) + `]`, History{entry(1)}},
+		{"earlier release", `[` + valid[:strings.Index(valid, `,""`)] + `]]`, History{entry(1, func(e *HistoryEntry) { e.Change = nil })}},
 		{"history is not an array", `{"a":1}`, nil},
 		{"entry is not an array", `[` + valid + `,"x"]`, nil},
 		{"invalid time", `[` + strings.Replace(valid, "05-04", "15-04", 1) + `]`, nil},

@@ -61,6 +61,9 @@ type Report struct {
 	HeldBack        []HeldInput `json:"heldBack,omitempty"`
 	OmittedHeldBack int         `json:"omittedHeldBack,omitempty"`
 
+	// Drift lists the recent findings of the agents, oldest first.
+	Drift []Drift `json:"drift,omitempty"`
+
 	// Rehearsal is the last rehearsal of this leader or a predecessor, or nil.
 	Rehearsal *fencing.Rehearsal `json:"rehearsal,omitempty"`
 }
@@ -93,6 +96,18 @@ type HeldInput struct {
 	Since  time.Time `json:"since"`
 	// EarlierRevision is true if the last known good revision is used, and false if the input is omitted.
 	EarlierRevision bool `json:"earlierRevision,omitempty"`
+}
+
+// Drift is a difference between a pod and its output. PodUID and Found identify it, also across leaders.
+type Drift struct {
+	Pod    string `json:"pod"`
+	PodUID string `json:"podUID"`
+	// Reason names the agent's invariant that was violated. Detail names the file or server, and never quotes content.
+	Reason string `json:"reason"`
+	Detail string `json:"detail,omitempty"`
+	// Found is from the pod's clock. Repaired is zero until the leader has seen the pod repaired or deleted.
+	Found    time.Time `json:"found"`
+	Repaired time.Time `json:"repaired,omitzero"`
 }
 
 // SetPods stores all pods of the fleet, and the verdict about them. It sorts pods.
@@ -157,7 +172,7 @@ func (r *Report) Supersedes(stored *Report) bool {
 	sameInputs := slices.EqualFunc(r.HeldBack, stored.HeldBack, func(a, b HeldInput) bool { return a.Input == b.Input && a.Reason == b.Reason })
 	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
 	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
-	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal
+	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
 }
 
 func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serving, &r.InUse} }
@@ -174,6 +189,14 @@ func (r *Report) bound() {
 	for i := range r.Pods {
 		p := &r.Pods[i]
 		for _, text := range []*string{&p.Name, &p.Checksum, &p.StartError, &p.Error} {
+			*text = truncate(*text, maxDetailBytes)
+		}
+	}
+	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])
+	r.Drift = slices.DeleteFunc(r.Drift, func(d Drift) bool { return !isEncodable(d.Found) || !isEncodable(d.Repaired) })
+	for i := range r.Drift {
+		d := &r.Drift[i]
+		for _, text := range []*string{&d.Pod, &d.PodUID, &d.Reason, &d.Detail} {
 			*text = truncate(*text, maxDetailBytes)
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -202,13 +203,32 @@ func isIngressStatusUpdate(before, after any) bool {
 	return reflect.DeepEqual(old, updated)
 }
 
-// stripManagedFields is an informer transform that saves memory. Templates do not need
-// managedFields.
+// fieldManagerKey is the key in an object's metadata that replaces managedFields.
+const fieldManagerKey = "fieldManager"
+
+// stripManagedFields is an informer transform that saves memory. It keeps only the name of the last writer.
 func stripManagedFields(object any) (any, error) {
-	if o, ok := object.(*unstructured.Unstructured); ok {
-		unstructured.RemoveNestedField(o.Object, "metadata", "managedFields")
+	o, ok := object.(*unstructured.Unstructured)
+	if !ok {
+		return object, nil
 	}
+	metadata, _ := o.Object["metadata"].(map[string]any)
+	entries, _ := metadata["managedFields"].([]any)
+	for _, entry := range entries {
+		fields, _ := entry.(map[string]any)
+		delete(fields, "fieldsV1") // it is large, and decoding would copy it
+	}
+	if manager := convert.LastWriters(o.GetManagedFields()); manager != "" {
+		metadata[fieldManagerKey] = manager
+	}
+	delete(metadata, "managedFields")
 	return object, nil
+}
+
+// FieldManagerOf returns the last writer of a watched object, or "" if that is not known. See convert.LastWriters.
+func FieldManagerOf(o *unstructured.Unstructured) string {
+	manager, _, _ := unstructured.NestedString(o.Object, "metadata", fieldManagerKey)
+	return manager
 }
 
 // recordRequest records the result of a list or watch request. It ignores requests that were

@@ -162,7 +162,7 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 		waited = time.Since(waitingSince)
 	}
 	report := fleetstatus.Report{
-		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation,
+		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation, Drift: r.fleet.Drift(),
 		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(), HeldBack: state.heldBack, Rehearsal: rehearsal,
 	}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -26,6 +27,7 @@ func TestIntent_KeepsDeploymentHistory(t *testing.T) {
 		in.set(routed(1))
 		first := in.start("c1")
 		pass(3 * time.Minute)
+		zero := in.intent()
 		comment := routed(1)
 		comment.HAProxyConfig.Template = "# needs no check\n" + comment.HAProxyConfig.Template
 		in.set(comment)
@@ -51,12 +53,76 @@ func TestIntent_KeepsDeploymentHistory(t *testing.T) {
 		pass(time.Minute)
 		three := in.intent()
 		want := fencing.History{
-			{PlanID: three.PlanID, Checksum: three.Checksum, First: at(13), Last: at(13), Epoch: 2, Routes: 2, Backends: 1},
-			{PlanID: two.PlanID, Checksum: two.Checksum, First: at(6), Last: at(6), Epoch: 1, Routes: 2, Backends: 1, Outcome: fencing.OutcomeRetained},
-			{PlanID: one.PlanID, Checksum: one.Checksum, First: at(0), Last: at(3), Epoch: 1, Routes: 2, Backends: 1, Outcome: fencing.OutcomeRetained},
+			{PlanID: three.PlanID, Checksum: three.Checksum, First: at(13), Last: at(13), Epoch: 2},
+			{PlanID: two.PlanID, Checksum: two.Checksum, First: at(6), Last: at(6), Epoch: 1, Outcome: fencing.OutcomeRetained},
+			{PlanID: one.PlanID, Checksum: one.Checksum, First: at(3), Last: at(3), Epoch: 1, Outcome: fencing.OutcomeRetained},
+			{PlanID: zero.PlanID, Checksum: zero.Checksum, First: at(0), Last: at(0), Epoch: 1, Outcome: fencing.OutcomeRetained},
 		}
-		if diff := cmp.Diff(want, three.History, cmpopts.EquateApproxTime(5*time.Second)); diff != "" {
+		if diff := cmp.Diff(want, three.History, cmpopts.EquateApproxTime(5*time.Second), cmpopts.IgnoreFields(fencing.HistoryEntry{}, "Change")); diff != "" {
 			t.Errorf("history (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestHistory_RedirectedRouteGetsEntryWithItsCause(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.spec.HAProxyConfig.Template = configHead + siteBackends
+		s.spec.Maps = map[string]v1alpha1.Template{"routes.map": {Template: `{{ range resources "sites" }}{{ .metadata.name }}.example {{ .data.v }}` + "\n{{ end }}"}}
+		s.setSite("web/pay", "web_pay")
+		s.setSite("web/other", "web_other")
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		redirect := func(backend string) {
+			s.setEndpoint("10.0.1.1")
+			s.put("ConfigMap", "web/pay", map[string]any{"data": map[string]any{"v": backend}, "metadata": map[string]any{"managedFields": []any{
+				map[string]any{"manager": "helm", "time": "2026-01-01T00:00:00Z"},
+				map[string]any{"manager": "kubectl-patch", "time": "2026-01-02T00:00:00Z"},
+				map[string]any{"manager": "holdfast", "time": "2026-01-03T00:00:00Z", "subresource": "status"},
+			}}})
+		}
+		expect := func(number uint64, backend string, incomplete bool) {
+			t.Helper()
+			want := &fencing.Change{
+				Number: number, Incomplete: incomplete, Routes: fencing.ChangeCounts{Changed: 1}, BackendNames: []string{backend},
+				Causes: []fencing.ChangeCause{{Kind: "ConfigMap", Namespace: "web", Name: "pay", FieldManager: "kubectl-patch"}},
+			}
+			ignore := cmp.Options{cmpopts.IgnoreFields(fencing.Change{}, "Checksum"), cmpopts.IgnoreFields(fencing.ChangeCause{}, "ResourceVersion")}
+			if diff := cmp.Diff(want, s.intent().History[0].Change, ignore); diff != "" {
+				t.Errorf("newest change (-want +got):\n%s", diff)
+			}
+		}
+		redirect("web_other")
+		pass(time.Minute)
+		expect(2, "web_other", false)
+
+		// Endpoint changes add no entry, not even across a change of leader.
+		s.setEndpoint("10.0.0.2")
+		pass(time.Second)
+		s.restart(func() { s.setEndpoint("10.0.0.3") })
+		expect(2, "web_other", false)
+
+		s.restart(func() { redirect("web_pay") })
+		expect(3, "web_pay", true)
+	})
+}
+
+func TestDrift_IsReportedOnceEvenIfAlreadyRepaired(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		s.pod.With(func() {
+			s.pod.State.LastDrift = &api.Drift{Invariant: "maps", Detail: "hosts.map: row 1 differs", At: time.Now()}
+		})
+		pass(5 * time.Minute)
+		if got := s.report().Drift; len(got) != 1 || got[0].Pod != s.pod.name || got[0].Repaired.IsZero() {
+			t.Errorf("drift = %+v, want one repaired finding", got)
+		}
+		pass(time.Hour)
+		s.restart()
+		if got := s.report().Drift; len(got) > 0 {
+			t.Errorf("drift an hour later = %+v, want none", got)
+		}
+		if got := s.warnings("DriftDetected"); len(got) != 1 {
+			t.Errorf("events = %q, want one", got)
 		}
 	})
 }

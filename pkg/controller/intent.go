@@ -30,9 +30,11 @@ type intentWriter struct {
 	publisher   *publish.Publisher
 	observer    *observer
 
-	// current is the output that the fleet was last given, or nil. check is the check that it relies on.
+	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
-	check   *build.Check
+	// last is what the next change is compared with. templateCause identifies a revision of the template by its hash.
+	last          lastRecorded
+	templateCause func(hash string) fencing.ChangeCause
 	// inputs are the references to the stored last known good inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
@@ -66,6 +68,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(settings.key, w.sourceInputs.key)
 	if !newOutput && !newKey && !w.inputsChanged(inputs) && reflect.DeepEqual(source.delta, w.source.delta) {
+		w.last = recordedFrom(record)
 		w.confirmSource(source, sourceInputs)
 		return nil
 	}
@@ -75,14 +78,17 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	}
 	described := w.describe(output, inputs, source.delta)
 	described.Canary = record.Inputs.Canary
-	described.Routes = int32(record.Output.Table.Counts().Routes)
-	described.Inherits = record.Output.Check == w.check
+	described.Previous = w.last.checksum
+	if described.Checksum != described.Previous {
+		described.Change = w.last.changeTo(record, w.templateCause(record.Inputs.Template))
+	}
 	err := w.term.Record(ctx, described)
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
 	if err != nil {
 		return err
 	}
+	w.last = recordedFrom(record)
 	w.inputs = inputs
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
@@ -93,7 +99,6 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 		w.fleet.Deploy(output)
 		w.current = output
-		w.check = record.Output.Check
 		klog.FromContext(ctx).Info("Recorded and deployed an output",
 			"plan", output.Plan.ID, "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
 	}
@@ -125,6 +130,7 @@ func (w *intentWriter) inherit(intent fencing.Intent, base *checkpoint.Base) {
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary
 	w.source = recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
+	w.last = inheritedFrom(intent.Inputs, w.source)
 }
 
 // sourceFor returns the recovery source to record with in.output.
@@ -158,7 +164,7 @@ func (w *intentWriter) hasVersions(versions map[string]uint64) bool {
 // describe returns an output as the intent and its history store it.
 func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, delta *checkpoint.ServerDelta) fencing.Output {
 	o := fencing.Output{
-		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs, Delta: delta, Backends: int32(len(output.Plan.Backends)),
+		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs, Delta: delta,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.
 		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},

@@ -76,6 +76,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
 		intent:    &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
+	t.loop.intent.templateCause = t.loop.revisions.causeOf
 	return t
 }
 

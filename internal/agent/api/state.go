@@ -139,6 +139,16 @@ type State struct {
 	InvariantViolation string  `json:"invariant_violation,omitempty"`
 	// ViolationDetail says where the worker differs from its files, such as a path and row number.
 	ViolationDetail string `json:"violation_detail,omitempty"`
+	// LastDrift is the last drift that this agent process has found. It stays after the repair.
+	LastDrift *Drift `json:"last_drift,omitempty"`
+}
+
+// Drift is a modification of the worker or of its files that the agent did not make.
+type Drift struct {
+	Invariant string `json:"invariant"`
+	// Detail says where the difference is, and never quotes content.
+	Detail string    `json:"detail,omitempty"`
+	At     time.Time `json:"at"`
 }
 
 // IsBootstrap reports whether the pod has never accepted an output and is healthy, so that

@@ -59,6 +59,7 @@ type agent struct {
 	lastStoppedAt   time.Time
 	masterFlags     []string    // the master's command-line options; nil if unknown
 	drift           *driftError // result of the last comparison with the worker
+	lastDrift       *api.Drift  // last modification by someone else; it outlasts the repair
 	driftAfterLoad  *driftError // drift found right after the current set was loaded
 
 	published atomic.Pointer[snapshot]
@@ -241,6 +242,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 	if a.filesErr == nil || before != nil {
 		return nil
 	}
+	a.noteDrift(&driftError{violationFiles, "the files on disk do not match their digests"})
 	a.slots.distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()
 	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)

@@ -114,8 +114,16 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 		a.metrics.violations.WithLabelValues(drift.invariant).Inc()
 		klog.FromContext(ctx).Error(drift, "Worker state does not match its files", "invariant", drift.invariant, "worker", a.observed.Info.PID)
 	}
+	if drift != nil && !justLoaded && (a.drift == nil || *a.drift != *drift) {
+		a.noteDrift(drift)
+	}
 	a.drift = drift
 	return nil
+}
+
+// noteDrift remembers a finding for the controller, which may read the state only after a reload has repaired it.
+func (a *agent) noteDrift(drift *driftError) {
+	a.lastDrift = &api.Drift{Invariant: drift.invariant, Detail: drift.detail, At: time.Now()}
 }
 
 // comparePatterns compares every map or ACL (kind is "map" or "acl") that the worker loaded from

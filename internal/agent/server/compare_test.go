@@ -230,8 +230,12 @@ func TestVerify_ReportsManualChanges(t *testing.T) {
 			if result := p.apply(o); result.Mode != want || result.AppliedPlanID != loaded.AppliedPlanID {
 				t.Errorf("reapplying the same output: outcome %s, want %s", result.Mode, want)
 			}
-			if state := p.state(true); state.InvariantViolation != "" {
-				t.Errorf("invariant violation after reapplying the output: %s", state.InvariantViolation)
+			repaired := p.state(true)
+			if repaired.InvariantViolation != "" {
+				t.Errorf("invariant violation after reapplying the output: %s", repaired.InvariantViolation)
+			}
+			if last := repaired.LastDrift; tc.invariant != "" && (last == nil || last.Invariant != tc.invariant || last.Detail != state.ViolationDetail) {
+				t.Errorf("last drift after the repair = %+v, want %s: %s", last, tc.invariant, state.ViolationDetail)
 			}
 		})
 	}

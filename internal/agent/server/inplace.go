@@ -109,6 +109,9 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		a.dirty = true
 		return nil, err
 	}
+	if drift, ok := errors.AsType[*driftError](updateErr); ok && drift.invariant == violationMaps {
+		a.noteDrift(drift) // all operations succeeded, so another row differs
+	}
 	if updateErr != nil {
 		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
 		// Abandon the prepared switch. The caller reloads or discards the set and then writes the

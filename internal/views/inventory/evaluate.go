@@ -261,9 +261,6 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 			in.Checkpoints = append(in.Checkpoints, v)
 		}
 	}
-	if output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID}); output != nil {
-		in.Pods = output.Pods
-	}
 	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
 	published, set := n.published(t)
 	in.Published = published

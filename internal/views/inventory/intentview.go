@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,8 +24,6 @@ type intentInput struct {
 	// whether they are missing or unavailable.
 	Checkpoints []*views.RetainedCheckpoint
 	Absence     checkpoint.Presence
-	// Pods is status.deployedToPods of the template's ordinary (non-checkpoint) HAProxyCfg.
-	Pods []checkpoint.PodEntry
 	// Published is the verdict about the files of that HAProxyCfg.
 	Published fleetstatus.Verdict
 	// Now is the time of the evaluation. It is zero if that is not known.
@@ -108,9 +105,6 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 			sum := sha256.Sum256([]byte(intent.Claim))
 			status.Intent.ClaimFingerprint = hex.EncodeToString(sum[:claimFingerprintBytes])
 		}
-	}
-	for i := range intent.History {
-		status.History = append(status.History, in.historyEntry(i))
 	}
 	if canary := intent.Canary.OfTemplate(); canary != nil {
 		status.Canary = new(canaryView(*canary, in.Template.Created))
@@ -228,44 +222,4 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
 	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)
 	return fleetstatus.Verdict{Status: condition.Status, Reason: checkpoint.Reason(condition.Reason), Message: message, Since: condition.LastTransitionTime.Time}
-}
-
-// historyEntry converts entry i of the intent's history. Entry 0 is the newest.
-func (in *intentInput) historyEntry(i int) views.HistoryEntry {
-	e := &in.Intent.Intent.History[i]
-	v := views.HistoryEntry{
-		PlanID: e.PlanID, Checksum: e.Checksum, FirstTime: metav1.NewTime(e.First), LastTime: metav1.NewTime(e.Last),
-		Epoch: e.Epoch, Routes: e.Routes, Backends: e.Backends,
-	}
-	switch outcome := max(e.Outcome, in.observedOutcome(e)); {
-	case outcome == fencing.OutcomeRecovery:
-		v.Outcome = views.OutcomeRecovery
-		v.Message = e.Cause
-	case outcome >= fencing.OutcomeRetained:
-		v.Outcome = views.OutcomeRetained
-	case outcome == fencing.OutcomeAcknowledged:
-		v.Outcome = views.OutcomeAcknowledged
-	case outcome == fencing.OutcomeRefused:
-		v.Outcome = views.OutcomeRefused
-	case i == 0 && in.Intent.Intent.Matches(e.PlanID, e.Checksum):
-		v.Outcome = views.OutcomePending
-	default:
-		v.Outcome = views.OutcomeReplaced
-	}
-	return v
-}
-
-// observedOutcome derives the outcome of an output from the checkpoints and the pods' status
-// entries. This is needed because the stored history records an outcome only when the next intent
-// is written.
-func (in *intentInput) observedOutcome(e *fencing.HistoryEntry) fencing.DeploymentOutcome {
-	switch {
-	case slices.ContainsFunc(in.Checkpoints, func(v *views.RetainedCheckpoint) bool {
-		return v.Status.Checksum == e.Checksum && v.Status.Position != views.PositionUnpromoted
-	}):
-		return fencing.OutcomeRetained
-	case slices.ContainsFunc(in.Pods, func(p checkpoint.PodEntry) bool { return p.Confirms(e.Checksum, e.PlanID) }):
-		return fencing.OutcomeAcknowledged
-	}
-	return fencing.OutcomeUnknown
 }

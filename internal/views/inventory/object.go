@@ -228,7 +228,7 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 		pointers, pods := convert.PointersAndPods(o)
 		set := checkpoint.NewPublishedSet(convert.Checkpoint(o))
 		return &Output{
-			set: set, files: referencedFiles(set),
+			set: set, files: referencedFiles(set), content: readOrdinaryContent(o),
 			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
 			owner: convert.ControllerOwner(&o.ObjectMeta),
 			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
@@ -300,8 +300,9 @@ type Output struct {
 	setID   string
 	written time.Time
 	// set is the committed set, or nil. files holds the objects that it references.
-	set   *checkpoint.PublishedSet
-	files sets.Set[File]
+	set     *checkpoint.PublishedSet
+	files   sets.Set[File]
+	content ordinaryContent
 }
 
 // PointerTo returns the pointer to the named checkpoint. If several pointers have that name, it

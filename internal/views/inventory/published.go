@@ -94,6 +94,9 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	case output.set == nil:
 		return conditionFalse(checkpoint.ReasonReferencesMissing, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name), output.written)
 	}
+	if damage, found := n.verifyOrdinaryContent(t, output); found {
+		return damage
+	}
 	found := output.set.Verify(p.acceptedFormat(), children)
 	switch found.State {
 	case checkpoint.Damaged:

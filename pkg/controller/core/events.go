@@ -138,6 +138,8 @@ type Record struct {
 	// Sequence numbers the outputs of a term. Receipts refer to it.
 	Sequence uint64
 	Inputs   Stored
+	// Objects are the objects that Output was rendered from.
+	Objects render.Snapshot
 	// HoldsPod keeps the pod of the last trial on that trial's output.
 	HoldsPod bool
 }

@@ -329,7 +329,7 @@ func (m *Machine) recordSoon() {
 func (m *Machine) record() {
 	m.settleCanary()
 	m.schedule.record = recorded
-	m.await(Record{Output: m.intended.output, Sequence: m.intended.sequence, Inputs: m.Stored(), HoldsPod: m.holdsPod()})
+	m.await(Record{Output: m.intended.output, Sequence: m.intended.sequence, Inputs: m.Stored(), Objects: m.intended.objects, HoldsPod: m.holdsPod()})
 }
 
 func (m *Machine) onRecorded(err error) {

@@ -123,7 +123,7 @@ func TestElection_ClaimsRecordsAndReleases(t *testing.T) {
 		got := storedRetained(store).Intent.Intent
 		wantIntent := fencing.Intent{
 			UID: "t-uid", Epoch: 1, Claim: got.Claim, PlanID: "p1", Checksum: "s1", Holder: "pod-1_a",
-			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 1}},
+			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 1, Change: &fencing.Change{Number: 1, Checksum: "s1"}}},
 		}
 		if diff := cmp.Diff(wantIntent, got); diff != "" || len(got.Claim) != 26 {
 			t.Errorf("intent (-want +got):\n%s", diff)

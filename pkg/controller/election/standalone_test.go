@@ -46,7 +46,7 @@ func TestStandalone_RaisesEpochAboveAgentFloors(t *testing.T) {
 		}
 		want := fencing.Intent{
 			UID: "t-uid", Epoch: 41, Claim: term.snapshot().Claim, PlanID: "p1", Checksum: "s1", Holder: "pod-1_a",
-			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 31}},
+			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 31, Change: &fencing.Change{Number: 1, Checksum: "s1"}}},
 		}
 		if diff := cmp.Diff(want, storedRetained(store).Intent.Intent); diff != "" {
 			t.Errorf("intent (-want +got):\n%s", diff)

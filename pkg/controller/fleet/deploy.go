@@ -173,6 +173,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			m.verifiedAt = time.Now()
 			m.version = state.HAProxy.Version
 			f.noteScheduledRejection(m, o, state)
+			f.mu.Lock()
+			f.noteDrift(m, state)
+			f.mu.Unlock()
 		}
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
@@ -307,6 +310,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	case m.confirmed:
 		m.failures = 0
 		m.lastGood = &report.Entry
+		f.endDrift(report.Pod.UID)
 		if report.Entry.Mode == string(api.OutcomeRuntime) {
 			delay -= time.Since(m.verifiedAt)
 		}

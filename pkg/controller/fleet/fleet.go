@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 )
 
@@ -63,6 +64,8 @@ type Fleet struct {
 
 	mu      sync.Mutex
 	members map[string]*member // by UID
+	// drift holds the recent findings of the agents, oldest first.
+	drift []fleetstatus.Drift
 	// deployed is the output that every pod should run. converged is the last output that all pods
 	// ran at the same time.
 	deployed, converged *Prepared
@@ -114,6 +117,8 @@ type member struct {
 	responded bool
 	result    PodResult
 	progress  progress
+	// driftFoundAt identifies the last drift of the pod that was reported.
+	driftFoundAt time.Time
 	// pendingCanary is a canary that the pod's worker has not started yet. inconclusiveCanaries counts the canaries
 	// that gave no verdict about their output.
 	pendingCanary        *canaryRun

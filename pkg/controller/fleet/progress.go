@@ -57,6 +57,7 @@ func (f *Fleet) noteObservations(fleet []observation) {
 		}
 		m.progress.observedPlan = ""
 		if o.state != nil {
+			f.noteDrift(m, o.state)
 			m.progress.observedPlan = o.state.RunningPlanID
 			m.progress.recovered = o.state.AppliedToken.RenderSeq == 0
 		}

@@ -1,0 +1,62 @@
+package fencing
+
+import "time"
+
+const (
+	// MaxChangeNames bounds each list of a Change.
+	MaxChangeNames = 10
+	// changeDetailsFor is how long the history keeps the lists of a Change. They only have to outlast a restart of
+	// the API server, and every endpoint change writes them again.
+	changeDetailsFor = time.Hour
+)
+
+// Change is what the leader reports about an output that differs from the previous one in more than its servers. The
+// API server copies it into the change log. It has no route keys, because those can be credentials.
+type Change struct {
+	// Number is one higher than that of the previous change. It starts again at 1 if the history is lost.
+	Number uint64 `json:"number"`
+	// Checksum identifies the first output of the history entry.
+	Checksum string `json:"checksum"`
+	// Incomplete means that the counts or the lists may lack something. A new leader does not know which objects
+	// were deleted, and may not know the previous output.
+	Incomplete bool `json:"incomplete,omitempty"`
+
+	Routes   ChangeCounts `json:"routes,omitzero"`
+	Backends ChangeCounts `json:"backends,omitzero"`
+	TLSNames ChangeCounts `json:"tlsNames,omitzero"`
+	// BackendNames lists the backends of the changed, added and removed routes, in that order. A changed route has
+	// its new backend.
+	BackendNames []string `json:"backendNames,omitempty"`
+	// Certificates lists the TLS names whose certificate was changed, added or removed.
+	Certificates []string `json:"certificates,omitempty"`
+	// Causes lists the inputs that changed together with the output. OmittedCauses counts the rest.
+	Causes        []ChangeCause `json:"causes,omitempty"`
+	OmittedCauses int           `json:"omittedCauses,omitempty"`
+}
+
+// ChangeCounts counts the differences in one part of a routing table.
+type ChangeCounts struct {
+	Added   int32 `json:"added,omitempty"`
+	Removed int32 `json:"removed,omitempty"`
+	Changed int32 `json:"changed,omitempty"`
+}
+
+// ChangeCause identifies the revision of an input.
+type ChangeCause struct {
+	Kind            string `json:"kind"`
+	Namespace       string `json:"namespace,omitempty"`
+	Name            string `json:"name"`
+	ResourceVersion string `json:"resourceVersion,omitempty"`
+	// FieldManager is the name that the last writer gave itself. A deletion has none.
+	FieldManager string `json:"fieldManager,omitempty"`
+	// Deleted means that the input was deleted, or is omitted because it is quarantined.
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+// withoutDetails returns a copy of c that has only its identity and counts. c may be nil.
+func (c *Change) withoutDetails() *Change {
+	if c == nil {
+		return nil
+	}
+	return &Change{Number: c.Number, Checksum: c.Checksum, Incomplete: true, Routes: c.Routes, Backends: c.Backends, TLSNames: c.TLSNames}
+}

@@ -1,0 +1,40 @@
+package inventory
+
+import (
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// ordinaryContent describes the configuration text of an ordinary HAProxyCfg.
+type ordinaryContent struct {
+	// checksum is spec.checksum, which also covers the files. digest is empty if the text cannot be decoded.
+	checksum, digest string
+}
+
+func readOrdinaryContent(o *v1alpha1.HAProxyCfg) ordinaryContent {
+	content := ordinaryContent{checksum: o.Spec.Checksum}
+	if text, err := checkpoint.DecodeContent(o.Spec.Content, o.Spec.Compressed, nil); err == nil {
+		content.digest = checkpoint.FileChecksum(text)
+	}
+	return content
+}
+
+// verifyOrdinaryContent compares the configuration of the ordinary output with that of a checkpoint that has the same
+// checksum. Computing the checksum itself would read every file again. found is false if no damage is known.
+func (n *Namespace) verifyOrdinaryContent(t *Template, output *Output) (_ fleetstatus.Verdict, found bool) {
+	name := checkpoint.OrdinaryName(t.Name)
+	if output.content.digest == "" {
+		return fleetstatus.False(checkpoint.ReasonContentUnreadable, "HAProxyCfg/%s: spec.content cannot be decoded", name).At(output.written), true
+	}
+	for _, pointer := range output.Pointers {
+		stored := n.checkpoints[pointer.Name]
+		if stored == nil || stored.view == nil || StateOf(stored.view) == checkpoint.Damaged {
+			continue
+		}
+		if s := &stored.view.Status; s.Checksum == output.content.checksum && s.Configuration != nil && s.Configuration.SHA256 != output.content.digest {
+			return fleetstatus.False(checkpoint.ReasonChecksumMismatch, "HAProxyCfg/%s: spec.content does not match spec.checksum %s", name, s.Checksum).At(output.written), true
+		}
+	}
+	return fleetstatus.Verdict{}, false
+}

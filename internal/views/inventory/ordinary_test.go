@@ -1,0 +1,31 @@
+package inventory
+
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+func TestOrdinaryContent_IsComparedWithItsCheckpoint(t *testing.T) {
+	in := validInput()
+	view := in.view()
+	view.Status.Configuration = &views.ConfigurationSummary{SHA256: checkpoint.FileChecksum([]byte("global"))}
+	n := New("edge", nil)
+	n.checkpoints["c1"] = &checkpointEntry{view: view}
+	for name, tc := range map[string]struct {
+		spec v1alpha1.HAProxyCfgSpec
+		want checkpoint.Reason
+	}{
+		"intact":            {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "global"}, ""},
+		"modified":          {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "other"}, checkpoint.ReasonChecksumMismatch},
+		"not decodable":     {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "!", Compressed: true}, checkpoint.ReasonContentUnreadable},
+		"no checkpoint yet": {v1alpha1.HAProxyCfgSpec{Checksum: "newer", Content: "other"}, ""},
+	} {
+		in.Output.content = readOrdinaryContent(&v1alpha1.HAProxyCfg{Spec: tc.spec})
+		if got, _ := n.verifyOrdinaryContent(in.Template, in.Output); got.Reason != tc.want {
+			t.Errorf("%s: reason = %q, want %q", name, got.Reason, tc.want)
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package controller
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// maxChangeNameBytes bounds each name in a fencing.Change. A custom template can choose longer backend names.
+const maxChangeNameBytes = 253
+
+// lastRecorded is the output of the last confirmed intent, with which the next one is compared for the change log.
+type lastRecorded struct {
+	// checksum is empty if there is no intent yet.
+	checksum string
+	// plan and table are nil if a predecessor recorded the output and left no checkpoint of it. table is a function
+	// because a new leader rarely needs it.
+	plan  *plan.Plan
+	table func() *routing.Table
+	// template is the hash of the template.
+	template string
+	// objects is nil if a predecessor recorded the output. versions then says up to where it had seen the objects.
+	objects  render.Snapshot
+	versions map[string]uint64
+}
+
+func recordedFrom(r core.Record) lastRecorded {
+	return lastRecorded{
+		checksum: r.Output.ID.Checksum, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
+		template: r.Inputs.Template, objects: r.Objects,
+	}
+}
+
+// inheritedFrom describes a predecessor's output.
+func inheritedFrom(inputs fencing.Inputs, source recoverySource) lastRecorded {
+	last := lastRecorded{checksum: source.output.Checksum, template: inputs.Template, versions: inputs.ResourceVersions}
+	if base := source.base; base != nil && (base.ID == source.output || source.delta != nil && base.ID == source.delta.Base) {
+		last.plan = base.Output().Plan
+		last.table = func() *routing.Table { return routing.Of(base.Output(), nil) }
+	}
+	return last
+}
+
+// changeTo describes the next output. It returns nil if only servers differ. template identifies the template
+// of that output.
+func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause) *fencing.Change {
+	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
+		return nil
+	}
+	c := &fencing.Change{}
+	switch {
+	case last.checksum == "":
+		c = describeDifference(routing.Diff(nil, next.Output.Table))
+	case last.table != nil:
+		c = describeDifference(routing.Diff(last.table(), next.Output.Table))
+	}
+	c.Incomplete = last.checksum != "" && last.objects == nil
+
+	if last.template != next.Inputs.Template {
+		c.Causes = append(c.Causes, template)
+	}
+	changes := last.changedObjects(next.Objects)
+	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
+	if edits := slices.DeleteFunc(slices.Clone(changes), isRoutineChange); len(edits)+len(c.Causes) > 0 {
+		changes = edits
+	}
+	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
+	for _, change := range changes[:listed] {
+		c.Causes = append(c.Causes, causeOf(change))
+	}
+	c.OmittedCauses = len(changes) - listed
+	return c
+}
+
+func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
+	changes := objects.Diff(last.objects)
+	if last.objects != nil {
+		return changes
+	}
+	return slices.DeleteFunc(changes, func(c render.Change) bool {
+		seen, known := last.versions[c.Key.Resource]
+		version, err := strconv.ParseUint(c.New.GetResourceVersion(), 10, 64)
+		return !known || err != nil || version <= seen
+	})
+}
+
+// isRoutineChange reports whether a change affects only endpoints or the status of an object.
+func isRoutineChange(c render.Change) bool {
+	content := func(o *unstructured.Unstructured) []any {
+		fields := maps.Clone(o.Object)
+		delete(fields, "metadata")
+		delete(fields, "status")
+		return []any{fields, o.GetUID(), o.GetLabels(), o.GetAnnotations()}
+	}
+	return build.IsEndpointChange(c) || c.Old != nil && c.New != nil && reflect.DeepEqual(content(c.Old), content(c.New))
+}
+
+func causeOf(c render.Change) fencing.ChangeCause {
+	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
+	if c.New != nil && c.Key.Resource != render.DocumentResource {
+		cause.ResourceVersion = c.New.GetResourceVersion()
+		cause.FieldManager = render.FieldManagerOf(c.New)
+	}
+	return cause
+}
+
+// causeOf identifies a revision of the template. The writer is known only for the newest one.
+func (r *revisions) causeOf(hash string) fencing.ChangeCause {
+	cause := fencing.ChangeCause{Kind: v1alpha1.KindTemplateConfig, Namespace: r.template.Namespace, Name: r.template.Name}
+	if hash == r.newest.hash {
+		cause.ResourceVersion = r.template.ResourceVersion
+		cause.FieldManager = convert.LastWriters(r.template.ManagedFields)
+	}
+	return cause
+}
+
+func describeDifference(d routing.Difference) *fencing.Change {
+	var backends []string
+	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
+		backends = append(backends, route.Backend)
+	}
+	d.Backends.Changed = nil // only their servers have changed
+	return &fencing.Change{
+		Routes: countChanges(d.Routes), Backends: countChanges(d.Backends), TLSNames: countChanges(d.TLSNames),
+		BackendNames: firstNames(backends), Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
+	}
+}
+
+func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
+	return fencing.ChangeCounts{Added: int32(len(c.Added)), Removed: int32(len(c.Removed)), Changed: int32(len(c.Changed))}
+}
+
+// firstNames returns as many distinct names as a fencing.Change can list.
+func firstNames(all []string) (names []string) {
+	for _, name := range all {
+		name = fleet.Truncate(name, maxChangeNameBytes)
+		if len(names) < fencing.MaxChangeNames && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
