@@ -319,6 +319,11 @@ apiserver:
   # Write the API server's audit log to its standard output. It does not record reads of the stored
   # objects. See `docs/tasks/audit-a-fleet.md`.
   auditLog: false
+  changeLog:
+    # Record what was deployed and tampered with. See `docs/tasks/manage-the-change-log.md`.
+    enabled: true
+    # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
+    namespace: holdfast-log
   # The image of the API server. Empty fields follow the chart's version.
   image:
     repository: ""

@@ -8,6 +8,16 @@
 {{- if eq .Values.mode "full" }}{{ include "holdfast.namespaces" . }}{{ else }}[]{{ end }}
 {{- end }}
 
+{{- /* The namespace of the change log. Empty if this release records none. */}}
+{{- define "holdfast.logNamespace" }}
+{{- if and .Values.apiserver.enabled .Values.apiserver.changeLog.enabled }}{{ .Values.apiserver.changeLog.namespace }}{{ end }}
+{{- end }}
+
+{{- /* The namespaces that this release creates and never deletes, as JSON. */}}
+{{- define "holdfast.keptNamespaces" }}
+{{- append (include "holdfast.fleets" . | fromJsonArray) (include "holdfast.logNamespace" .) | compact | toJson }}
+{{- end }}
+
 {{- define "holdfast.apiserverNamespace" }}
 {{- if .Values.apiserver.enabled }}{{ .Release.Namespace }}{{ else }}{{ .Values.apiserver.existingNamespace }}{{ end }}
 {{- end }}

@@ -16,7 +16,7 @@ at a Deployment that was scaled by hand.
 {{ include "holdfast.kept" ($.Files.Get $path | fromYaml) }}
 {{- end }}
 {{- end }}
-{{- range without (include "holdfast.fleets" . | fromJsonArray) .Release.Namespace }}
+{{- range without (include "holdfast.keptNamespaces" . | fromJsonArray) .Release.Namespace }}
 ---
 {{ include "holdfast.kept" (dict "apiVersion" "v1" "kind" "Namespace" "metadata" (dict "name" .)) }}
 {{- end }}
@@ -28,7 +28,7 @@ at a Deployment that was scaled by hand.
 {{- $full := eq .Values.mode "full" }}
 {{- $name := ternary "holdfast-setup" (printf "holdfast-setup-%s" (include "holdfast.fleets" . | fromJsonArray | first) | trunc 63 | trimSuffix "-") .Values.apiserver.enabled }}
 {{- $hook := dict
-  "helm.sh/hook" (ternary "pre-install,pre-upgrade,pre-rollback" "pre-upgrade,pre-rollback" $full)
+  "helm.sh/hook" (ternary "pre-install,pre-upgrade,pre-rollback" "pre-upgrade,pre-rollback" (ne (include "holdfast.keptNamespaces" .) "[]"))
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $args := list "--file=/etc/holdfast/setup/objects.yaml" }}
 {{- if .Values.apiserver.enabled }}
@@ -72,6 +72,12 @@ rules:
   resources: [deployments]
   resourceNames: [holdfast-apiserver, holdfast-issuer{{ if $full }}, proxy, holdfast-controller, holdfast-fleet-issuer{{ end }}]
   verbs: [get, patch]
+{{- with include "holdfast.keptNamespaces" . | fromJsonArray }}
+- apiGroups: [""]
+  resources: [namespaces]
+  resourceNames: {{ toJson . }}
+  verbs: [get, create, patch]
+{{- end }}
 {{- if $full }}
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
@@ -80,10 +86,6 @@ rules:
   - {{ ($.Files.Get $path | fromYaml).metadata.name }}
   {{- end }}
   verbs: [create, patch]
-- apiGroups: [""]
-  resources: [namespaces]
-  resourceNames: {{ include "holdfast.fleets" . }}
-  verbs: [get, create, patch]
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs]
   resourceNames: [edge]

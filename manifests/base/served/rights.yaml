@@ -13,6 +13,10 @@ rules:
 - apiGroups: [""]
   resources: [pods, events]
   verbs: [list, watch]
+# The change log belongs to the UID of the namespace.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

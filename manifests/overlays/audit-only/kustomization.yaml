@@ -7,6 +7,7 @@ resources:
 - ../../base/apiserver
 - served
 components:
+- ../../components/change-log
 - ../../components/issuer/apiserver
 # To use cert-manager, replace the component above with:
 # - ../../components/cert-manager/apiserver

@@ -8,6 +8,7 @@ resources:
 - fleet
 - web
 components:
+- ../../components/change-log
 - ../../components/issuer/apiserver
 patches:
 # Serve the fleet's namespace.

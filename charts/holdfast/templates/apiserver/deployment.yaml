@@ -18,6 +18,9 @@
 {{- if not $v.secretAccess }}
 {{- $args = append $args "--without-secrets" }}
 {{- end }}
+{{- with include "holdfast.logNamespace" . }}
+{{- $args = append $args (printf "--change-log-namespace=%s" .) }}
+{{- end }}
 {{- if $v.clusterWideWatches }}
 {{- /* The annotation restarts the server, which tries cluster-wide watches only when it starts. */}}
 {{- $annotations := merge (dict "retained.haproxy-haptic.org/cluster-wide-watches" "true") ($v.podAnnotations | default dict) }}

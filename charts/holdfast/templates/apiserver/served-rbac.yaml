@@ -9,6 +9,10 @@ rules:
 - apiGroups: [""]
   resources: [pods, events]
   verbs: [list, watch]
+# The change log belongs to the UID of the namespace.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
 {{- end }}
 {{- range $namespace := include "holdfast.namespaces" . | fromJsonArray }}
 ---

@@ -1,0 +1,6 @@
+# Holds the change log and its signing key. Anyone who can read Secrets or create pods here can
+# forge records.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: holdfast-log
