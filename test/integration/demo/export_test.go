@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"sigs.k8s.io/yaml"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -78,7 +79,9 @@ func exportMatchingAPI(t *testing.T) string {
 		if err != nil {
 			return err
 		}
-		if diff := cmp.Diff(want, offline); diff != "" || len(want) == 0 {
+		// The server remembers when a condition changed. The stored objects only show when its evidence was written.
+		ignoreTransitions := cmpopts.IgnoreMapEntries(func(key string, _ any) bool { return key == "lastTransitionTime" })
+		if diff := cmp.Diff(want, offline, ignoreTransitions); diff != "" || len(want) == 0 {
 			return fmt.Errorf("%d views (-API +offline):\n%s", len(want), diff)
 		}
 		return nil
