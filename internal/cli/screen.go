@@ -58,6 +58,7 @@ func (r *Report) screenOf(intent *views.DeploymentIntent) *screen {
 	s.addHeldBack()
 	s.addRehearsal()
 	s.addFacts()
+	s.addCertificates()
 	s.addProxies()
 	if intent.Status.Controller == views.ControllerHAPTIC {
 		s.add("note", "Pods and HAProxy were not asked. HAPTIC can still refuse a recovery. It reports that, and render failures, only in events, which expire.")
@@ -219,6 +220,26 @@ func (s *screen) addFacts() {
 	if r := status.Routing; r != nil {
 		s.add("routing", "routes: %d, backends: %d, without endpoints: %d", r.Routes, r.Backends, r.BackendsWithoutEndpoints)
 	}
+}
+
+func (s *screen) addCertificates() {
+	certificates := s.intent.Status.Certificates
+	if certificates == nil || certificates.Count == 0 {
+		return
+	}
+	text := fmt.Sprintf("certificates: %d", certificates.Count)
+	if certificates.Unreadable > 0 {
+		text += fmt.Sprintf(", unreadable: %d", certificates.Unreadable)
+	}
+	if len(certificates.ExpiringFirst) > 0 {
+		first := certificates.ExpiringFirst[0]
+		name := first.Path
+		if len(first.Names) > 0 {
+			name = first.Names[0]
+		}
+		text += fmt.Sprintf(", first expiry: %s (%s)", first.NotAfter.UTC().Format(screenTime), name)
+	}
+	s.add("tls", "%s", text)
 }
 
 func (s *screen) addProxies() {

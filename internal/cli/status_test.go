@@ -451,3 +451,11 @@ func TestStatus_IsNotHealthyIfNamespaceIsOmitted(t *testing.T) {
 		}
 	}
 }
+
+func TestStatus_ShowsFirstCertificateExpiry(t *testing.T) {
+	status := statusFrom(t, newFleet(t).yaml(t), time.Time{})
+	status.Intents[0].Status.Certificates = &views.Certificates{
+		Count: 2, Unreadable: 1, ExpiringFirst: []views.Certificate{{Names: []string{"shop.example"}, NotAfter: created}},
+	}
+	checkScreen(t, status, Healthy, []string{"tls certificates: 2, unreadable: 1, first expiry: 2026-03-01 12:00Z (shop.example)"})
+}
