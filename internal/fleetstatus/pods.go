@@ -47,9 +47,10 @@ type Pod struct {
 	Created     time.Time `json:"created"`
 	// Revision identifies the pod template that the pod was created from. It may be empty.
 	Revision string `json:"revision,omitempty"`
-	// StartError says why Kubernetes cannot start the pod. Unscheduled means that the cause is the lack of a node.
-	StartError  string `json:"startError,omitempty"`
-	Unscheduled bool   `json:"unscheduled,omitempty"`
+	// StartError says why Kubernetes cannot start the pod. DependsOnNode means that the pod has no node or keeps
+	// crashing, which need not happen to a pod that replaces a running one.
+	StartError    string `json:"startError,omitempty"`
+	DependsOnNode bool   `json:"dependsOnNode,omitempty"`
 
 	Progress
 }
@@ -76,19 +77,19 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 		case c.Type == corev1.PodReady:
 			p.Ready = c.Status == corev1.ConditionTrue && !p.Terminating
 		case c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse:
-			p.Unscheduled = true
+			p.DependsOnNode = true
 			p.StartError = "not scheduled: " + c.Message
 		}
 	}
-	if !p.Ready && !p.Unscheduled {
-		p.StartError = containerError(pod)
+	if !p.Ready && p.StartError == "" {
+		p.StartError, p.DependsOnNode = containerError(pod)
 	}
 	p.StartError = truncate(p.StartError, maxDetailBytes)
 	return p, pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
 }
 
 // containerError describes the first container that waits because of an error, or returns "".
-func containerError(pod *corev1.Pod) string {
+func containerError(pod *corev1.Pod) (text string, crashes bool) {
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		waiting := c.State.Waiting
 		if waiting == nil || slices.Contains([]string{"", "ContainerCreating", "PodInitializing"}, waiting.Reason) {
@@ -96,11 +97,11 @@ func containerError(pod *corev1.Pod) string {
 		}
 		// Other messages can quote the container's command or environment.
 		if waiting.Reason == "CreateContainerConfigError" && waiting.Message != "" {
-			return fmt.Sprintf("container %s is in %s: %s", c.Name, waiting.Reason, waiting.Message)
+			return fmt.Sprintf("container %s is in %s: %s", c.Name, waiting.Reason, waiting.Message), false
 		}
-		return fmt.Sprintf("container %s is in %s with image %s", c.Name, waiting.Reason, c.Image)
+		return fmt.Sprintf("container %s is in %s with image %s", c.Name, waiting.Reason, c.Image), waiting.Reason == "CrashLoopBackOff"
 	}
-	return ""
+	return "", false
 }
 
 // Serving is True if a pod is Ready, and all Ready pods follow the intent. Other pods receive no traffic, so their
@@ -128,14 +129,21 @@ func Serving(pods []Pod) Verdict {
 
 // StartFailure returns a False verdict if Kubernetes cannot start pods of the current pod template. found is false if
 // the pods do not show such a failure.
-//
-// A stuck pod proves nothing if a newer pod, or one that was created with it, has become Ready. Neither does a pod
-// without a node while others of its revision run, because a replacement would get the capacity of the pod
-// that it replaces.
 func StartFailure(pods []Pod) (_ Verdict, found bool) {
+	// The age of a revision is that of its oldest pod.
+	revisions := map[string]time.Time{}
+	for _, p := range pods {
+		if oldest, found := revisions[p.Revision]; !found || p.Created.Before(oldest) {
+			revisions[p.Revision] = p.Created
+		}
+	}
 	for _, stuck := range filter(pods, isStuck) {
 		disproved := slices.ContainsFunc(pods, func(p Pod) bool {
-			return p.Ready && (p.Created.After(stuck.Created) || p.Revision == stuck.Revision && (stuck.Unscheduled || p.Created.Equal(stuck.Created)))
+			if p.Revision != stuck.Revision {
+				return p.Ready && revisions[p.Revision].After(revisions[stuck.Revision])
+			}
+			// An older pod does not show that the image or the Secrets still exist.
+			return p.Ready && (stuck.DependsOnNode || !p.Created.Before(stuck.Created))
 		})
 		if !disproved {
 			return False(checkpoint.ReasonPodsCannotStart, "Kubernetes cannot start pod %s: %s", stuck.Name, stuck.StartError).At(stuck.Created), true

@@ -104,8 +104,9 @@ func TestStartFailure_NeedsStuckPodThatNoOtherDisproves(t *testing.T) {
 		"the only pod is stuck":       {[]Pod{{StartError: "x"}}, true},
 		"the new revision is stuck":   {[]Pod{old, {StartError: "x", Revision: "2", Created: later}}, true},
 		"the image has been deleted":  {[]Pod{old, {StartError: "x", Revision: "1", Created: later}}, true},
+		"an old pod was replaced":     {[]Pod{old, {StartError: "x", Revision: "2", Created: later}, {Ready: true, Revision: "1", Created: later.Add(time.Hour)}}, true},
 		"rolled back":                 {[]Pod{old, {StartError: "x", Revision: "2", Created: later, Terminating: true}}, false},
-		"no node for one more":        {[]Pod{old, {StartError: "x", Unscheduled: true, Revision: "1", Created: later}}, false},
+		"no node for one more":        {[]Pod{old, {StartError: "x", DependsOnNode: true, Revision: "1", Created: later}}, false},
 		"a newer pod has started":     {[]Pod{{StartError: "x", Created: start}, {Ready: true, Created: later}}, false},
 		"its sibling has started too": {[]Pod{old, {StartError: "x", Revision: "1", Created: start}}, false},
 	} {

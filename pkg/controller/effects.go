@@ -33,7 +33,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	inherited, err := l.loadInherited(ctx)
 	if err != nil {
 		if time.Since(l.revisions.newest.firstSeen) >= syncGrace {
-			failure := &build.Failure{Reason: string(render.ReasonInputUnavailable), Message: "restoring the last known good inputs: " + err.Error()}
+			failure := &build.Failure{Undecided: true, Reason: string(render.ReasonInputUnavailable), Message: "restoring the last known good inputs: " + err.Error()}
 			l.shareState(core.Status{Blocked: failure})
 			l.reportStatus(ctx, core.Status{Blocked: failure})
 		}
@@ -264,6 +264,7 @@ func (l *loop) shareState(status core.Status) {
 	s := &l.state
 	s.Status = status
 	s.generation = l.revisions.template.Generation
+	s.templateIsIntended = l.machine != nil && l.machine.Template() == l.revisions.newest.hash
 	s.recorded = l.intent.source.output
 	s.watchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
 	isRecorded := status.Output != nil && l.intent.isCurrent(status.Output)

@@ -182,7 +182,11 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 			}
 			loaded = min(loaded, known.Loaded)
 		} else {
-			// The state would be out of date when the API server sees the pod become Ready.
+			// The API server sees the pod become Ready before the next report. A new pod is current by then, but one
+			// that has been cut off may not be.
+			if known := progress[pod.UID]; known.Loaded > 0 && known.State == fleetstatus.PodOverdue {
+				pod.State = fleetstatus.PodUnverified
+			}
 			pod.Checksum = progress[pod.UID].Checksum
 			pod.Error = progress[pod.UID].Error
 		}

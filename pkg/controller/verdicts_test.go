@@ -242,3 +242,29 @@ func TestReport_BlockedLeaderVerifiesRecoveredPods(t *testing.T) {
 		}
 	})
 }
+
+func TestReport_PodThatIsReadyAgainIsUpdatedAtOnce(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		connect := func(ready corev1.ConditionStatus, agents map[string]*proxyPod) {
+			s.fleet.mu.Lock()
+			s.fleet.all = agents
+			s.fleet.mu.Unlock()
+			pod, err := s.core.CoreV1().Pods(namespace).Get(t.Context(), s.pod.name, metav1.GetOptions{})
+			s.must(err)
+			pod.Status.Conditions[0].Status = ready
+			_, err = s.core.CoreV1().Pods(namespace).UpdateStatus(t.Context(), pod, metav1.UpdateOptions{})
+			s.must(err)
+		}
+		agents := s.fleet.all
+		connect(corev1.ConditionFalse, nil)
+		s.setEndpoint("10.0.0.2")
+		pass(150 * time.Second)
+		if got := s.report().Pods[0].State; got != fleetstatus.PodUnverified {
+			t.Errorf("state of the lost pod = %q, want Unverified", got)
+		}
+		connect(corev1.ConditionTrue, agents)
+		pass(time.Second)
+		s.expectServed("10.0.0.2")
+	})
+}

@@ -16,7 +16,7 @@ import (
 )
 
 // HAPTIC writes no report, so the verdicts about its fleets come from its conditions, events and pod entries. Their
-// messages can quote the configuration, which a viewer may not read, so the views only say where to find them.
+// messages are not redacted and can quote a Secret, so the views only say where to find them.
 
 // Reasons of HAPTIC's Validated condition that are not failures.
 const (

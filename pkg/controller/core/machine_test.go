@@ -641,3 +641,19 @@ func TestMachine_WaitsForAnswerToNewerOutput(t *testing.T) {
 		})
 	}
 }
+
+func TestMachine_RetryIsNotAWaitingChange(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:bad")
+	h.settle()
+	h.wait(time.Minute)
+	h.set("b/route:hangs")
+	h.wait(10 * time.Second)
+	if h.machine.round == nil || !h.machine.WaitingSince().IsZero() {
+		t.Errorf("a change waits since %s, want only a running retry", h.machine.WaitingSince())
+	}
+	h.set("a/route:2")
+	h.wait(time.Second)
+	if h.machine.WaitingSince().IsZero() {
+		t.Error("the change behind the retry is not waiting")
+	}
+}

@@ -75,6 +75,9 @@ func (m *Machine) planRound() *round {
 	// New changes are tried before quarantined objects are retried, but they postpone a retry by at most one round.
 	due, undecided := m.sortChanges(r)
 	urgent := r.cold || r.newTemplate || m.blocked != nil || r.onPod || m.isOutputExpired()
+	if urgent || !r.onlyEndpoints || m.triesFailedUpkeep(r) {
+		r.waitingSince = m.now
+	}
 	skipRetries := urgent || !r.onlyEndpoints && !m.schedule.retriesSkipped
 	retries := due
 	switch {
@@ -225,17 +228,22 @@ func (m *Machine) scheduleRetries(changes []render.Change) {
 	}
 }
 
-// yieldToNewChanges abandons a retry of Undecided changes that keeps other changes waiting.
+// yieldToNewChanges notes that other changes wait for a round of retries. It abandons a retry of Undecided changes
+// that keeps them waiting.
 func (m *Machine) yieldToNewChanges(r *round) {
+	if r.waitingSince.IsZero() && m.hasNewChanges(r) {
+		r.waitingSince = m.now
+	}
+	if r.onlyUndecided && m.now.Sub(r.started) >= patience && m.hasNewChanges(r) {
+		m.postponeRetries(r)
+		m.dropRound()
+	}
+}
+
+// hasNewChanges reports whether objects other than endpoints have changed since the round began.
+func (m *Machine) hasNewChanges(r *round) bool {
 	source := m.source(r.source.Template)
-	if !r.onlyUndecided || source == nil || m.now.Sub(r.started) < patience {
-		return
-	}
-	if !slices.ContainsFunc(source.Objects.Diff(r.source.Objects), func(c render.Change) bool { return !build.IsEndpointChange(c) }) {
-		return
-	}
-	m.postponeRetries(r)
-	m.dropRound()
+	return source != nil && slices.ContainsFunc(source.Objects.Diff(r.source.Objects), func(c render.Change) bool { return !build.IsEndpointChange(c) })
 }
 
 // postponeRetries backs off the quarantined objects that a round has tried without a verdict.

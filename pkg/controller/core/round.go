@@ -109,6 +109,9 @@ type round struct {
 	// restoring means that a search on a pod is putting back displaced revisions. Its base is too small for a pod that
 	// serves traffic, so these attempts are only checked. The suspects follow afterwards.
 	restoring bool
+	// waitingSince is when the first change began to wait for the round. It is zero while the round only retries
+	// quarantined objects, because those are their owners' problem.
+	waitingSince time.Time
 	// rejectedByPod means that a pod could not load one of the attempts.
 	rejectedByPod bool
 

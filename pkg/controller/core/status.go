@@ -170,7 +170,7 @@ func (m *Machine) Status() Status {
 func (m *Machine) WaitingSince() time.Time {
 	since := m.schedule.unrecordedSince
 	if m.round != nil {
-		since = earliest(since, m.round.started)
+		since = earliest(since, m.round.waitingSince)
 	}
 	if m.blocked != nil {
 		since = earliest(since, m.blocked.undecidedSince)

@@ -177,7 +177,9 @@ func (f *Fleet) endCanary() {
 	}
 	if m := f.members[f.canary.Pod.UID]; m != nil {
 		m.pendingCanary = nil
-		m.progress.excusedAt = time.Now()
+		if m.failures == 0 { // repeated trials must not hide a pod whose applies fail
+			m.progress.excusedAt = time.Now()
+		}
 		m.wake.Raise()
 	}
 	f.canary = nil

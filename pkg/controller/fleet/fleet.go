@@ -330,6 +330,11 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 				m.start.retryAfter = time.Time{}
 				m.wake.Raise()
 			}
+			if m.pod.Status.NotReady && !pod.Status.NotReady && m.failures > 0 && !m.responded {
+				// The pod receives traffic again, so it must not wait for the end of its backoff.
+				m.nextSync = time.Time{}
+				m.wake.Raise()
+			}
 			if m.pod.Status != pod.Status {
 				m.statusSeenAt = time.Now()
 			}
