@@ -13,8 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
@@ -38,16 +36,16 @@ func TestRehearsal_DetectsQuotaThatBlocksNewPods(t *testing.T) {
 	s.awaitRehearsal(fencing.RehearsalTrue, "Recoverable", "checkpoint")
 }
 
-// awaitRehearsal waits for the given rehearsal result on the retained-state Lease.
+// awaitRehearsal waits for the given rehearsal result on the report Lease.
 func (s *scenario) awaitRehearsal(answer fencing.RehearsalResult, reason, substring string) {
 	s.t.Helper()
 	began := time.Now()
 	s.await("the rehearsal reports "+reason, func(ctx context.Context) error {
-		lease, err := s.core.CoordinationV1().Leases(s.namespace).Get(ctx, checkpoint.RetainedStateLeaseName(templateName), metav1.GetOptions{})
+		report, err := s.leaderReport(ctx)
 		if err != nil {
 			return err
 		}
-		if r := convert.RetainedLease(lease).Rehearsal; r == nil || r.Answer != answer || r.Reason != reason || !strings.Contains(r.Message, substring) {
+		if r := report.Rehearsal; r == nil || r.Answer != answer || r.Reason != reason || !strings.Contains(r.Message, substring) {
 			return fmt.Errorf("the rehearsal is %+v, want %s with reason %s and a message that contains %q", r, answer, reason, substring)
 		}
 		return nil

@@ -110,7 +110,7 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 				err = fmt.Errorf("/healthz still reports %q", text)
 			}
 			return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionTrue, "Accepted"),
-				s.wantCondition(ctx, v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionFalse, "Current"))
+				s.wantLastKnownGood(ctx))
 		})
 		serving = next
 		l.check(t, failure.kind+", repaired")
@@ -145,7 +145,7 @@ func (s *scenario) awaitReported(failure renderFailure) {
 			}
 		}
 		if blocked == 0 {
-			err = s.wantCondition(ctx, v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "UsingLastKnownGood", "template")
+			err = s.wantLastKnownGood(ctx, "template")
 		}
 		return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionValidated, metav1.ConditionFalse, failure.reason, failure.names...))
 	})
