@@ -69,7 +69,7 @@ verify helm test-unit test-race test-chart test-release test-demo test-integrati
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'nightly-acceptance nightly-strict recovery-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 # TestAllAcceptanceParallel only repeats other tests.
 ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
@@ -210,6 +210,10 @@ KILLS_WITHOUT_PROXIES ?= 5
 .PHONY: recovery-churn
 recovery-churn: build ## Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
 	$(OUTAGES) -timeout 0 -run '^TestRecovery_' -sample-for $(SAMPLE_FOR) -kills $(KILLS) -kills-without-proxies $(KILLS_WITHOUT_PROXIES)
+
+.PHONY: healthy-churn
+healthy-churn: build ## Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
+	$(OUTAGES) -timeout 0 -run '^TestServing_' -healthy-for $(SAMPLE_FOR)
 
 .PHONY: test-upgrade
 test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=directory-with-older-binaries.

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	coordinationv1client "k8s.io/client-go/kubernetes/typed/coordination/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/yaml"
 
@@ -71,7 +72,8 @@ type cluster struct {
 	dynamic   dynamic.Interface
 	templates hapticclient.HAProxyTemplateConfigInterface
 	leases    coordinationv1client.LeasesGetter
-	views     retainedclient.RetainedV1alpha1Interface
+	// views has only the viewer role.
+	views retainedclient.RetainedV1alpha1Interface
 	// lostNode names the node that is switched off, if any.
 	lostNode atomic.Pointer[string]
 }
@@ -85,12 +87,14 @@ func connect(t *testing.T) *cluster {
 	must(t, err)
 	config.QPS = -1
 	config.Timeout = 30 * time.Second
+	viewer := rest.CopyConfig(config)
+	viewer.Impersonate = rest.ImpersonationConfig{UserName: "outages-viewer"}
 	return &cluster{
 		core:      corev1client.NewForConfigOrDie(config),
 		dynamic:   dynamic.NewForConfigOrDie(config),
 		templates: versioned.NewForConfigOrDie(config).HapticV1alpha1().HAProxyTemplateConfigs(fleetNamespace),
 		leases:    coordinationv1client.NewForConfigOrDie(config),
-		views:     retainedclient.NewForConfigOrDie(config),
+		views:     retainedclient.NewForConfigOrDie(viewer),
 	}
 }
 

@@ -15,8 +15,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // crashInterval is how often the scenario looks for controllers that watch the Ingresses.
@@ -68,6 +71,12 @@ func controllersCrashInLoop(s *scenario) (repair func()) {
 			}
 		}
 		return errors.New("there is none")
+	})
+	s.awaitView("the fleet is not Ready", func(status *views.DeploymentIntentStatus) error {
+		if meta.IsStatusConditionTrue(status.Conditions, views.ConditionReady) {
+			return errors.New("it is Ready")
+		}
+		return nil
 	})
 
 	// Replace the pods, so that the repair does not wait for their restart backoff.

@@ -8,6 +8,10 @@
 // that the alerts read must return to normal without a restart, and the aggregated API must show
 // the fleet as recoverable while the endpoint keeps changing.
 //
+// A user with only the viewer role reads the DeploymentIntent throughout. It must not be Ready while no
+// proxy is, or while responses show that an endpoint change has been withheld for 90 s. It must have
+// the scenario's verdict before the repair, and be Ready after it.
+//
 // One pod plays all applications. Each of its ports is an endpoint, and responds with its port
 // number. A response from an endpoint that should have stopped counts as a failed request, because
 // in a real cluster its address is dead or belongs to another tenant.
@@ -24,6 +28,8 @@
 //
 // "make recovery-churn" is a long run that measures how often the fleet is recoverable while
 // endpoints change, and kills its leader repeatedly.
+//
+// "make healthy-churn" checks that Serving is never False during routine operations.
 //
 // "make test-upgrade FROM=directory" checks an upgrade from the binaries in that directory.
 package outages

@@ -10,17 +10,17 @@ import (
 // The scenarios that need real kubelets run before and after those of the outage suite.
 var (
 	releaseScenarios = []namedScenario{
-		{"Installation", installation},
-		{"HelmUpgrade", helmUpgrade},
-		{"RollingRestart", rollingRestart},
-		{"WrongImageTag", wrongImageTag},
-		{"DaemonSetWithHostPort", daemonSetWithHostPort},
-		{"HostNetworkRollout", hostNetworkRollout},
+		{"Installation", installation, fleetReady},
+		{"HelmUpgrade", helmUpgrade, fleetReady},
+		{"RollingRestart", rollingRestart, fleetReady},
+		{"WrongImageTag", wrongImageTag, fleetReady},
+		{"DaemonSetWithHostPort", daemonSetWithHostPort, fleetReady},
+		{"HostNetworkRollout", hostNetworkRollout, fleetReady},
 	}
 	nodeScenarios = []namedScenario{
-		{"NodeDrained", nodeDrained},
-		{"NodeLostWithBrokenTemplate", nodeLost},
-		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked},
+		{"NodeDrained", nodeDrained, fleetReady},
+		{"NodeLostWithBrokenTemplate", nodeLost, templateRejected},
+		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked, fleetReady},
 	}
 )
 
@@ -45,6 +45,6 @@ func TestEndToEnd_KeepsServing(t *testing.T) {
 	installChart(t)
 	s := newSuite(t)
 	for _, sc := range slices.Concat(releaseScenarios, scenarios, nodeScenarios) {
-		s.run(t, sc.name, sc.play)
+		s.run(t, sc.name, sc.playAndCheckVerdict)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -199,14 +200,15 @@ func rollingRestart(s *scenario) (repair func()) {
 	return func() { s.rollOut(shop) }
 }
 
-// A rollout to images that do not exist gets stuck. The old pods keep serving and receiving changes.
+// A rollout to images that do not exist gets stuck. The old pods keep serving and receiving changes,
+// but they could not be replaced.
 func wrongImageTag(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	s.serve(shop)
 	undo := s.useMissingImages(proxyWorkload, controllerWorkload)
 	s.rollOut(shop)
 	s.serve(s.newSite(bystander, "new"))
-	s.awaitRecoverable()
+	s.awaitVerdict(verdict{views.ConditionReady: "True", views.ConditionRecoverable: "False/PodsCannotStart"})
 	undo()
 	s.awaitRolledOut(proxyDeployment, controllerDeployment)
 	return func() {}

@@ -125,10 +125,15 @@ func (s *scenario) useChecker(script string) {
 
 func (s *scenario) awaitNotServed(site *site) {
 	s.t.Helper()
-	s.await(site.host()+" is no longer served", func(ctx context.Context) error {
+	s.awaitStatus(site, http.StatusNotFound)
+}
+
+func (s *scenario) awaitStatus(site *site, want int) {
+	s.t.Helper()
+	s.await(fmt.Sprint(site.host(), " responds with ", want), func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, site, "/")
-			if err == nil && got.status != http.StatusNotFound {
+			if err == nil && got.status != want {
 				return fmt.Errorf("%s responds with %d", proxy.Name, got.status)
 			}
 			return err

@@ -361,6 +361,7 @@ func nodeLostWhileRenderBlocked(s *scenario) (repair func()) {
 	s.addProxyAfterLoss(lost, checkpointLimit)
 	s.awaitGauge(renderBlocked)
 	s.awaitGauge(checkpointActive)
+	s.awaitVerdict(notRendering)
 	s.switchHTTPResource("on")
 	s.editTemplate(s.unretainedHTTPResource)
 	s.awaitLiveEndpoints()

@@ -28,38 +28,50 @@ import (
 type namedScenario struct {
 	name string
 	play func(*scenario) (repair func())
+	// verdict is what a viewer must see before the repair.
+	verdict verdict
+}
+
+func (n namedScenario) playAndCheckVerdict(s *scenario) (repair func()) {
+	repair = n.play(s)
+	s.shownVerdict = s.awaitVerdict(n.verdict)
+	return repair
 }
 
 // scenarios lists the scenarios that need no real kubelets, and therefore also run in the
 // development cluster.
 var scenarios = []namedScenario{
-	{"TypoAndRestarts", typoAndRestarts},
-	{"TemplateErrorAndRollout", templateErrorAndRollout},
-	{"DefaultCertificateDeleted", defaultCertificateDeleted},
-	{"BadObjectsAmongMany", badObjectsAmongMany},
-	{"OversizedObjectsBetweenLeaders", oversizedObjectsBetweenLeaders},
-	{"RejectedRenewalAndRestart", rejectedRenewalAndRestart},
-	{"RequiredConfigMapDeleted", requiredConfigMapDeleted},
-	{"TemplateRecreated", templateRecreated},
-	{"ReadinessPathRenamed", readinessPathRenamed},
-	{"HTTPSPortMoved", httpsPortMoved},
-	{"GoodTemplateChange", goodTemplateChange},
-	{"BadObjectsKeepChanging", badObjectsKeepChanging},
-	{"HTTPResourceUnreachable", httpResourceUnreachable},
-	{"InputSecretsDamaged", inputSecretsDamaged},
-	{"InputSecretsMissing", inputSecretsMissing},
-	{"RenderBlockedAfterCrash", renderBlockedAfterCrash},
-	{"RenderBlockedAfterRestart", renderBlockedAfterRestart},
-	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy},
-	{"ControllersCrashInLoop", controllersCrashInLoop},
-	{"PortInUse", portInUse},
-	{"CheckHangs", checkHangs},
-	{"UnusableRenewals", unusableRenewals},
-	{"TypoForLargeBackends", typoForLargeBackends},
-	{"ClassTypo", classTypo},
-	{"DormantIngressesActivated", dormantIngressesActivated},
-	{"CanaryPodLost", canaryPodLost},
-	{"ListMovedBetweenLeaders", listMovedBetweenLeaders},
+	{"TypoAndRestarts", typoAndRestarts, templateRejected},
+	{"TemplateErrorAndRollout", templateErrorAndRollout, templateRejected},
+	{"DefaultCertificateDeleted", defaultCertificateDeleted, fleetReady},
+	{"BadObjectsAmongMany", badObjectsAmongMany, fleetReady},
+	{"OversizedObjectsBetweenLeaders", oversizedObjectsBetweenLeaders, fleetReady},
+	{"RejectedRenewalAndRestart", rejectedRenewalAndRestart, fleetReady},
+	{"RequiredConfigMapDeleted", requiredConfigMapDeleted, fleetReady},
+	{"TemplateRecreated", templateRecreated, noView},
+	{"ReadinessPathRenamed", readinessPathRenamed, templateRejected},
+	{"HTTPSPortMoved", httpsPortMoved, templateRejected},
+	{"GoodTemplateChange", goodTemplateChange, fleetReady},
+	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady},
+	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},
+	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen},
+	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen},
+	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen},
+	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
+	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
+	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
+	{"PortInUse", portInUse, fleetReady},
+	{"CheckHangs", checkHangs, fleetFrozen},
+	{"UnusableRenewals", unusableRenewals, fleetReady},
+	{"TypoForLargeBackends", typoForLargeBackends, notRendering},
+	{"ClassTypo", classTypo, templateRejected},
+	{"DormantIngressesActivated", dormantIngressesActivated, fleetReady},
+	{"CanaryPodLost", canaryPodLost, fleetReady},
+	{"ListMovedBetweenLeaders", listMovedBetweenLeaders, fleetReady},
+	{"EndpointsUnready", endpointsUnready, fleetReady},
+	{"LeaseUpdatesDenied", leaseUpdatesDenied, reportMissing},
+	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
+	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
 }
 
 func TestOutages_KeepServing(t *testing.T) {
@@ -68,7 +80,7 @@ func TestOutages_KeepServing(t *testing.T) {
 	}
 	s := newSuite(t)
 	for _, sc := range scenarios {
-		s.run(t, sc.name, sc.play)
+		s.run(t, sc.name, sc.playAndCheckVerdict)
 	}
 }
 
@@ -107,7 +119,7 @@ func typoAndRestarts(s *scenario) (repair func()) {
 	}
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionTrue)
-	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "template")
+	s.awaitLastKnownGood("template")
 	return func() { s.setBackendOption(corrected) }
 }
 
@@ -253,7 +265,8 @@ func rejectedRenewalAndRestart(s *scenario) (repair func()) {
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, weak.secret, mismatched.secret)
 	s.restartControllers(nil)
 	s.rollOut(weak)
-	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, weak.secret, mismatched.secret)
+	s.awaitLastKnownGood(weak.secret)
+	s.awaitLastKnownGood(mismatched.secret)
 	return func() { s.renew(weak, mismatched) }
 }
 
@@ -369,7 +382,7 @@ func httpResourceUnreachable(s *scenario) (repair func()) {
 	s.restartControllers(func() { s.switchHTTPResource("off") })
 	s.rollOut(shop)
 	s.serve(s.newSite(bystander, "new"))
-	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "denied")
+	s.awaitLastKnownGood("denied")
 	s.awaitGauge(usingLastKnownGood)
 	return func() { s.switchHTTPResource("on") }
 }
@@ -407,7 +420,8 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 	s.serve(kiosk, s.newSite(bystander, "shop"))
 	s.renewWithWeakKey(kiosk)
 	s.setBackendOption(typo)
-	s.awaitCondition(v1alpha1.ConditionUsingLastKnownGood, metav1.ConditionTrue, "template", kiosk.secret)
+	s.awaitLastKnownGood("template")
+	s.awaitLastKnownGood(kiosk.secret)
 	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.restartControllers(func() {
 		stored, err := s.inputSecrets(s.t.Context())

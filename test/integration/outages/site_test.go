@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -37,7 +38,8 @@ type application struct {
 }
 
 type endpoint struct {
-	port int
+	port    int
+	created time.Time
 	// stops is when the endpoint stops serving the application. It is zero until that is decided.
 	stops time.Time
 }
@@ -49,7 +51,7 @@ var endpointCount atomic.Int64
 func (a *application) replaceEndpoint(ctx context.Context, c *cluster, backendIP string) error {
 	port := firstPort + int(endpointCount.Add(1))%portCount
 	a.mu.Lock()
-	a.endpoints = append(a.endpoints, endpoint{port: port})
+	a.endpoints = append(a.endpoints, endpoint{port: port, created: time.Now()})
 	a.mu.Unlock()
 	return c.apply(ctx, endpointSlices, a.endpointSlice(a.name, backendIP, port))
 }
@@ -116,6 +118,21 @@ func (a *application) revisionOf(port int, at time.Time) (int, error) {
 		}
 	}
 	return 0, fmt.Errorf("the request was sent to endpoint %d of another application", port)
+}
+
+// replacedFor returns how long before the given time the endpoint that sent a response body was
+// replaced. It returns zero if that endpoint is the newest one, or unknown.
+func (a *application) replacedFor(body string, at time.Time) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	replaced := at
+	for _, e := range slices.Backward(a.endpoints) {
+		if strconv.Itoa(e.port) == body {
+			return at.Sub(replaced)
+		}
+		replaced = e.created
+	}
+	return 0
 }
 
 // site is an Ingress with one host.

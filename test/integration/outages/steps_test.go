@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,10 +38,9 @@ var normalConditions = map[string]metav1.ConditionStatus{
 	v1alpha1.ConditionValidated:           metav1.ConditionTrue,
 	v1alpha1.ConditionInputsAccepted:      metav1.ConditionTrue,
 	v1alpha1.ConditionHTTPResources:       metav1.ConditionTrue,
-	v1alpha1.ConditionWatchesCurrent:      metav1.ConditionTrue,
 	v1alpha1.ConditionRetained:            metav1.ConditionTrue,
 	v1alpha1.ConditionLastKnownGoodStored: metav1.ConditionTrue,
-	v1alpha1.ConditionUsingLastKnownGood:  metav1.ConditionFalse,
+	v1alpha1.ConditionStalled:             metav1.ConditionFalse,
 }
 
 // Gauges that the alerts read.
@@ -71,6 +71,12 @@ type scenario struct {
 	traffic *traffic
 	// stopTraffic stops the clients until startTraffic is called again.
 	stopTraffic func()
+	// repairStartsProxies exempts the proxies from the rule that a repair restarts nothing.
+	repairStartsProxies bool
+	// faultsCompared counts the times that monitorVerdict has read the view during a fault.
+	faultsCompared atomic.Int64
+	// shownVerdict is what a viewer saw before the repair.
+	shownVerdict string
 }
 
 func (s *scenario) startTraffic() { s.stopTraffic = inBackground(s.t, s.traffic.run) }
@@ -117,8 +123,8 @@ func (s *scenario) served(sites ...*site) func(ctx context.Context) error {
 	}
 }
 
-// awaitNormal waits until all sites are served from their newest endpoints, and the conditions and
-// metrics report no problem.
+// awaitNormal waits until all sites are served from their newest endpoints, and the conditions, the
+// view and the metrics report no problem.
 func (s *scenario) awaitNormal(what string) bool {
 	s.t.Helper()
 	served := s.served(append(s.traffic.watched(), s.background)...)
@@ -137,6 +143,12 @@ func (s *scenario) awaitNormal(what string) bool {
 		}
 		if err := served(ctx); err != nil {
 			return err
+		}
+		// The controllers of the previous release may not write a report.
+		if !*upgrade {
+			if err := s.checkReady(ctx, template); err != nil {
+				return err
+			}
 		}
 		metrics, err := s.controllerMetrics(ctx)
 		if err != nil {
@@ -206,7 +218,11 @@ func (s *scenario) awaitGauge(name string) bool {
 func (s *scenario) containers() string {
 	s.t.Helper()
 	var text strings.Builder
-	for _, selector := range []string{controllerSelector, proxySelector} {
+	selectors := []string{controllerSelector}
+	if !s.repairStartsProxies {
+		selectors = append(selectors, proxySelector)
+	}
+	for _, selector := range selectors {
 		pods, err := s.pods(s.t.Context(), selector)
 		must(s.t, err)
 		for _, pod := range pods {

@@ -3,6 +3,7 @@
 package outages
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -46,7 +47,7 @@ type suite struct {
 
 // result is one row of the printed table.
 type result struct {
-	name            string
+	name, verdict   string
 	passed, skipped bool
 	sent, failed    int
 	// recovery is the time from the repair until everything was normal. It is zero if that never
@@ -77,6 +78,10 @@ func newSuite(t *testing.T) *suite {
 		}
 		s.backendIP = pod.Status.PodIP
 		return s.checkRolledOut(ctx, proxyDeployment)
+	})
+	owncluster.Eventually(t, "the viewer can read the views", setupLimit, func(ctx context.Context) error {
+		_, err := s.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
+		return err
 	})
 
 	s.background = &site{app: s.newApplication(t, suiteNamespace, "background"), name: "background"}
@@ -156,6 +161,7 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 		row := result{name: name}
 		sc := &scenario{suite: s, t: t, traffic: &traffic{client: s.client}}
 		t.Cleanup(func() {
+			row.verdict = cmp.Or(sc.shownVerdict, "-")
 			row.sent = sc.traffic.sent
 			row.failed = sc.traffic.failed
 			if row.failed > 0 {
@@ -171,6 +177,7 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 		}
 		sc.traffic.add(s.background)
 		sc.startTraffic()
+		inBackground(t, sc.monitorVerdict)
 
 		repair := play(sc)
 		// Give the clients time to notice damage that the repair would hide.
@@ -210,11 +217,12 @@ func (s *suite) reset(t *testing.T) {
 	}
 }
 
-// logControllers prints the template's conditions and the controllers' recent logs.
+// logControllers prints the conditions of the template and its view, and the controllers' recent logs.
 func (s *suite) logControllers(t *testing.T) {
 	t.Helper()
 	for _, args := range [][]string{
 		{"get", "haproxytemplateconfig", templateName, "-o", `jsonpath={range .status.conditions[*]}{.type}={.status}: {.message}{"\n"}{end}`},
+		{"get", "deploymentintent", templateName, "-o", `jsonpath={range .status.conditions[*]}{.type}={.status}: {.message}{"\n"}{end}`},
 		{"logs", "-l", controllerSelector, "--tail=25"},
 	} {
 		out, _ := kubectlCommand(context.Background(), append(args, "-n", fleetNamespace)...).CombinedOutput()
@@ -224,20 +232,20 @@ func (s *suite) logControllers(t *testing.T) {
 
 func (s *suite) printResults() {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, "\nSCENARIO\tRESULT\tFAILED REQUESTS\tSECONDS TO RECOVER")
+	fmt.Fprintln(w, "\nSCENARIO\tRESULT\tFAILED REQUESTS\tSECONDS TO RECOVER\tREADY BEFORE THE REPAIR")
 	for _, r := range s.results {
-		verdict := "FAIL"
+		outcome := "FAIL"
 		recovery := "-"
 		switch {
 		case r.passed && r.skipped:
-			verdict = "skipped"
+			outcome = "skipped"
 		case r.passed:
-			verdict = "ok"
+			outcome = "ok"
 		}
 		if r.recovery > 0 {
 			recovery = fmt.Sprintf("%.1f", r.recovery.Seconds())
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\n", r.name, verdict, r.failed, r.sent, recovery)
+		fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\n", r.name, outcome, r.failed, r.sent, recovery, r.verdict)
 	}
 	fmt.Fprintln(w)
 	_ = w.Flush()

@@ -97,3 +97,18 @@ subjects:
 - kind: ServiceAccount
   name: holdfast-controller
   namespace: edge
+---
+# The tests read the views as this user.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: outages-viewer
+  namespace: edge
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: retained-viewer
+subjects:
+- apiGroup: rbac.authorization.k8s.io
+  kind: User
+  name: outages-viewer

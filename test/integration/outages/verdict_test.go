@@ -1,0 +1,184 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// This file compares what a viewer reads in the DeploymentIntent with what the proxies do.
+
+const (
+	// withheldLimit is how long a fleet may keep a change from its sites and still be shown as Ready.
+	withheldLimit = 90 * time.Second
+	// podWatchDelay is the time that the API server gets to see the last proxy become NotReady.
+	podWatchDelay   = 5 * time.Second
+	verdictInterval = time.Second
+)
+
+// verdict has the expected conditions of the DeploymentIntent by type, each as "Status" or
+// "Status/Reason".
+type verdict map[string]string
+
+var (
+	fleetReady = verdict{views.ConditionReady: "True", views.ConditionRendering: "True", views.ConditionServing: "True"}
+	// templateRejected is a fleet that follows its objects with the last known good template.
+	templateRejected = verdict{views.ConditionReady: "False", views.ConditionRendering: "True", views.ConditionServing: "True"}
+	// fleetFrozen is a fleet whose proxies run the intent, but which does not deploy changes.
+	fleetFrozen = verdict{views.ConditionReady: "False", views.ConditionRendering: "False", views.ConditionServing: "True"}
+	// notRendering is like fleetFrozen, but there may be no intent to compare the proxies with.
+	notRendering  = verdict{views.ConditionReady: "False", views.ConditionRendering: "False"}
+	noReadyProxy  = verdict{views.ConditionReady: "False/NoReadyProxy", views.ConditionRendering: "True", views.ConditionServing: "False/NoReadyProxy"}
+	reportMissing = verdict{views.ConditionReady: "Unknown/ReportMissing", views.ConditionRendering: "Unknown", views.ConditionServing: "Unknown"}
+	// noView means that there is no DeploymentIntent.
+	noView verdict
+)
+
+func (v verdict) check(status *views.DeploymentIntentStatus) error {
+	var problems []error
+	for kind, want := range v {
+		switch c := meta.FindStatusCondition(status.Conditions, kind); {
+		case c == nil:
+			problems = append(problems, fmt.Errorf("there is no condition %s", kind))
+		case want != string(c.Status) && want != string(c.Status)+"/"+c.Reason:
+			problems = append(problems, fmt.Errorf("%s is %s/%s (%s), want %s", kind, c.Status, c.Reason, c.Message, want))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// checkView passes the status of the DeploymentIntent to check.
+func (c *cluster) checkView(ctx context.Context, check func(*views.DeploymentIntentStatus) error) error {
+	intent, err := c.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	return check(&intent.Status)
+}
+
+func (s *scenario) awaitView(what string, check func(*views.DeploymentIntentStatus) error) {
+	s.t.Helper()
+	s.await(what, func(ctx context.Context) error { return s.checkView(ctx, check) })
+}
+
+// awaitVerdict waits for a verdict, and returns the Ready condition for the table of results.
+func (s *scenario) awaitVerdict(want verdict) (shown string) {
+	s.t.Helper()
+	if want == nil {
+		s.await("there is no DeploymentIntent", func(ctx context.Context) error {
+			list, err := s.views.DeploymentIntents(fleetNamespace).List(ctx, metav1.ListOptions{})
+			if err == nil && len(list.Items) > 0 {
+				return errors.New("it still exists")
+			}
+			return err
+		})
+		return "not found"
+	}
+	s.awaitView(fmt.Sprint("the verdict is ", want), func(status *views.DeploymentIntentStatus) error {
+		if ready := meta.FindStatusCondition(status.Conditions, views.ConditionReady); ready != nil {
+			shown = string(ready.Status) + " " + status.Reason
+		}
+		return want.check(status)
+	})
+	return shown
+}
+
+// awaitLastKnownGood waits until the view lists an input whose earlier revision is in use, and whose
+// name and reason together contain the given strings.
+func (s *scenario) awaitLastKnownGood(contains ...string) {
+	s.t.Helper()
+	s.awaitView(contains[0]+" is held back", func(status *views.DeploymentIntentStatus) error {
+		if !slices.ContainsFunc(status.HeldBack, func(held views.HeldInput) bool {
+			return held.EarlierRevision && containsAll(held.Input+" "+held.Reason, contains...)
+		}) {
+			return fmt.Errorf("heldBack is %+v, want an earlier revision with %q", status.HeldBack, contains)
+		}
+		return nil
+	})
+}
+
+// checkReady returns an error unless the template and its view are Ready, and no input is held back.
+func (c *cluster) checkReady(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
+	ready, err := currentCondition(template, v1alpha1.ConditionReady)
+	if err != nil {
+		return err
+	}
+	if ready.Status != metav1.ConditionTrue {
+		return fmt.Errorf("the template is not Ready: %s: %s", ready.Reason, ready.Message)
+	}
+	return c.checkView(ctx, func(status *views.DeploymentIntentStatus) error {
+		if len(status.HeldBack) > 0 {
+			return fmt.Errorf("inputs are held back: %+v", status.HeldBack)
+		}
+		return fleetReady.check(status)
+	})
+}
+
+// monitorVerdict fails the test if the view is Ready although no proxy is, or although requests show
+// that an endpoint change has been withheld for too long. It runs until ctx is done.
+func (s *scenario) monitorVerdict(ctx context.Context) {
+	var noProxySince time.Time
+	err := wait.PollUntilContextCancel(ctx, verdictInterval, true, func(ctx context.Context) (bool, error) {
+		// Read the view first. A fault that is still there afterwards was also there at that time.
+		readAt := time.Now()
+		intent, viewErr := s.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
+		withheld, err := s.longestWithheldChange(ctx, readAt)
+		if !errors.Is(err, errNoProxy) {
+			noProxySince = time.Time{}
+		} else if noProxySince.IsZero() {
+			noProxySince = time.Now()
+		}
+		var fault string
+		if withheld > withheldLimit {
+			fault = fmt.Sprintf("an endpoint change has been withheld for %.0f s", withheld.Seconds())
+		} else if !noProxySince.IsZero() && readAt.Sub(noProxySince) > podWatchDelay {
+			fault = "no proxy is Ready"
+		}
+		if viewErr == nil && fault != "" {
+			s.faultsCompared.Add(1)
+			if meta.IsStatusConditionTrue(intent.Status.Conditions, views.ConditionReady) {
+				return false, fmt.Errorf("the view is Ready although %s", fault)
+			}
+		}
+		return false, nil
+	})
+	if !wait.Interrupted(err) {
+		s.t.Error(err)
+	}
+}
+
+// longestWithheldChange requests the background site through every Ready proxy. It returns the age, at
+// the given time, of the oldest endpoint change that one of them lacks.
+func (s *scenario) longestWithheldChange(ctx context.Context, at time.Time) (longest time.Duration, err error) {
+	err = s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+		// The scenario's traffic accounts for failed requests.
+		if got, err := s.client.get(ctx, proxy, s.background, "/"); err == nil {
+			longest = max(longest, s.background.app.replacedFor(got.body, at))
+		}
+		return nil
+	})
+	return longest, err
+}
+
+// awaitFaultCompared waits until monitorVerdict has seen a fault for itself, and read the view during it.
+func (s *scenario) awaitFaultCompared() {
+	s.t.Helper()
+	s.await("the requests show the fault", func(context.Context) error {
+		if s.faultsCompared.Load() == 0 {
+			return errors.New("they do not")
+		}
+		return nil
+	})
+}
