@@ -13,6 +13,9 @@ setupJob:
   # Apply the CRDs, the fleets' namespaces and the templates with a Job, so that Helm never owns or
   # deletes them. If false, they are ordinary objects, which only `helm template` may render.
   enabled: true
+  # How long a second Job waits for the templates to become Ready, after every installation, upgrade
+  # and rollback. Helm fails if a template is rejected, also without `--wait`. 0 disables that Job.
+  waitSeconds: 240
 
 # A prefix for every image repository, for example a mirror. The default is the registry to which
 # the release was pushed.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
@@ -49,7 +50,7 @@ func newCommand() *cobra.Command {
 	}
 	options.AddFlags(command.Flags(), os.Getenv)
 	logging.AddFlags(command)
-	command.AddCommand(newRegisterCommand(), newUnregisterCommand(), newSetupCommand())
+	command.AddCommand(newRegisterCommand(), newUnregisterCommand(), newSetupCommand(), newWaitCommand())
 	return command
 }
 
@@ -95,5 +96,19 @@ func newSetupCommand() *cobra.Command {
 	command.Flags().StringVar(&options.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
 	command.Flags().StringVar(&options.File, "file", "", "path to a YAML file with the CRDs, Namespaces and templates to apply, in that order")
 	command.Flags().StringArrayVar(&options.Deployments, "deployment", nil, "name of a Deployment whose replica count Helm may overwrite, as NAMESPACE/NAME; can be repeated")
+	return command
+}
+
+func newWaitCommand() *cobra.Command {
+	var options issuer.WaitOptions
+	command := &cobra.Command{
+		Use:   "wait",
+		Short: "Wait until the templates of a Helm release are Ready, and fail if one is rejected",
+		Args:  cobra.NoArgs,
+		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Wait(command.Context(), options) },
+	}
+	command.Flags().StringVar(&options.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
+	command.Flags().StringArrayVar(&options.Templates, "template", nil, "name of a template to wait for, as NAMESPACE/NAME; can be repeated")
+	command.Flags().DurationVar(&options.Timeout, "timeout", 4*time.Minute, "how long to wait for all templates")
 	return command
 }

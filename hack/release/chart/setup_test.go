@@ -64,3 +64,20 @@ func TestChart_ClusterStateOnlyRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestChart_WaitsOnlyForTemplatesThatCanBecomeReady(t *testing.T) {
+	for values, want := range map[string]bool{
+		"mode: full":                    true,
+		"proxy: {replicaCount: 0}":      true,
+		"setupJob: {waitSeconds: null}": true,
+		"setupJob: {waitSeconds: 0}":    false,
+		"setupJob: {enabled: false}":    false,
+		"ingress: {enabled: false}":     false,
+		"controller: {replicaCount: 0}": false,
+		"mode: audit":                   false,
+	} {
+		if _, got := render(t, values)["Job/holdfast-system/holdfast-wait"]; got != want {
+			t.Errorf("%s: the Job exists: %t, want %t", values, got, want)
+		}
+	}
+}
