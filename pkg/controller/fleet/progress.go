@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -56,8 +57,8 @@ func (f *Fleet) noteObservations(fleet []observation) {
 			continue
 		}
 		m.progress.observedPlan = ""
-		if o.state != nil {
-			m.progress.observedPlan = o.state.RunningPlanID
+		if o.state != nil && o.state.RunningPlanID != "" {
+			m.progress.observedPlan = cmp.Or(o.state.WorkerOpsPlanID, o.state.RunningPlanID)
 			m.progress.recovered = o.state.AppliedToken.RenderSeq == 0
 		}
 	}
