@@ -24,7 +24,7 @@ func TestIntent_EncodingMatchesDocumentedExample(t *testing.T) {
 		PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", Holder: "holdfast-controller-0_5f1c2f7e",
 		Active: &ActiveRecovery{Checksum: "818464325855b5b6", Since: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)},
 		History: History{{
-			PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", Epoch: 6, Routes: 120, Backends: 14, Outcome: OutcomeRetained,
+			PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", Epoch: 6, Change: &Change{Number: 9, Checksum: "818464325855b5b6", Routes: ChangeCounts{Changed: 1}}, Outcome: OutcomeRetained,
 			First: time.Date(2026, 5, 4, 1, 10, 0, 0, time.UTC), Last: time.Date(2026, 5, 4, 2, 59, 30, 0, time.UTC),
 		}},
 		Recorded: Position{Epoch: 6, Sequence: 412},
