@@ -33,6 +33,7 @@ linters:
           - "**/internal/ingress/*.go"
           - "**/internal/routing/*.go"
           - "**/internal/fleetstatus/*.go"
+          - "**/internal/changelog/*.go"
           - "**/pkg/controller/core/*.go"
           - "**/pkg/controller/capacity/*.go"
           - "!$test"

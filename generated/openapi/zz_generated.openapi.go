@@ -58,27 +58,40 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.Canary{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Canary(ref),
 		retainedv1alpha1.Certificate{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_Certificate(ref),
 		retainedv1alpha1.Certificates{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_Certificates(ref),
+		retainedv1alpha1.ChainLink{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_ChainLink(ref),
+		retainedv1alpha1.Change{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Change(ref),
+		retainedv1alpha1.ChangeCounts{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeCounts(ref),
+		retainedv1alpha1.ChangeRecord{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref),
+		retainedv1alpha1.ChangeRecordList{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref),
+		retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref),
+		retainedv1alpha1.ChangedCondition{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangedCondition(ref),
+		retainedv1alpha1.ChangedObject{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ChangedObject(ref),
 		retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref),
 		retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
 		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
+		retainedv1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
 		retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_FrozenEndpoints(ref),
 		retainedv1alpha1.HeldInput{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_HeldInput(ref),
-		retainedv1alpha1.HistoryEntry{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
+		retainedv1alpha1.Period{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Period(ref),
 		retainedv1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
 		retainedv1alpha1.Proxies{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Proxies(ref),
 		retainedv1alpha1.Proxy{}.OpenAPIModelName():                           schema_pkg_apis_retained_v1alpha1_Proxy(ref),
 		retainedv1alpha1.PublishedSet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_PublishedSet(ref),
 		retainedv1alpha1.Receipt{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Receipt(ref),
+		retainedv1alpha1.RecordedContent{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_RecordedContent(ref),
+		retainedv1alpha1.ReportedChange{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ReportedChange(ref),
 		retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref),
 		retainedv1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
 		retainedv1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
 		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
 		retainedv1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
+		retainedv1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
 		retainedv1alpha1.ServerDelta{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_ServerDelta(ref),
+		retainedv1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
 		v1.APIGroup{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_APIGroup(ref),
@@ -2351,6 +2364,548 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_ChainLink(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChainLink ties a record to its fleet and to its predecessor.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the name of the fleet's namespace.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"namespaceUID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespaceUID is the UID of that namespace.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"chain": {
+						SchemaProps: spec.SchemaProps{
+							Description: "chain is deployments or events.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sequence": {
+						SchemaProps: spec.SchemaProps{
+							Description: "sequence is the record's number in the chain, from 1.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"previous": {
+						SchemaProps: spec.SchemaProps{
+							Description: "previous is the SHA-256 digest of the previous record's payload, in hex.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"pruned": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pruned is the sequence number up to which records had been pruned when this one was written.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"prunedContent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "prunedContent is the sequence number up to which content had been pruned.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+				},
+				Required: []string{"namespace", "namespaceUID", "chain", "sequence"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Change is what a record states. The recorder observed everything outside of reported itself.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "type is Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"time": {
+						SchemaProps: spec.SchemaProps{
+							Description: "time is when the recorder saw the change, by its own clock.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"template": {
+						SchemaProps: spec.SchemaProps{
+							Description: "template identifies the fleet. The UID is empty in records about the log itself.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+						},
+					},
+					"summary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "summary describes the change in one line.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the change.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message has details.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "checksum is the content checksum of the output.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"outcome": {
+						SchemaProps: spec.SchemaProps{
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"diff": {
+						SchemaProps: spec.SchemaProps{
+							Description: "diff compares the record's content with the previous content.",
+							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+						},
+					},
+					"content": {
+						SchemaProps: spec.SchemaProps{
+							Description: "content identifies the recorded files. They may have been pruned or purged since.",
+							Ref:         ref(retainedv1alpha1.RecordedContent{}.OpenAPIModelName()),
+						},
+					},
+					"noContent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "noContent explains why a Deployed record has no content.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "object is the stored object or pod that was tampered with or repaired.",
+							Ref:         ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+						},
+					},
+					"condition": {
+						SchemaProps: spec.SchemaProps{
+							Description: "condition is the subject of a Health record.",
+							Ref:         ref(retainedv1alpha1.ChangedCondition{}.OpenAPIModelName()),
+						},
+					},
+					"gap": {
+						SchemaProps: spec.SchemaProps{
+							Description: "gap is the period of a Gap record.",
+							Ref:         ref(retainedv1alpha1.Period{}.OpenAPIModelName()),
+						},
+					},
+					"reported": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reported is what the fleet's controller stated. The recorder cannot verify it.",
+							Ref:         ref(retainedv1alpha1.ReportedChange{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"type", "time", "template", "summary"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChangedCondition{}.OpenAPIModelName(), retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.Period{}.OpenAPIModelName(), retainedv1alpha1.RecordedContent{}.OpenAPIModelName(), retainedv1alpha1.ReportedChange{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangeCounts(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangeCounts counts the differences in one part of a routing table.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"added": {
+						SchemaProps: spec.SchemaProps{
+							Description: "added is the number of new entries.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"removed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "removed is the number of entries that are gone.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"changed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "changed is the number of entries with another value.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangeRecord is a read-only view of one signed entry in a fleet's change log. It has no route keys and no file content. The config subresource returns one recorded file, and the content subresource returns all of them, with the routes, in the form whose digest the record signs.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata has a name that consists of the template's name, the time in UTC, the chain's initial and the sequence number.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "status is read from the change log.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangeRecordList is a list of ChangeRecords.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata is the standard list metadata.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "items are the ChangeRecords, sorted by namespace and name.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.ChangeRecord{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChangeRecord{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangeRecordStatus is a signed record and its decoded payload.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "type is Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"time": {
+						SchemaProps: spec.SchemaProps{
+							Description: "time is when the recorder saw the change, by its own clock.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"template": {
+						SchemaProps: spec.SchemaProps{
+							Description: "template identifies the fleet. The UID is empty in records about the log itself.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+						},
+					},
+					"summary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "summary describes the change in one line.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the change.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message has details.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "checksum is the content checksum of the output.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"outcome": {
+						SchemaProps: spec.SchemaProps{
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"diff": {
+						SchemaProps: spec.SchemaProps{
+							Description: "diff compares the record's content with the previous content.",
+							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+						},
+					},
+					"content": {
+						SchemaProps: spec.SchemaProps{
+							Description: "content identifies the recorded files. They may have been pruned or purged since.",
+							Ref:         ref(retainedv1alpha1.RecordedContent{}.OpenAPIModelName()),
+						},
+					},
+					"noContent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "noContent explains why a Deployed record has no content.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "object is the stored object or pod that was tampered with or repaired.",
+							Ref:         ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+						},
+					},
+					"condition": {
+						SchemaProps: spec.SchemaProps{
+							Description: "condition is the subject of a Health record.",
+							Ref:         ref(retainedv1alpha1.ChangedCondition{}.OpenAPIModelName()),
+						},
+					},
+					"gap": {
+						SchemaProps: spec.SchemaProps{
+							Description: "gap is the period of a Gap record.",
+							Ref:         ref(retainedv1alpha1.Period{}.OpenAPIModelName()),
+						},
+					},
+					"reported": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reported is what the fleet's controller stated. The recorder cannot verify it.",
+							Ref:         ref(retainedv1alpha1.ReportedChange{}.OpenAPIModelName()),
+						},
+					},
+					"link": {
+						SchemaProps: spec.SchemaProps{
+							Description: "link is the record's place in the log.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ChainLink{}.OpenAPIModelName()),
+						},
+					},
+					"envelope": {
+						SchemaProps: spec.SchemaProps{
+							Description: "envelope is the signed record. Its payload is this status without envelope and problem.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.Envelope{}.OpenAPIModelName()),
+						},
+					},
+					"problem": {
+						SchemaProps: spec.SchemaProps{
+							Description: "problem explains why the stored record failed verification. Its type is then Unverified.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"type", "time", "template", "summary", "link"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChainLink{}.OpenAPIModelName(), retainedv1alpha1.ChangedCondition{}.OpenAPIModelName(), retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.Envelope{}.OpenAPIModelName(), retainedv1alpha1.Period{}.OpenAPIModelName(), retainedv1alpha1.RecordedContent{}.OpenAPIModelName(), retainedv1alpha1.ReportedChange{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangedCondition(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangedCondition is the new state of a condition.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "type is the type of the condition.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "status is True, False or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"type", "status"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ChangedObject(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ChangedObject identifies a revision of an object, and its writer.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "kind is the kind of the object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the namespace of the object.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"uid": {
+						SchemaProps: spec.SchemaProps{
+							Description: "uid is the UID of the object.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"resourceVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "resourceVersion identifies the revision.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"fieldManager": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fieldManager is the name that the last writer gave itself. A deletion has none.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"deleted": {
+						SchemaProps: spec.SchemaProps{
+							Description: "deleted is true if the object was deleted, or is omitted because it is quarantined.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"kind", "name"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2688,24 +3243,6 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 					},
-					"history": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "history lists recent intents and recoveries, newest first. It has at most 50 entries, and fewer if they are large. It is empty if HAPTIC manages the fleet, because HAPTIC keeps no history.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.HistoryEntry{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
 					"conditions": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -2732,7 +3269,56 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.HistoryEntry{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Envelope(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Envelope is a signed document in the Dead Simple Signing Envelope (DSSE) format.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"payloadType": {
+						SchemaProps: spec.SchemaProps{
+							Description: "payloadType is the media type of the payload.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"payload": {
+						SchemaProps: spec.SchemaProps{
+							Description: "payload is the signed JSON document.",
+							Type:        []string{"string"},
+							Format:      "byte",
+						},
+					},
+					"signatures": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "signatures has one signature.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.Signature{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"payloadType", "payload", "signatures"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.Signature{}.OpenAPIModelName()},
 	}
 }
 
@@ -2804,89 +3390,6 @@ func schema_pkg_apis_retained_v1alpha1_HeldInput(ref common.ReferenceCallback) c
 					},
 				},
 				Required: []string{"input", "reason", "since"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_HistoryEntry(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HistoryEntry describes a current or past intent, or a recovery from a checkpoint. Consecutive outputs share one entry if they have the same number of routes and backends and their differences need no validation by HAProxy. The entry then identifies the last of these outputs.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"planID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "planID identifies the output's plan.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum of the output.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"firstTime": {
-						SchemaProps: spec.SchemaProps{
-							Description: "firstTime is when the first output of the entry was recorded.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"lastTime": {
-						SchemaProps: spec.SchemaProps{
-							Description: "lastTime is when the last output of the entry was recorded, or when the recovery ended. It equals firstTime if that time is unknown.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"epoch": {
-						SchemaProps: spec.SchemaProps{
-							Description: "epoch is the number of the leader term that recorded the last output of the entry.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"routes": {
-						SchemaProps: spec.SchemaProps{
-							Description: "routes is the number of map entries in the output that refer to one of its backends.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"backends": {
-						SchemaProps: spec.SchemaProps{
-							Description: "backends is the number of backends in the output.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"outcome": {
-						SchemaProps: spec.SchemaProps{
-							Description: "outcome is Retained, Acknowledged, Refused, Replaced or Pending for an output, and Recovery for a recovery. If several outputs share the entry, it is their best outcome.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "message explains why a recovery was needed.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"planID", "checksum", "firstTime", "lastTime", "epoch", "routes", "backends", "outcome"},
 			},
 		},
 		Dependencies: []string{
@@ -3018,6 +3521,34 @@ func schema_pkg_apis_retained_v1alpha1_ObjectReference(ref common.ReferenceCallb
 				Required: []string{"kind", "name"},
 			},
 		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Period(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Period is a span of time.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"from": {
+						SchemaProps: spec.SchemaProps{
+							Description: "from is the start of the period. It is absent if it is unknown.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"to": {
+						SchemaProps: spec.SchemaProps{
+							Description: "to is the end of the period.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"to"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3274,6 +3805,126 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 				Required: []string{"pod", "podUID", "runtimeID", "mode"},
 			},
 		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RecordedContent(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RecordedContent identifies the content of a record.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "checksum identifies the checkpoint that the content was taken from. It may differ from the record's output in its servers.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"digest": {
+						SchemaProps: spec.SchemaProps{
+							Description: "digest is the SHA-256 digest of the content subresource, in hex. The content includes a random salt, so the digest does not help to guess it.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"group": {
+						SchemaProps: spec.SchemaProps{
+							Description: "group identifies the Secrets that store the content.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"index": {
+						SchemaProps: spec.SchemaProps{
+							Description: "index is the content's position in the group, from 0.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"checksum", "digest", "group", "index"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ReportedChange is the controller's account of a change.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"time": {
+						SchemaProps: spec.SchemaProps{
+							Description: "time is when the change happened, by the controller's clock.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"number": {
+						SchemaProps: spec.SchemaProps{
+							Description: "number counts the fleet's changes. It restarts if the retained-state Lease is lost.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"epoch": {
+						SchemaProps: spec.SchemaProps{
+							Description: "epoch is the number of the leader term.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"diff": {
+						SchemaProps: spec.SchemaProps{
+							Description: "diff compares the output with the previous one.",
+							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+						},
+					},
+					"causes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "causes lists the objects that changed together with the output.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedCauses": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedCauses is the number of further causes.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"incomplete": {
+						SchemaProps: spec.SchemaProps{
+							Description: "incomplete is true if diff or causes may lack something, for example after a leader change.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"time"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3621,6 +4272,80 @@ func schema_pkg_apis_retained_v1alpha1_Routing(ref common.ReferenceCallback) com
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RoutingDiff summarizes the difference between two routing tables.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"routes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "routes counts the routes. A changed route leads to another backend.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+						},
+					},
+					"backends": {
+						SchemaProps: spec.SchemaProps{
+							Description: "backends counts the backends.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+						},
+					},
+					"tlsNames": {
+						SchemaProps: spec.SchemaProps{
+							Description: "tlsNames counts the TLS names. A changed name has another certificate.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+						},
+					},
+					"backendNames": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "backendNames lists some backends of the affected routes.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"certificates": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "certificates lists some of the affected TLS names.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_ServerDelta(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -3654,6 +4379,35 @@ func schema_pkg_apis_retained_v1alpha1_ServerDelta(ref common.ReferenceCallback)
 					},
 				},
 				Required: []string{"basePlanID", "baseChecksum", "changedServers"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_Signature(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Signature is the signature of an Envelope.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"keyid": {
+						SchemaProps: spec.SchemaProps{
+							Description: "keyid identifies the public key.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sig": {
+						SchemaProps: spec.SchemaProps{
+							Description: "sig is the Ed25519 signature of the payload and its type, in DSSE's encoding.",
+							Type:        []string{"string"},
+							Format:      "byte",
+						},
+					},
+				},
+				Required: []string{"keyid", "sig"},
 			},
 		},
 	}

@@ -52,6 +52,8 @@ func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Haptic().V1alpha1().HAProxyTemplateConfigs().Informer()}, nil
 
 		// Group=retained.haproxy-haptic.org, Version=v1alpha1
+	case retainedv1alpha1.SchemeGroupVersion.WithResource("changerecords"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ChangeRecords().Informer()}, nil
 	case retainedv1alpha1.SchemeGroupVersion.WithResource("deploymentintents"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().DeploymentIntents().Informer()}, nil
 	case retainedv1alpha1.SchemeGroupVersion.WithResource("retainedcheckpoints"):

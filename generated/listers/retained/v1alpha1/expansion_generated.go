@@ -4,6 +4,14 @@
 
 package v1alpha1
 
+// ChangeRecordListerExpansion allows custom methods to be added to
+// ChangeRecordLister.
+type ChangeRecordListerExpansion interface{}
+
+// ChangeRecordNamespaceListerExpansion allows custom methods to be added to
+// ChangeRecordNamespaceLister.
+type ChangeRecordNamespaceListerExpansion interface{}
+
 // DeploymentIntentListerExpansion allows custom methods to be added to
 // DeploymentIntentLister.
 type DeploymentIntentListerExpansion interface{}

@@ -152,12 +152,6 @@ type DeploymentIntentStatus struct {
 	// +optional
 	// +listType=atomic
 	IgnoredPods []string `json:"ignoredPods,omitempty"`
-	// history lists recent intents and recoveries, newest first. It has at most 50 entries, and
-	// fewer if they are large. It is empty if HAPTIC manages the fleet, because HAPTIC keeps no
-	// history.
-	// +optional
-	// +listType=atomic
-	History []HistoryEntry `json:"history,omitempty"`
 	// conditions are Ready, Rendering, Serving, Recoverable, Rehearsed and Published.
 	// +optional
 	// +listType=map
@@ -347,33 +341,6 @@ type PublishedSet struct {
 	Format string `json:"format"`
 	// files is the number of files in the set.
 	Files int32 `json:"files"`
-}
-
-// HistoryEntry describes a current or past intent, or a recovery from a checkpoint. Consecutive
-// outputs share one entry if they have the same number of routes and backends and their
-// differences need no validation by HAProxy. The entry then identifies the last of these outputs.
-type HistoryEntry struct {
-	// planID identifies the output's plan.
-	PlanID string `json:"planID"`
-	// checksum is the content checksum of the output.
-	Checksum string `json:"checksum"`
-	// firstTime is when the first output of the entry was recorded.
-	FirstTime metav1.Time `json:"firstTime"`
-	// lastTime is when the last output of the entry was recorded, or when the recovery ended. It
-	// equals firstTime if that time is unknown.
-	LastTime metav1.Time `json:"lastTime"`
-	// epoch is the number of the leader term that recorded the last output of the entry.
-	Epoch uint64 `json:"epoch"`
-	// routes is the number of map entries in the output that refer to one of its backends.
-	Routes int32 `json:"routes"`
-	// backends is the number of backends in the output.
-	Backends int32 `json:"backends"`
-	// outcome is Retained, Acknowledged, Refused, Replaced or Pending for an output, and Recovery
-	// for a recovery. If several outputs share the entry, it is their best outcome.
-	Outcome HistoryOutcome `json:"outcome"`
-	// message explains why a recovery was needed.
-	// +optional
-	Message string `json:"message,omitempty"`
 }
 
 // HistoryOutcome is the result of deploying an output.

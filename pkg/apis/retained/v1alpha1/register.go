@@ -26,6 +26,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&RetainedCheckpoint{}, &RetainedCheckpointList{},
 		&DeploymentIntent{}, &DeploymentIntentList{},
+		&ChangeRecord{}, &ChangeRecordList{},
 		&RetainedCheckpointConfigOptions{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)

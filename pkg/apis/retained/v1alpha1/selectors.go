@@ -20,6 +20,7 @@ const (
 	FieldVerified     = "status.verified"
 	FieldRecoverable  = "status.recoverable"
 	FieldReady        = "status.ready"
+	FieldType         = "status.type"
 )
 
 // fieldValidators maps a selectable field to a function that rejects values that can never match.
@@ -38,6 +39,13 @@ var selectableFields = map[string]fieldValidators{
 		FieldChecksum:        validateChecksum,
 		FieldVerified:        validateStatus,
 		FieldRecoverable:     validateStatus,
+	},
+	"ChangeRecord": {
+		"metadata.name":      validateName,
+		"metadata.namespace": validateName,
+		FieldType:            oneOf(ChangeDeployed, ChangeTampered, ChangeRepaired, ChangeHealth, ChangeGap, ChangePruned, ChangeUnverified),
+		FieldTemplateName:    validateName,
+		FieldChecksum:        validateChecksum,
 	},
 	"DeploymentIntent": {
 		"metadata.name":      validateName,

@@ -33,6 +33,46 @@ func (in Certificates) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChainLink) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChainLink"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Change) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Change"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangeCounts) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangeCounts"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangeRecord) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangeRecord"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangeRecordList) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangeRecordList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangeRecordStatus) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangeRecordStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangedCondition) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangedCondition"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ChangedObject) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ChangedObject"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ConfigurationSummary) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ConfigurationSummary"
 }
@@ -53,6 +93,11 @@ func (in DeploymentIntentStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Envelope) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Envelope"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in FrozenEndpoints) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.FrozenEndpoints"
 }
@@ -60,11 +105,6 @@ func (in FrozenEndpoints) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in HeldInput) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.HeldInput"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in HistoryEntry) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.HistoryEntry"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -80,6 +120,11 @@ func (in LeaseReference) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ObjectReference) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ObjectReference"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Period) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Period"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -108,6 +153,16 @@ func (in Receipt) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RecordedContent) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RecordedContent"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ReportedChange) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ReportedChange"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RetainedCheckpoint) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.RetainedCheckpoint"
 }
@@ -133,8 +188,18 @@ func (in Routing) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RoutingDiff) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RoutingDiff"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ServerDelta) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ServerDelta"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Signature) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Signature"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

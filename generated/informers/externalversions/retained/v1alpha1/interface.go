@@ -10,6 +10,8 @@ import (
 
 // Interface provides access to all the informers in this group version.
 type Interface interface {
+	// ChangeRecords returns a ChangeRecordInformer.
+	ChangeRecords() TypedChangeRecordInformer
 	// DeploymentIntents returns a DeploymentIntentInformer.
 	DeploymentIntents() TypedDeploymentIntentInformer
 	// RetainedCheckpoints returns a RetainedCheckpointInformer.
@@ -25,6 +27,11 @@ type version struct {
 // New returns a new Interface.
 func New(f internalinterfaces.SharedInformerFactory, namespace string, tweakListOptions internalinterfaces.TweakListOptionsFunc) Interface {
 	return &version{factory: f, namespace: namespace, tweakListOptions: tweakListOptions}
+}
+
+// ChangeRecords returns a TypedChangeRecordInformer.
+func (v *version) ChangeRecords() TypedChangeRecordInformer {
+	return &changeRecordInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }
 
 // DeploymentIntents returns a TypedDeploymentIntentInformer.

@@ -4,6 +4,8 @@
 
 package v1alpha1
 
+type ChangeRecordExpansion interface{}
+
 type DeploymentIntentExpansion interface{}
 
 type RetainedCheckpointExpansion interface{}

@@ -14,6 +14,7 @@ import (
 
 type RetainedV1alpha1Interface interface {
 	RESTClient() rest.Interface
+	ChangeRecordsGetter
 	DeploymentIntentsGetter
 	RetainedCheckpointsGetter
 }
@@ -21,6 +22,10 @@ type RetainedV1alpha1Interface interface {
 // RetainedV1alpha1Client is used to interact with features provided by the retained.haproxy-haptic.org group.
 type RetainedV1alpha1Client struct {
 	restClient rest.Interface
+}
+
+func (c *RetainedV1alpha1Client) ChangeRecords(namespace string) ChangeRecordInterface {
+	return newChangeRecords(c, namespace)
 }
 
 func (c *RetainedV1alpha1Client) DeploymentIntents(namespace string) DeploymentIntentInterface {

@@ -14,6 +14,10 @@ type FakeRetainedV1alpha1 struct {
 	*testing.Fake
 }
 
+func (c *FakeRetainedV1alpha1) ChangeRecords(namespace string) v1alpha1.ChangeRecordInterface {
+	return newFakeChangeRecords(c, namespace)
+}
+
 func (c *FakeRetainedV1alpha1) DeploymentIntents(namespace string) v1alpha1.DeploymentIntentInterface {
 	return newFakeDeploymentIntents(c, namespace)
 }

@@ -1,0 +1,132 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// maxFleetsPerNamespace bounds what cannot be pruned, because each chain keeps its newest segment.
+	maxFleetsPerNamespace = 64
+	// retryWindow is how many records of other writers may lie between a write and its retry.
+	retryWindow = 200
+)
+
+// ErrConflict means that the fleet's log changed since the caller last looked. The store has loaded
+// the change. The caller should drop the entries that another writer has recorded, and retry.
+var ErrConflict = errors.New("the change log was modified concurrently")
+
+// Entry is a change to record.
+type Entry struct {
+	Change views.Change
+	// Content may be nil.
+	Content *changelog.Content
+}
+
+// Append records entries in order. After an error some of them may be stored. Retrying with the same
+// entries does not duplicate those. If the cluster refuses content, its record is written without it.
+func (s *Store) Append(ctx context.Context, f changelog.Fleet, entries ...Entry) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.load(ctx); err != nil {
+		return err
+	}
+	if !s.overtaken.Has(f) {
+		err := s.appendEntries(ctx, f, entries)
+		lostRace := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+		if !lostRace || s.load(ctx) != nil || !s.overtaken.Has(f) {
+			return err
+		}
+	}
+	s.overtaken.Delete(f)
+	return ErrConflict
+}
+
+func (s *Store) appendEntries(ctx context.Context, f changelog.Fleet, entries []Entry) error {
+	neighbors := slices.DeleteFunc(s.Fleets(), func(other changelog.Fleet) bool { return other.NamespaceUID != f.NamespaceUID })
+	if len(neighbors) >= maxFleetsPerNamespace && !slices.Contains(neighbors, f) {
+		return fmt.Errorf("namespace %s already has logs of %d templates", f.Namespace, len(neighbors))
+	}
+	// Events go first, so that content cannot take the last of a quota from them.
+	var errs []error
+	for _, name := range slices.Backward(changelog.Chains) {
+		errs = append(errs, s.appendToChain(ctx, chainID{f, name}, entries))
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) error {
+	var changes []views.Change
+	for _, e := range entries {
+		e.Change.Template.Name = id.fleet.Template
+		if changelog.ChainOf(e.Change.Type) != id.name || s.chains[id].has(e.Change, len(entries)+retryWindow) {
+			continue
+		}
+		if e.Content != nil {
+			if err := s.attachContent(ctx, id, &e.Change, e.Content); err != nil {
+				return err
+			}
+		}
+		changes = append(changes, e.Change)
+	}
+	return s.extend(ctx, id, changelog.Cut{}, changes...)
+}
+
+// extend signs a pending Gap record and the changes, and stores them with one write per segment.
+func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, changes ...views.Change) error {
+	c := s.chains[id]
+	cut = cut.Max(c.cut())
+	if c.rollback != nil && !c.has(*c.rollback, retryWindow) {
+		changes = append([]views.Change{*c.rollback}, changes...)
+	}
+	c.rollback = nil
+	for len(changes) > 0 {
+		// 1. Continue the newest segment, or begin one.
+		link := changelog.NextLink(id.fleet, id.name, c.newest())
+		link.Pruned = cut.Records
+		link.PrunedContent = cut.Content
+		next := segment{first: link.Sequence}
+		if last := len(c.segments) - 1; last >= 0 && !c.segments[last].closed() {
+			next = *c.segments[last]
+			next.records = slices.Clip(next.records)
+			c.segments = c.segments[:last]
+		}
+
+		// 2. Fill it.
+		var added []*views.ChangeRecord
+		for len(changes) > 0 && (len(added) == 0 || !next.closed()) {
+			r, err := s.signer.Sign(changes[0], link)
+			if err != nil {
+				return err
+			}
+			changes = changes[1:]
+			added = append(added, r)
+			next.records = append(next.records, r)
+			link = changelog.NextLink(id.fleet, id.name, r)
+		}
+
+		// 3. Store it.
+		written, err := write(ctx, s.opts.Secrets, newSecret(id.segmentName(next.first), next.revision, id.fleet, partRecords, next.encode()))
+		if err != nil {
+			s.unconfirmed[id] = added
+			return err
+		}
+		delete(s.unconfirmed, id)
+		next.revision = revisionOf(written)
+		c.segments = append(slices.Clip(c.segments), &next)
+		s.setChain(id, c)
+		for _, r := range added {
+			notify(s.opts.OnSet, r)
+			notify(s.opts.OnAppend, r)
+		}
+	}
+	s.setChain(id, c)
+	return nil
+}

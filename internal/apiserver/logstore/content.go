@@ -1,0 +1,166 @@
+package logstore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// groupVersions and groupBytes close a group. They bound the cost of reading one version, and
+	// what is pruned at once.
+	groupVersions = 100
+	groupBytes    = 8 << 20
+	// chunkBytes keeps a Secret below the limit of 1 MiB.
+	chunkBytes = 768 << 10
+	// rewriteBytes is the size up to which a chunk grows by updates.
+	rewriteBytes = 32 << 10
+	// maxFrameBytes is the compressed size above which content is not recorded.
+	maxFrameBytes = 8 << 20
+	// maxChunks is the number of Secrets that a group cannot exceed.
+	maxChunks = groupVersions + (groupBytes+maxFrameBytes)/chunkBytes
+)
+
+// ErrNoContent means that a record never had content, or that it was pruned or purged.
+var ErrNoContent = errors.New("the record has no content")
+
+// chunk describes one of the Secrets whose data, concatenated, forms a group.
+type chunk struct {
+	revision revision
+	group    string
+	bytes    int64
+	created  time.Time
+}
+
+func chunkName(group string, n int) string { return fmt.Sprintf("%s-%s-%d", partContent, group, n) }
+
+func chunkOf(m *metav1.ObjectMeta) chunk {
+	group, _, _ := strings.Cut(strings.TrimPrefix(m.Name, partContent+"-"), "-")
+	size, err := strconv.ParseInt(m.Annotations[annotationBytes], 10, 64)
+	if err != nil || size < 0 || size > chunkBytes {
+		size = chunkBytes
+	}
+	return chunk{revision: revisionOf(m), group: group, bytes: size, created: m.CreationTimestamp.Time}
+}
+
+// group is a series of versions that is being written. Its ID is random, and only the process that
+// began it adds to it, so writers never compete for content.
+type group struct {
+	id       string
+	versions int32
+	bytes    int
+	chunks   []revision
+	// tail is the data of the last chunk, and newest is the last version.
+	tail, newest []byte
+}
+
+// intact reports whether the group's Secrets are as this process wrote them.
+func (g *group) intact(stored map[string]chunk) bool {
+	for n, r := range g.chunks {
+		if stored[chunkName(g.id, n)].revision != r {
+			return false
+		}
+	}
+	return true
+}
+
+// attachContent stores content, and sets the change's Content or NoContent.
+func (s *Store) attachContent(ctx context.Context, id chainID, change *views.Change, content *changelog.Content) error {
+	// A retry reuses the content of its first attempt, so that a long failure does not fill the namespace.
+	g := s.groups[id.fleet]
+	for _, r := range s.unconfirmed[id] {
+		if c := r.Status.Content; c != nil && g != nil && c.Group == g.id && c.Checksum == content.Checksum && changelog.States(r, *change) {
+			change.Content = c
+			return nil
+		}
+	}
+
+	if g == nil || g.versions == groupVersions || g.bytes >= groupBytes {
+		g = &group{id: strings.ToLower(rand.Text()[:16])}
+	}
+	var salt [16]byte
+	rand.Read(salt[:])
+	version := content.Encode(salt)
+	frame := changelog.Compress(g.newest, version)
+	change.Content = nil
+	if len(version) > changelog.MaxContentBytes || len(frame) > maxFrameBytes {
+		change.NoContent = "the content is too large for the log"
+		return nil
+	}
+	if err := s.writeFrame(ctx, id.fleet, g, frame); err != nil {
+		delete(s.groups, id.fleet) // it may end in a partial frame
+		if !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err) && !apierrors.IsRequestEntityTooLargeError(err) {
+			return err
+		}
+		change.NoContent = "a quota or a policy of the log's namespace refused the content"
+		return nil
+	}
+	change.Content = &views.RecordedContent{Checksum: content.Checksum, Digest: changelog.Digest(version), Group: g.id, Index: g.versions}
+	g.versions++
+	g.bytes += len(frame)
+	g.newest = version
+	s.groups[id.fleet] = g
+	return nil
+}
+
+func (s *Store) writeFrame(ctx context.Context, f changelog.Fleet, g *group, frame []byte) error {
+	for data := range slices.Chunk(frame, chunkBytes) {
+		if len(g.chunks) == 0 || len(g.tail)+len(data) > rewriteBytes {
+			g.chunks = append(g.chunks, revision{})
+			g.tail = nil
+		}
+		g.tail = append(g.tail, data...)
+		n := len(g.chunks) - 1
+		written, err := write(ctx, s.opts.Secrets, newSecret(chunkName(g.id, n), g.chunks[n], f, partContent, g.tail))
+		if err != nil {
+			return err
+		}
+		g.chunks[n] = revisionOf(written)
+		s.mu.Lock()
+		s.chunks[written.Name] = chunkOf(&written.ObjectMeta)
+		s.mu.Unlock()
+	}
+	return nil
+}
+
+// Content reads the encoded content of a record from the cluster. It returns ErrNoContent if there is
+// none, and changelog.ErrContentModified if the stored content is not what the record signs.
+func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, error) {
+	ref := r.Status.Content
+	if ref == nil {
+		return nil, fmt.Errorf("%w: %s", ErrNoContent, cmp.Or(r.Status.NoContent, "none was recorded"))
+	}
+	var data []byte
+	for n := 0; len(data) < groupBytes+maxFrameBytes && n < maxChunks; n++ {
+		secret, err := s.opts.Secrets.Get(ctx, chunkName(ref.Group, n), metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("reading the record's content: %w", err)
+		}
+		data = append(data, secret.Data[partContent]...)
+	}
+	version, err := changelog.Extract(data, int(ref.Index))
+	switch {
+	case err == nil && changelog.Digest(version) == ref.Digest:
+		return version, nil
+	case r.Status.Link.Sequence <= s.chain(chainID{changelog.FleetOf(r), r.Status.Link.Chain}).cut().Content:
+		return nil, fmt.Errorf("%w: it was pruned to keep the log within its limits", ErrNoContent)
+	case len(data) == 0:
+		return nil, fmt.Errorf("%w: it was purged from the log's namespace", ErrNoContent)
+	}
+	return nil, changelog.ErrContentModified
+}

@@ -1,0 +1,9 @@
+// Package logstore keeps the change log in the Secrets of one namespace.
+//
+// A chain is a series of segments. A record is appended by updating the newest segment with a
+// precondition or, once that segment is closed, by creating the Secret whose name has the next
+// sequence number. Two writers therefore cannot fork a chain. Content is written before its record,
+// and a Pruned record before any deletion, so the process can be killed at any point.
+//
+// See docs/design/change-log.md.
+package logstore

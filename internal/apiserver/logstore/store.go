@@ -1,0 +1,159 @@
+package logstore
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Options configures a Store.
+type Options struct {
+	Secrets Secrets
+	Limits  changelog.Limits
+	Now     func() time.Time
+	// OnSet and OnDelete mirror the records of all fleets. OnAppend reports the records that this
+	// store wrote. They are optional, receive shallow copies, and must not call Sync, Append or Prune.
+	OnSet, OnDelete, OnAppend func(*views.ChangeRecord)
+}
+
+// Store reads and writes the log. It is safe for concurrent use, and starts no goroutines.
+type Store struct {
+	opts Options
+
+	// writing serializes Sync, Append and Prune, and guards the next three fields.
+	writing sync.Mutex
+	// groups holds the group to which each fleet's next content is added.
+	groups map[changelog.Fleet]*group
+	// overtaken holds the fleets whose logs changed since the caller was last told to look.
+	overtaken sets.Set[changelog.Fleet]
+	// unconfirmed holds the records of each chain's last failed write, which may have been applied.
+	unconfirmed map[chainID][]*views.ChangeRecord
+
+	// mu is never held during a request. Changing the remaining fields needs both locks.
+	mu     sync.RWMutex
+	signer *changelog.Signer
+	keys   changelog.Keys
+	chains map[chainID]chain
+	// chunks is keyed by the Secret's name.
+	chunks map[string]chunk
+	// strays reports the segments that belong to no chain.
+	strays []changelog.Problem
+}
+
+// New returns a store that is empty until Sync has succeeded.
+func New(opts Options) *Store {
+	return &Store{
+		opts: opts, groups: map[changelog.Fleet]*group{}, overtaken: sets.New[changelog.Fleet](),
+		unconfirmed: map[chainID][]*views.ChangeRecord{}, chains: map[chainID]chain{},
+	}
+}
+
+// Signer returns the current signing key, or nil before the first Sync.
+func (s *Store) Signer() *changelog.Signer {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.signer
+}
+
+// Keys returns the current public key and all earlier ones.
+func (s *Store) Keys() changelog.Keys {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.keys
+}
+
+// Fleets returns the sorted fleets that have a log.
+func (s *Store) Fleets() []changelog.Fleet {
+	var fleets []changelog.Fleet
+	for _, id := range s.chainIDs() {
+		fleets = append(fleets, id.fleet)
+	}
+	return slices.Compact(fleets)
+}
+
+// Records returns shallow copies of a fleet's records, by chain and sequence number.
+func (s *Store) Records(f changelog.Fleet) []*views.ChangeRecord {
+	var records []*views.ChangeRecord
+	for _, name := range changelog.Chains {
+		for _, r := range s.chain(chainID{f, name}).records() {
+			records = append(records, new(*r))
+		}
+	}
+	return records
+}
+
+// Head returns the head of a fleet's log.
+func (s *Store) Head(f changelog.Fleet) changelog.Head {
+	head := changelog.Head{}
+	for _, name := range changelog.Chains {
+		if p := s.chain(chainID{f, name}).head(); p.Sequence > 0 {
+			head[name] = p
+		}
+	}
+	return head
+}
+
+// Problems returns the reasons why the stored records fail verification.
+func (s *Store) Problems() []changelog.Problem {
+	var problems []changelog.Problem
+	for _, id := range s.chainIDs() {
+		problems = append(problems, s.chain(id).problems...)
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return append(problems, s.strays...)
+}
+
+// Bytes returns the size of the log, as Limits.MaxBytes counts it.
+func (s *Store) Bytes() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var total int64
+	for _, c := range s.chains {
+		for _, segment := range c.segments {
+			total += segment.span().Bytes
+		}
+	}
+	for _, c := range s.chunks {
+		total += c.bytes
+	}
+	return total
+}
+
+func (s *Store) chain(id chainID) chain {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.chains[id]
+}
+
+func (s *Store) chainIDs() []chainID {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.SortedFunc(maps.Keys(s.chains), func(a, b chainID) int {
+		return cmp.Or(cmp.Compare(a.fleet.Namespace, b.fleet.Namespace), cmp.Compare(a.fleet.NamespaceUID, b.fleet.NamespaceUID),
+			cmp.Compare(a.fleet.Template, b.fleet.Template), cmp.Compare(a.name, b.name))
+	})
+}
+
+func (s *Store) setChain(id chainID, c chain) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(c.segments) == 0 && c.rollback == nil {
+		delete(s.chains, id)
+		return
+	}
+	s.chains[id] = c
+}
+
+func notify(callback func(*views.ChangeRecord), r *views.ChangeRecord) {
+	if callback != nil {
+		callback(new(*r))
+	}
+}

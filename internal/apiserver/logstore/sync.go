@@ -1,0 +1,166 @@
+package logstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
+// records since the store last saw it, Sync appends a Gap record that says so.
+func (s *Store) Sync(ctx context.Context) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.load(ctx); err != nil {
+		return err
+	}
+	s.overtaken.Clear()
+	var errs []error
+	for _, id := range s.chainIDs() {
+		errs = append(errs, s.extend(ctx, id, changelog.Cut{}))
+	}
+	return errors.Join(errs...)
+}
+
+// load brings the store up to date. It changes nothing in memory if it fails.
+func (s *Store) load(ctx context.Context) error {
+	// 1. Read the key after the list, so that it is at least as new as the listed records.
+	list, err := s.opts.Secrets.List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return fmt.Errorf("listing the change log's Secrets: %w", err)
+	}
+	signer, keys, err := loadKey(ctx, s.opts.Secrets, s.keys)
+	if err != nil {
+		return err
+	}
+
+	// 2. Read the segments that changed, or all of them if the keys did.
+	sameKeys := slices.Equal(keys.IDs(), s.keys.IDs())
+	known := map[revision]*segment{}
+	found := map[chainID][]*segment{}
+	for id, c := range s.chains {
+		found[id] = nil
+		for _, segment := range c.segments {
+			known[segment.revision] = segment
+		}
+	}
+	chunks := make(map[string]chunk, len(s.chunks))
+	var strays []changelog.Problem
+	for i := range list.Items {
+		m := &list.Items[i].ObjectMeta
+		if strings.HasPrefix(m.Name, partContent+"-") {
+			chunks[m.Name] = chunkOf(m)
+		}
+		if !strings.HasPrefix(m.Name, partRecords+"-") {
+			continue
+		}
+		id, first, ok := parseSegment(m)
+		if !ok {
+			strays = append(strays, changelog.Problem{Reason: changelog.ReasonInvalid, Message: fmt.Sprintf("the labels and annotations of Secret %s do not match its name", m.Name)})
+			continue
+		}
+		segment := known[revisionOf(m)]
+		if segment == nil || !sameKeys {
+			secret, err := s.opts.Secrets.Get(ctx, m.Name, metav1.GetOptions{})
+			if err != nil {
+				return fmt.Errorf("reading Secret %s: %w", m.Name, err)
+			}
+			segment = decodeSegment(secret, id, first, keys)
+		}
+		found[id] = append(found[id], segment)
+	}
+
+	// 3. Publish the result.
+	s.mu.Lock()
+	s.signer = signer
+	s.keys = keys
+	s.chunks = chunks
+	s.strays = strays
+	s.mu.Unlock()
+	maps.DeleteFunc(s.groups, func(_ changelog.Fleet, g *group) bool { return !g.intact(chunks) })
+	for id, segments := range found {
+		slices.SortFunc(segments, func(a, b *segment) int { return cmp.Compare(a.first, b.first) })
+		if !slices.Equal(segments, s.chains[id].segments) {
+			s.replaceSegments(id, segments)
+		}
+	}
+	return nil
+}
+
+// replaceSegments verifies a chain that changed in the cluster, and reports the difference.
+func (s *Store) replaceSegments(id chainID, segments []*segment) {
+	before := s.chains[id]
+	after := chain{segments: segments, rollback: before.rollback}
+	// Any replica's Prune may remove an idle chain as a whole.
+	expired := len(segments) == 0 && before.idleSince(s.opts.Now().Add(-s.opts.Limits.MaxAge))
+	for _, p := range changelog.VerifyChain(id.fleet, id.name, after.records(), before.head()).Problems {
+		if p.Reason != changelog.ReasonRolledBack {
+			after.problems = append(after.problems, p)
+		} else if !expired {
+			after.rollback = s.rollbackGap(id, before, after)
+		}
+	}
+	if before.head() != after.head() {
+		s.overtaken.Insert(id.fleet)
+	}
+	s.setChain(id, after)
+
+	previous := byName(before)
+	current := byName(after)
+	for _, r := range before.records() {
+		if !sameRecord(r, current[r.Name]) {
+			notify(s.opts.OnDelete, r)
+		}
+	}
+	for _, r := range after.records() {
+		if !sameRecord(r, previous[r.Name]) {
+			notify(s.opts.OnSet, r)
+		}
+	}
+	for _, r := range s.unconfirmed[id] {
+		if sameRecord(r, current[r.Name]) {
+			notify(s.opts.OnAppend, r)
+		}
+	}
+	delete(s.unconfirmed, id)
+}
+
+// rollbackGap returns the record for the period since the newest record that both chains have.
+func (s *Store) rollbackGap(id chainID, before, after chain) *views.Change {
+	now := s.opts.Now()
+	gap := &views.Period{To: metav1.NewTime(now)}
+	remaining := byName(after)
+	for r := range before.newestFirst() {
+		gap.From = metav1.NewTime(r.Status.Time.Time)
+		if sameRecord(r, remaining[r.Name]) {
+			break
+		}
+	}
+	return &views.Change{
+		Type: views.ChangeGap, Time: metav1.NewMicroTime(now), Template: views.TemplateReference{Name: id.fleet.Template},
+		Gap: gap, Reason: changelog.ReasonRolledBack, Summary: "the log was truncated or restored from a backup",
+		Message: fmt.Sprintf("the chain no longer has its head %s", changelog.Head{id.name: before.head()}),
+	}
+}
+
+func byName(c chain) map[string]*views.ChangeRecord {
+	records := map[string]*views.ChangeRecord{}
+	for r := range c.newestFirst() {
+		records[r.Name] = r
+	}
+	return records
+}
+
+func sameRecord(r, other *views.ChangeRecord) bool {
+	return r == other || other != nil && r.UID == other.UID && r.Status.Problem == other.Status.Problem && reflect.DeepEqual(r.Status.Envelope, other.Status.Envelope)
+}

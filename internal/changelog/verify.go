@@ -1,0 +1,158 @@
+package changelog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Reasons of a Problem.
+const (
+	// ReasonInvalid means that a record is not what a trusted key signed for its place.
+	ReasonInvalid = "RecordInvalid"
+	// ReasonMissing means that records are absent although they were not pruned.
+	ReasonMissing = "RecordsMissing"
+	// ReasonBrokenLink means that a record does not continue the record before it.
+	ReasonBrokenLink = "LinkBroken"
+	// ReasonRetiredKey means that a record is signed with a key that its chain had already replaced.
+	ReasonRetiredKey = "KeyRetired"
+	// ReasonRolledBack means that the log no longer has a head that it had earlier.
+	ReasonRolledBack = "LogRolledBack"
+)
+
+// Problem is one reason why a log fails verification.
+type Problem struct {
+	Fleet           Fleet
+	Chain           views.Chain
+	Sequence        int64
+	Reason, Message string
+}
+
+func (p Problem) String() string {
+	if p.Chain == "" {
+		return p.Reason + ": " + p.Message
+	}
+	return fmt.Sprintf("%s: record %d of chain %s: %s", p.Reason, p.Sequence, p.Chain, p.Message)
+}
+
+// Result is the result of verifying a fleet's log. The log is intact if it has no Problems.
+type Result struct {
+	Head Head
+	// Records holds the authentic records that are not pruned, by chain and sequence number.
+	Records  []*views.ChangeRecord
+	Problems []Problem
+	// Unchecked explains which parts of the last head could not be compared, because they were pruned.
+	Unchecked []string
+}
+
+// Verify checks all records of one fleet, in any order, and trusts nothing but the keys. last is the
+// head of an earlier verification. If it is nil, the removal of the newest records is not detected.
+// The caller must check that the records are those of the fleet that it asked for.
+func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
+	result := Result{Head: Head{}}
+	var fleet Fleet
+	if len(records) > 0 {
+		fleet = FleetOf(records[0])
+	}
+	chains := map[views.Chain][]*views.ChangeRecord{}
+	for _, claimed := range records {
+		link := claimed.Status.Link
+		if !slices.Contains(Chains, link.Chain) {
+			result.Problems = append(result.Problems, Problem{Fleet: fleet, Reason: ReasonInvalid, Message: fmt.Sprintf("record %q belongs to no chain", claimed.Name)})
+			continue
+		}
+		r := keys.OpenAt(claimed.Status.Envelope, fleet, link.Chain, link.Sequence, claimed.Status.Time.Time)
+		if r.Status.Problem == "" && !sameView(r, claimed) {
+			r.Status.Problem = "the view differs from its signed payload"
+		}
+		chains[link.Chain] = append(chains[link.Chain], r)
+	}
+	for _, chain := range Chains {
+		part := VerifyChain(fleet, chain, chains[chain], last[chain])
+		result.Records = append(result.Records, part.Records...)
+		result.Problems = append(result.Problems, part.Problems...)
+		result.Unchecked = append(result.Unchecked, part.Unchecked...)
+		if head, ok := part.Head[chain]; ok {
+			result.Head[chain] = head
+		}
+	}
+	return result
+}
+
+func sameView(a, b *views.ChangeRecord) bool {
+	return a.Name == b.Name && a.Namespace == b.Namespace && a.Status.Link == b.Status.Link && equality.Semantic.DeepEqual(&a.Status.Change, &b.Status.Change)
+}
+
+// VerifyChain checks that the results of OpenAt form one chain that includes last, which may be zero.
+// It sorts records.
+func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, last Position) Result {
+	result := Result{Head: Head{}}
+	report := func(sequence int64, reason, format string, args ...any) {
+		result.Problems = append(result.Problems, Problem{fleet, chain, sequence, reason, fmt.Sprintf(format, args...)})
+	}
+	slices.SortStableFunc(records, func(a, b *views.ChangeRecord) int { return cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence) })
+
+	// 1. Only an authentic record can say where the chain begins.
+	var pruned int64
+	for _, r := range records {
+		if r.Status.Problem != "" {
+			report(r.Status.Link.Sequence, ReasonInvalid, "%s", r.Status.Problem)
+			continue
+		}
+		pruned = max(pruned, r.Status.Link.Pruned)
+	}
+
+	// 2. Follow the links. previous has no digest if that record is pruned or invalid.
+	previous := Position{Sequence: pruned}
+	var keyIDs []string
+	var atLast string
+	for _, r := range records {
+		link := r.Status.Link
+		if link.Sequence <= pruned {
+			continue // its deletion was signed, and is in progress
+		}
+		valid := r.Status.Problem == ""
+		switch {
+		case link.Sequence == previous.Sequence:
+			report(link.Sequence, ReasonBrokenLink, "the sequence number is used twice")
+		case link.Sequence > previous.Sequence+1:
+			report(previous.Sequence+1, ReasonMissing, "records %d to %d were removed", previous.Sequence+1, link.Sequence-1)
+		case valid && previous.Digest != "" && link.Previous != previous.Digest:
+			report(link.Sequence, ReasonBrokenLink, "it was written after another record %d than the stored one", previous.Sequence)
+		}
+		if !valid {
+			previous = Position{Sequence: link.Sequence}
+			continue
+		}
+		id := r.Status.Envelope.Signatures[0].Keyid
+		if i := slices.Index(keyIDs, id); i < 0 {
+			keyIDs = append(keyIDs, id)
+		} else if i < len(keyIDs)-1 {
+			report(link.Sequence, ReasonRetiredKey, "key %s had already been replaced", id)
+		}
+		previous = PositionOf(r)
+		if link.Sequence == last.Sequence {
+			atLast = previous.Digest
+		} else if link.Sequence == last.Sequence+1 && atLast == "" {
+			atLast = link.Previous
+		}
+		result.Head[chain] = previous
+		result.Records = append(result.Records, r)
+	}
+
+	// 3. Compare with the earlier head. If that record is missing or invalid, step 1 or 2 has said so.
+	switch {
+	case last.Sequence == 0:
+	case last.Sequence > previous.Sequence:
+		report(last.Sequence, ReasonRolledBack, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
+	case last.Sequence < pruned:
+		result.Unchecked = append(result.Unchecked, fmt.Sprintf("record %d of chain %s cannot be compared, because the records up to %d were pruned", last.Sequence, chain, pruned))
+	case atLast != "" && atLast != last.Digest:
+		report(last.Sequence, ReasonRolledBack, "it differs from the earlier head; the chain was rewritten or restored from a backup")
+	}
+	return result
+}
