@@ -17,6 +17,7 @@ import (
 	netutils "k8s.io/utils/net"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
+	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -60,7 +61,8 @@ type Options struct {
 	// WithoutSecrets disables reading Secrets. Certificates then have the verdict Unknown.
 	WithoutSecrets bool
 	// Active configures the election of the active replica.
-	Active active.Settings
+	Active    active.Settings
+	ChangeLog ChangeLogOptions
 	// ShutdownDelay is how long requests are still accepted after SIGTERM.
 	ShutdownDelay time.Duration
 }
@@ -81,6 +83,7 @@ func NewOptions() *Options {
 		Authorization:  genericoptions.NewDelegatingAuthorizationOptions().WithAlwaysAllowPaths(discoveryPaths...),
 		Audit:          genericoptions.NewAuditOptions(),
 		Active:         active.NewSettings(),
+		ChangeLog:      ChangeLogOptions{Limits: changelog.DefaultLimits()},
 		ShutdownDelay:  defaultShutdownDelay,
 	}
 }
@@ -101,6 +104,7 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.WithoutSecrets, "without-secrets", o.WithoutSecrets,
 		"Do not read Secrets. Certificates and CA bundles are reported as Unknown; all other files are still verified.")
 	o.Active.AddFlags(fs)
+	o.ChangeLog.addFlags(fs)
 	fs.DurationVar(&o.ShutdownDelay, "shutdown-delay-duration", o.ShutdownDelay,
 		"How long to keep serving requests after a termination signal. The readiness check fails during this time.")
 }
@@ -124,7 +128,7 @@ func (o *Options) Complete() error {
 // Validate returns an aggregate of all validation errors, or nil.
 func (o *Options) Validate() error {
 	errs := slices.Concat(o.SecureServing.Validate(), validateTLSVersion(o.SecureServing.MinTLSVersion),
-		o.Authentication.Validate(), o.Authorization.Validate(), o.Audit.Validate(), o.Active.Validate())
+		o.Authentication.Validate(), o.Authorization.Validate(), o.Audit.Validate(), o.Active.Validate(), o.ChangeLog.validate(o.Namespaces))
 	for _, namespace := range o.Namespaces {
 		for _, problem := range validation.IsDNS1123Label(namespace) {
 			errs = append(errs, fmt.Errorf("--namespaces: %q: %s", namespace, problem))

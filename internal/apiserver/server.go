@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"sync"
@@ -23,9 +24,11 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
+	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
+	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
 )
@@ -45,8 +48,7 @@ type feed interface {
 	// OmitUnavailable returns the namespaces for which CheckFresh fails, and omits their views from
 	// requests across all namespaces.
 	OmitUnavailable() []string
-	// Content fetches the content that an object stores, up to size bytes.
-	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
+	recorder.Feed
 }
 
 // server serves views and keeps them up to date.
@@ -58,6 +60,8 @@ type server struct {
 	namespaces []string
 	// replica is nil unless active-replica election is enabled.
 	replica *active.Replica
+	// recorder is nil if the change log is disabled.
+	recorder *recorder.Recorder
 }
 
 // install creates the generic API server and installs the API group.
@@ -79,11 +83,15 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer
 	// afterwards.
 	group.NegotiatedSerializer = withoutProtobuf{group.NegotiatedSerializer}
-	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = map[string]rest.Storage{
+	resources := map[string]rest.Storage{
 		"retainedcheckpoints":        checkpoints,
 		"retainedcheckpoints/config": retainedcheckpoint.NewConfigStorage(checkpoints, s.feed.Content),
 		"deploymentintents":          deploymentintent.NewStorage(s.views.Intents, coverage),
 	}
+	if s.recorder != nil {
+		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(checkpoints))
+	}
+	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
 	if err := generic.InstallAPIGroup(&group); err != nil {
 		return nil, fmt.Errorf("installing group %s: %w", views.GroupName, err)
 	}
@@ -109,6 +117,11 @@ func (s *server) run(ctx context.Context) error {
 	feedCtx, stopFeed := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.feed.Run(feedCtx) })
+	if s.recorder != nil {
+		running.Go(func() {
+			s.recorder.Run(feedCtx, s.feed, func() bool { return s.replica == nil || s.replica.IsActive() })
+		})
+	}
 	if s.replica != nil {
 		running.Go(func() { s.replica.Run(feedCtx) })
 		generic.AddPreShutdownHookOrDie("hand-over", func() error {
@@ -165,18 +178,26 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	certificateOf(config).register(reg)
 	metrics := viewfeed.NewMetrics(reg)
 	caches := viewfeed.NewViews(time.Now(), metrics)
-	feed := viewfeed.New(viewfeed.Config{
+	feedConfig := viewfeed.Config{
 		Client:         viewfeed.ClusterClient(stored, core, dynamicClient),
 		Namespaces:     o.Namespaces,
 		WithoutSecrets: o.WithoutSecrets,
 		Views:          caches,
 		Metrics:        metrics,
-	})
+	}
+	log, err := o.newRecorder(clientConfig, caches, reg)
+	if err != nil {
+		return err
+	}
+	if log != nil {
+		feedConfig.Observe = log.Observe
+	}
+	feed := viewfeed.New(feedConfig)
 	replica, err := o.newReplica(clientConfig, caches, feed, reg)
 	if err != nil {
 		return err
 	}
-	return (&server{config, caches, feed, o.Namespaces, replica}).run(ctx)
+	return (&server{config, caches, feed, o.Namespaces, replica, log}).run(ctx)
 }
 
 // newReplica returns nil if active-replica election is disabled.

@@ -10,7 +10,7 @@
 
 {{- /* The namespace of the change log. Empty if this release records none. */}}
 {{- define "holdfast.logNamespace" }}
-{{- if and .Values.apiserver.enabled .Values.apiserver.changeLog.enabled }}{{ .Values.apiserver.changeLog.namespace }}{{ end }}
+{{- if and .Values.apiserver.enabled (.Values.apiserver.changeLog).enabled }}{{ .Values.apiserver.changeLog.namespace }}{{ end }}
 {{- end }}
 
 {{- /* The namespaces that this release creates and never deletes, as JSON. */}}

@@ -144,6 +144,13 @@ func (r *Replica) CheckReady() error {
 	return nil
 }
 
+// IsActive reports whether the replica believes that it holds the Lease.
+func (r *Replica) IsActive() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.role == roleLeader
+}
+
 // campaign waits until the replica is ready and then runs the election in a loop.
 func (r *Replica) campaign(ctx context.Context) {
 	_ = wait.PollUntilContextCancel(ctx, pollInterval, true, func(context.Context) (bool, error) { return r.Ready() == nil, nil })

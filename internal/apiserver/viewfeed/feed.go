@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
@@ -23,6 +24,9 @@ type Config struct {
 	WithoutSecrets bool
 	Views          *Views
 	Metrics        *Metrics
+	// Observe is optional. It receives every evaluation of a fleet, or nil if the template does not exist. It is called
+	// with the feed's lock held, so it must neither block nor call the feed.
+	Observe func(namespace, template string, o *inventory.Observation)
 }
 
 // Feed keeps the view caches up to date and is their only writer. It applies each watch event and
@@ -108,6 +112,8 @@ func (f *Feed) Run(ctx context.Context) {
 type Views struct {
 	Checkpoints *viewcache.Cache[views.RetainedCheckpoint, *views.RetainedCheckpoint]
 	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
+	// Records is filled by the recorder.
+	Records *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
 }
 
 // NewViews returns empty caches. Their resource versions are higher than those of any process that
@@ -121,17 +127,26 @@ func NewViews(start time.Time, metrics *Metrics) *Views {
 		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
 		}),
+		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{
+			Versions: versions, Fields: recordFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
 	}
 }
 
-// Restart switches both caches to another version counter. Open watches end with 410 Expired.
+func recordFields(v *views.ChangeRecord) fields.Set {
+	return fields.Set{views.FieldType: string(v.Status.Type), views.FieldTemplateName: v.Status.Template.Name, views.FieldChecksum: v.Status.Checksum}
+}
+
+// Restart switches all caches to another version counter. Open watches end with 410 Expired.
 func (v *Views) Restart(versions *viewcache.Versions) {
 	v.Checkpoints.Restart(versions)
 	v.Intents.Restart(versions)
+	v.Records.Restart(versions)
 }
 
 // Close ends all watches and waits for their goroutines to exit.
 func (v *Views) Close() {
 	v.Checkpoints.Close()
 	v.Intents.Close()
+	v.Records.Close()
 }

@@ -196,6 +196,9 @@ func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) 
 	f.trackAwaitedFile(namespace, template)
 	f.trackDeadline(namespace, template)
 	f.config.Metrics.setIntent(namespace, template, v)
+	if f.config.Observe != nil {
+		f.config.Observe(namespace, template, f.inventories[namespace].Observe(v))
+	}
 	if v == nil {
 		f.config.Views.Intents.Delete(namespace, template)
 		return

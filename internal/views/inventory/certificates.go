@@ -112,3 +112,26 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intended string)
 	}
 	return incomplete
 }
+
+// Fingerprints maps the first names of each certificate of a checkpoint to its fingerprint. If certificates share a
+// name, the later ones have their path appended to it.
+func (n *Namespace) Fingerprints(v *views.RetainedCheckpoint) map[string]string {
+	byName := map[string]string{}
+	for i := range v.Status.StoredFiles {
+		f := &v.Status.StoredFiles[i]
+		if f.Object == nil || !n.IsKnown(File{f.Object.Kind, f.Object.Name}) {
+			continue
+		}
+		child := n.files[File{f.Object.Kind, f.Object.Name}].child
+		if child.certificate == nil || child.Sum.FileChecksum() != f.Checksum {
+			continue
+		}
+		for _, name := range child.certificate.Names {
+			if byName[name] != "" {
+				name += " (" + f.Path + ")"
+			}
+			byName[name] = child.certificate.Fingerprint
+		}
+	}
+	return byName
+}

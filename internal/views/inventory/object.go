@@ -109,6 +109,8 @@ type storedCheckpoint struct {
 	// templateName and templateUID identify the template that the checkpoint claims to belong to.
 	templateName, templateUID string
 	modified                  time.Time
+	// writers names the last field managers.
+	writers string
 }
 
 // references returns the file references in the checkpoint's status, or nil if they have not been
@@ -124,6 +126,8 @@ func (f *storedCheckpoint) references() []checkpoint.Reference {
 type storedFile struct {
 	checkpoint.ChildSummary
 	modified time.Time
+	// writers names the last field managers.
+	writers string
 	// published is nil unless the object is labeled as the child of a single HAProxyCfg.
 	published *checkpoint.PublishedChild
 	// size is the approximate size of the whole object as it is stored, in bytes.
@@ -173,8 +177,13 @@ func Read(obj any) (*Object, error) {
 		fact: &storedFile{
 			ChildSummary: *summary, modified: convert.ModifiedAt(meta, false), published: checkpoint.SummarizePublishedChild(stored, summary),
 			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "", certificate: readCertificate(stored, summary),
+			writers: writersOf(meta),
 		},
 	}, nil
+}
+
+func writersOf(meta *metav1.ObjectMeta) string {
+	return intern.String(convert.LastWriters(meta.ManagedFields))
 }
 
 // storedSize estimates the size of an object that stores a file, in bytes.
@@ -230,7 +239,7 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 		return &Output{
 			set: set, files: referencedFiles(set), content: readOrdinaryContent(o),
 			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
-			owner: convert.ControllerOwner(&o.ObjectMeta),
+			owner: convert.ControllerOwner(&o.ObjectMeta), writers: writersOf(&o.ObjectMeta),
 			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
 		}
 	}
@@ -238,6 +247,7 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 		CheckpointSummary: checkpoint.SummarizeCheckpoint(convert.Checkpoint(o)),
 		labels:            viewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
+		writers:           writersOf(&o.ObjectMeta),
 	}
 	name, uid := convert.TemplateOf(o)
 	fact.templateName = intern.String(name)
@@ -299,6 +309,8 @@ type Output struct {
 	// written.
 	setID   string
 	written time.Time
+	// writers names the last field managers.
+	writers string
 	// set is the committed set, or nil. files holds the objects that it references.
 	set     *checkpoint.PublishedSet
 	files   sets.Set[File]

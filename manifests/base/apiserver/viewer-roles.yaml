@@ -8,8 +8,11 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
 ---
 # Also allows reading the configuration text and auxiliary files that are not secret. It is not
 # aggregated into any built-in role, because a configuration can contain credentials.
@@ -19,10 +22,13 @@ metadata:
   name: retained-config-reader
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/config]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
   verbs: [get]
 ---
 # Also allows reading events, and the stored objects that "kubectl retained verify" checks. It
@@ -33,10 +39,13 @@ metadata:
   name: retained-auditor
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/config]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
   verbs: [get]
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]

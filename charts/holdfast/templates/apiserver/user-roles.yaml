@@ -8,8 +8,11 @@ metadata:
   {{- include "holdfast.labels" (list $ (dict "rbac.authorization.k8s.io/aggregate-to-view" "true")) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
 ---
 # Also allows reading the configuration text and auxiliary files that are not secret. It is not
 # aggregated into any built-in role, because a configuration can contain credentials.
@@ -20,10 +23,13 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/config]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
   verbs: [get]
 ---
 # Also allows reading events, and the stored objects that "kubectl retained verify" checks. It
@@ -35,10 +41,13 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/config]
+  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  verbs: [get]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
   verbs: [get]
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]

@@ -1,0 +1,35 @@
+{{- with include "holdfast.logNamespace" . }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: holdfast-apiserver-log
+  namespace: {{ . | quote }}
+  {{- include "holdfast.labels" (list $) }}
+rules:
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [get, list, create, update, delete]
+# The Lease tells the next recorder up to when the log is complete.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [holdfast-recorder]
+  verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: holdfast-apiserver-log
+  namespace: {{ . | quote }}
+  {{- include "holdfast.labels" (list $) }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: holdfast-apiserver-log
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: {{ $.Release.Namespace | quote }}
+{{- end }}

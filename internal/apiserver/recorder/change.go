@@ -1,0 +1,161 @@
+package recorder
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+	"unicode"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// The reasons of records. docs/tasks/manage-the-change-log.md explains them.
+const (
+	reasonNotReported       = "NotReported"
+	reasonContentAdded      = "ContentAdded"
+	reasonDrift             = "Drift"
+	reasonReplaced          = "Replaced"
+	reasonTemplateDeleted   = "TemplateDeleted"
+	reasonRecorderStarted   = "RecorderStarted"
+	reasonHistoryIncomplete = "HistoryIncomplete"
+	reasonWatchFailed       = "WatchFailed"
+	reasonWriteFailed       = "WriteFailed"
+	reasonOverloaded        = "Overloaded"
+)
+
+var summaries = map[string]string{
+	reasonNotReported:       "new checkpoint",
+	reasonContentAdded:      "content of the current output was recorded",
+	reasonTemplateDeleted:   "the template was deleted",
+	reasonRecorderStarted:   "the recorder was not running",
+	reasonHistoryIncomplete: "the controller's history does not continue the log",
+	reasonWatchFailed:       "the fleet could not be watched",
+	reasonWriteFailed:       "the log could not be written",
+	reasonOverloaded:        "the recorder could not keep up",
+}
+
+// maxTextBytes bounds each text in a record.
+const maxTextBytes = 512
+
+// clean bounds text that somebody else has chosen, and makes it safe to print in a terminal.
+func clean(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], ""))
+}
+
+// reportedTime replaces a time that clients could not decode.
+func reportedTime(t time.Time) metav1.Time {
+	if year := t.UTC().Year(); year < 1970 || year > 9998 {
+		t = time.Unix(0, 0)
+	}
+	return metav1.NewTime(t.UTC().Truncate(time.Second))
+}
+
+func newChange(kind views.ChangeType, at time.Time, reason, summary string) views.Change {
+	return views.Change{Type: kind, Time: metav1.NewMicroTime(at.UTC().Truncate(time.Microsecond)), Reason: clean(reason), Summary: clean(summary)}
+}
+
+// newGap returns a Gap record. Its period is widened to whole seconds.
+func newGap(reason string, from, to time.Time) views.Change {
+	c := newChange(views.ChangeGap, to, reason, summaries[reason])
+	c.Gap = &views.Period{From: reportedTime(from), To: reportedTime(to.Add(time.Second - 1))}
+	return c
+}
+
+// reportedChange returns the Deployed record for a history entry.
+func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
+	in := e.Change
+	diff := &views.RoutingDiff{Routes: views.ChangeCounts(in.Routes), Backends: views.ChangeCounts(in.Backends), TLSNames: views.ChangeCounts(in.TLSNames)}
+	for _, name := range listed(in.BackendNames) {
+		diff.BackendNames = append(diff.BackendNames, clean(name))
+	}
+	for _, name := range listed(in.Certificates) {
+		diff.Certificates = append(diff.Certificates, clean(name))
+	}
+	c := newChange(views.ChangeDeployed, now, "", summarize(diff))
+	c.Checksum = clean(in.Checksum)
+	c.Outcome = outcomeOf(e)
+	c.Reported = &views.ReportedChange{
+		Time: reportedTime(e.First), Number: in.Number, Epoch: e.Epoch, Diff: diff, Incomplete: in.Incomplete,
+		OmittedCauses: int32(min(max(0, in.OmittedCauses+len(in.Causes)-len(listed(in.Causes))), math.MaxInt32)),
+	}
+	for _, cause := range listed(in.Causes) {
+		c.Reported.Causes = append(c.Reported.Causes, views.ChangedObject{
+			Kind: clean(cause.Kind), Namespace: clean(cause.Namespace), Name: clean(cause.Name),
+			ResourceVersion: clean(cause.ResourceVersion), FieldManager: clean(cause.FieldManager), Deleted: cause.Deleted,
+		})
+	}
+	return c
+}
+
+func listed[T any](all []T) []T { return all[:min(len(all), fencing.MaxChangeNames)] }
+
+func outcomeOf(e *fencing.HistoryEntry) views.HistoryOutcome {
+	switch e.Outcome {
+	case fencing.OutcomeRetained:
+		return views.OutcomeRetained
+	case fencing.OutcomeAcknowledged:
+		return views.OutcomeAcknowledged
+	case fencing.OutcomeRefused:
+		return views.OutcomeRefused
+	}
+	return views.OutcomePending
+}
+
+// summarize mentions backends only if no route has changed, because most of them come and go with their routes.
+func summarize(d *views.RoutingDiff) string {
+	parts := describeCounts("route", d.Routes)
+	if parts == nil {
+		parts = describeCounts("backend", d.Backends)
+	}
+	parts = append(parts, describeCounts("certificate", d.TLSNames)...)
+	return cmp.Or(strings.Join(parts, ", "), "configuration changed")
+}
+
+func describeCounts(noun string, c views.ChangeCounts) (parts []string) {
+	describe := func(count int32, verb string) {
+		if count == 1 {
+			parts = append(parts, fmt.Sprintf("1 %s %s", noun, verb))
+		} else if count > 1 {
+			parts = append(parts, fmt.Sprintf("%d %ss %s", count, noun, verb))
+		}
+	}
+	describe(c.Changed, "changed")
+	describe(c.Added, "added")
+	describe(c.Removed, "removed")
+	return parts
+}
+
+// diffContent counts the routes and certificates that differ.
+func diffContent(before, after *changelog.Content) *views.RoutingDiff {
+	backends := func(c *changelog.Content) map[[2]string]string {
+		byRow := make(map[[2]string]string, len(c.Routes))
+		for _, r := range c.Routes {
+			byRow[[2]string{r.Map, r.Key}] = r.Backend
+		}
+		return byRow
+	}
+	return &views.RoutingDiff{Routes: countChanges(backends(before), backends(after)), TLSNames: countChanges(before.Certificates, after.Certificates)}
+}
+
+func countChanges[K comparable](before, after map[K]string) (c views.ChangeCounts) {
+	for key, value := range after {
+		if was, existed := before[key]; !existed {
+			c.Added++
+		} else if was != value {
+			c.Changed++
+		}
+	}
+	c.Removed = int32(len(before)-len(after)) + c.Added
+	return c
+}

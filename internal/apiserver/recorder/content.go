@@ -1,0 +1,120 @@
+package recorder
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// maxContentBytes bounds the files of one record, before compression.
+const maxContentBytes = 12 << 20
+
+// readContent reads the files of a checkpoint that the config subresource would serve, and checks them against the
+// view. It takes unchanged files from the result of previous, which may be nil.
+func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *changelog.Content) (*changelog.Content, error) {
+	status := &r.checkpoint.Status
+	read := func(kind, object string, size int64, checksum string) ([]byte, error) {
+		text, err := feed.Content(ctx, r.checkpoint.Namespace, kind, object, size)
+		if err == nil && checkpoint.FileChecksum(text) != checksum {
+			err = fmt.Errorf("%s %s: %w", kind, object, inventory.ErrChanged)
+		}
+		return text, err
+	}
+
+	// 1. The configuration decides whether the files are needed.
+	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", status.StoredFiles)}
+	size := status.Configuration.Size
+	if size > maxContentBytes {
+		return content, nil
+	}
+	configuration, err := read(checkpoint.KindCfg, status.StoredName, size, status.Configuration.SHA256)
+	if err != nil {
+		return nil, err
+	}
+	content.Shape = shapeOf(string(configuration), status.StoredFiles)
+	var viewable []views.ArtifactStatus
+	for _, f := range status.StoredFiles {
+		if checkpoint.IsContentViewable(f.Family) && f.Object != nil {
+			viewable = append(viewable, f)
+			size += ptr.Deref(f.Size, 0)
+		}
+	}
+	if content.Shape == r.knownShape || size > maxContentBytes {
+		return content, nil
+	}
+
+	// 2. Read the files and the routes.
+	before := ptr.Deref(previous(), changelog.Content{})
+	content.Files = map[string][]byte{}
+	for _, f := range viewable {
+		text := before.Files[f.Path]
+		if checkpoint.FileChecksum(text) != f.Checksum {
+			if text, err = read(f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum); err != nil {
+				return nil, err
+			}
+		}
+		content.Files[f.Path] = text
+	}
+	content.Files[plan.ConfigPath] = configuration
+	content.Certificates = feed.Fingerprints(r.checkpoint)
+	content.Routes, err = feed.Routes(ctx, r.checkpoint)
+	return content, err
+}
+
+// shapeOf returns a digest that outputs share if they differ only in their servers. It reads the text and not the plan,
+// because a plan is the controller's own description.
+func shapeOf(configuration string, files []views.ArtifactStatus) string {
+	hash := sha256.New()
+	settings := sets.New[string]() // of consecutive servers
+	for line := range strings.Lines(configuration + "\n\n") {
+		if rest, isServer := strings.CutPrefix(strings.TrimSpace(line), "server "); isServer {
+			settings.Insert(fixedSettings(rest))
+			continue
+		}
+		fmt.Fprintf(hash, "%q%s", sets.List(settings.Delete("")), line)
+		clear(settings)
+	}
+	for i := range files {
+		f := &files[i]
+		identity := f.Checksum
+		if identity == "" && f.Object != nil {
+			identity = f.Object.Name // the Secret cannot be read, but its name depends on its content
+		}
+		fmt.Fprintf(hash, "%q %q\n", f.Path, identity)
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// fixedSettings returns the arguments of a server line that an endpoint change does not affect.
+func fixedSettings(arguments string) string {
+	var kept []string
+	words := strings.Fields(arguments)
+	quoted := strings.ContainsAny(arguments, "\"'\\") // then "#" may not start a comment
+	for i := 1; i < len(words) && (quoted || !strings.HasPrefix(words[i], "#")); i++ {
+		switch word := words[i]; {
+		case word == "weight" || word == "guid":
+			i++
+		case word == "disabled" || word == "enabled":
+		case i == 1:
+			host := word[:max(0, strings.LastIndexByte(word, ':'))]
+			if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err != nil {
+				kept = append(kept, word)
+			}
+		default:
+			kept = append(kept, word)
+		}
+	}
+	return strings.Join(kept, " ")
+}

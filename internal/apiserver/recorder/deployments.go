@@ -1,0 +1,255 @@
+package recorder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// contentTimeout is how long the record of the intended output waits for a checkpoint. It covers the default
+	// publish interval three times.
+	contentTimeout = 30 * time.Second
+	// streamLag is how long an event of one watch waits for a related event of another.
+	streamLag = 5 * time.Second
+	// publishLag is how long after its replacement an output can still get a checkpoint.
+	publishLag = 2 * time.Minute
+	// maxOutputs is the number of written outputs to remember. It exceeds the length of the Lease's history.
+	maxOutputs = 128
+	// maxChecksums is the number of endpoint changes by which a checkpoint may lag behind the intent.
+	maxChecksums = 256
+)
+
+// output is a series of outputs that differ only in their servers. It gets one Deployed record.
+type output struct {
+	// change has no Reported if the recorder knows the output only from a checkpoint.
+	change     views.Change
+	checksums  []string
+	replacedAt time.Time
+	// captured is true once a checkpoint was read. content is held until the record is written.
+	captured bool
+	shape    string
+	content  *changelog.Content
+	written  bool
+}
+
+func (out *output) is(e *fencing.HistoryEntry) bool {
+	return out.change.Reported != nil && out.change.Reported.Number == e.Change.Number && out.change.Checksum == clean(e.Change.Checksum)
+}
+
+func (out *output) has(checksum string) bool {
+	return out.change.Checksum == checksum || slices.Contains(out.checksums, checksum)
+}
+
+func (out *output) add(checksum string) {
+	if checksum = clean(checksum); !out.has(checksum) {
+		out.checksums = append(out.checksums[max(0, len(out.checksums)+1-maxChecksums):], checksum)
+	}
+}
+
+// deployments decides the Deployed records of one template.
+type deployments struct {
+	// outputs is ordered oldest first. current is the last one that the controller reported, or nil.
+	outputs []*output
+	current *output
+	// writtenShape is the shape of the last written content, or empty.
+	writtenShape string
+	// examined is the last checkpoint that was compared with the recorded content, or nil.
+	examined *views.RetainedCheckpoint
+}
+
+// resume takes note of a stored record. Call it in the order of the chain.
+func (d *deployments) resume(c *views.Change) {
+	if c.Type != views.ChangeDeployed {
+		return
+	}
+	if c.Reported != nil {
+		d.setCurrent(&output{change: *c, written: true})
+		d.trim()
+	}
+	if c.Content != nil && d.current != nil {
+		d.current.captured = true
+	}
+}
+
+func (d *deployments) setCurrent(out *output) {
+	if d.current != nil {
+		d.current.replacedAt = out.change.Time.Time
+	}
+	d.current = out
+	d.outputs = append(d.outputs, out)
+}
+
+// observe takes the new entries of the Lease's history. It returns a Gap record if their numbers do not continue the
+// known ones. It never copies an entry twice, so rewriting the Lease changes no record.
+func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []views.Change) {
+	firstNew := 0
+	for i := range o.Changes {
+		e := &o.Changes[i]
+		if at := slices.IndexFunc(d.outputs, func(out *output) bool { return out.is(e) }); at >= 0 {
+			firstNew = i + 1
+			d.outputs[at].add(e.Checksum)
+			d.outputs[at].change.Outcome = outcomeOf(e)
+		}
+	}
+	for _, e := range o.Changes[firstNew:] {
+		if last := d.current; last != nil && e.Change.Number != last.change.Reported.Number+1 && gaps == nil {
+			gaps = append(gaps, newGap(reasonHistoryIncomplete, last.change.Time.Time, now))
+		}
+		d.setCurrent(&output{change: reportedChange(now, &e)})
+		d.current.add(e.Checksum)
+	}
+	if intent := o.Status.Intent; intent != nil && intent.ServerDelta != nil && d.current != nil && d.current.has(intent.Checksum) {
+		d.current.add(intent.ServerDelta.BaseChecksum)
+	}
+	return gaps
+}
+
+// contentRequest asks for the content of a checkpoint.
+type contentRequest struct {
+	checkpoint *views.RetainedCheckpoint
+	// output is the output that needs the content. If it is nil, only content of another shape than knownShape matters.
+	output     *output
+	knownShape string
+}
+
+// nextRequest returns the next checkpoint to read, or nil. Pass the result of the read to setContent.
+func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
+	shape := d.writtenShape
+	for _, out := range d.outputs {
+		if out.captured && !out.written {
+			shape = out.shape
+		}
+		if out.captured || out.written && out != d.current {
+			continue
+		}
+		for _, c := range o.Checkpoints {
+			if out.has(c.Status.Checksum) {
+				return &contentRequest{checkpoint: c, output: out}
+			}
+		}
+	}
+	// Every new checkpoint is examined, because HAPTIC reports no changes, and a compromised controller can omit one.
+	if len(o.Checkpoints) == 0 {
+		return nil
+	}
+	newest := o.Checkpoints[len(o.Checkpoints)-1]
+	if newest.Status.Position != views.PositionNewest {
+		return nil
+	}
+	if last := d.examined; last != nil {
+		// Removing a pointer makes an older checkpoint the newest one, but does not deploy it.
+		exposed := newest.CreationTimestamp.Before(&last.CreationTimestamp) && newest.Name != o.Status.Checkpoint
+		if last.Name == newest.Name || exposed {
+			return nil
+		}
+	}
+	return &contentRequest{checkpoint: newest, knownShape: shape}
+}
+
+// setContent answers a request. content has no files if it has the known shape, or is too large.
+func (d *deployments) setContent(now time.Time, r *contentRequest, content *changelog.Content) {
+	if r.checkpoint.Status.Position == views.PositionNewest {
+		d.examined = r.checkpoint
+	}
+	justReplaced := func(out *output) bool { return out.has(content.Checksum) && now.Sub(out.replacedAt) < publishLag }
+	if r.output == nil && (content.Shape == r.knownShape || slices.ContainsFunc(d.outputs, justReplaced)) {
+		return
+	}
+
+	out := r.output
+	if out != nil {
+		out.captured = true
+		// The checkpoint may have arrived before the Lease that explains it.
+		d.outputs = slices.DeleteFunc(d.outputs, func(other *output) bool {
+			return !other.written && other.change.Reason == reasonNotReported && other.has(content.Checksum)
+		})
+	}
+	switch {
+	case out == nil && r.knownShape == "" && d.current != nil:
+		out = d.addUnreported(now, reasonContentAdded, content.Checksum) // the earlier content was purged
+	case out == nil:
+		out = d.addUnreported(now, reasonNotReported, content.Checksum)
+	case out.written:
+		out = d.addUnreported(now, reasonContentAdded, out.change.Checksum)
+	}
+	out.shape = content.Shape
+	if content.Files != nil {
+		out.content = content
+	}
+}
+
+func (d *deployments) addUnreported(now time.Time, reason, checksum string) *output {
+	out := &output{change: newChange(views.ChangeDeployed, now, reason, summaries[reason]), captured: true}
+	out.change.Checksum = checksum
+	d.outputs = append(d.outputs, out)
+	return out
+}
+
+// takeDue returns the records that have nothing more to wait for, in order.
+func (d *deployments) takeDue(now time.Time) (due []logstore.Entry) {
+	for _, out := range d.outputs {
+		if now.Sub(out.replacedAt) > publishLag && out != d.current {
+			out.checksums = nil
+		}
+		if out.written {
+			continue
+		}
+		if out.isWaiting(now) {
+			break
+		}
+		due = append(due, out.entry())
+		out.written = true
+		out.content = nil
+		if out.captured {
+			d.writtenShape = out.shape
+		}
+	}
+	d.trim()
+	return due
+}
+
+// trim forgets the written outputs that the Lease cannot have.
+func (d *deployments) trim() {
+	d.outputs = slices.DeleteFunc(d.outputs, func(out *output) bool { return out.written && out.change.Reported == nil })
+	for len(d.outputs) > maxOutputs && d.outputs[0].written {
+		d.outputs = d.outputs[1:]
+	}
+}
+
+func (out *output) isWaiting(now time.Time) bool {
+	age := now.Sub(out.change.Time.Time)
+	switch {
+	case out.change.Reason == reasonNotReported:
+		return age < streamLag
+	case out.captured:
+		return false
+	case !out.replacedAt.IsZero():
+		return now.Sub(out.replacedAt) < streamLag
+	}
+	return age < contentTimeout
+}
+
+func (out *output) entry() logstore.Entry {
+	c := out.change
+	switch {
+	case out.captured:
+		c.Outcome = views.OutcomeRetained
+		if out.content == nil {
+			c.NoContent = "the output exceeds the size limit for content"
+		}
+	case out.replacedAt.IsZero():
+		c.NoContent = "no checkpoint of the output could be read in time"
+	default:
+		c.NoContent = "the output was replaced before a checkpoint of it could be read"
+		if c.Outcome == views.OutcomePending {
+			c.Outcome = views.OutcomeReplaced
+		}
+	}
+	return logstore.Entry{Change: c, Content: out.content}
+}

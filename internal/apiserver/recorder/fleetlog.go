@@ -1,0 +1,314 @@
+package recorder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// maxUnwritten bounds the records of each chain that wait in memory, and maxUnwrittenContent those with content.
+	maxUnwritten, maxUnwrittenContent = 500, 4
+	// retryDelay follows a failed read or write.
+	retryDelay = 3 * time.Second
+	// minGap is how long a watch or the writes must fail to cause a Gap record, unless records were dropped.
+	minGap = 5 * time.Second
+	// newTemplateAge is the age up to which a template's log begins without a Gap record.
+	newTemplateAge = time.Minute
+	// contentCachedFor is how long the last content stays in memory.
+	contentCachedFor = 5 * time.Minute
+)
+
+// fleetLog records one template during one term. Only one worker uses it at a time.
+type fleetLog struct {
+	*term
+	inbox *inbox
+	// id has no NamespaceUID until the log has resumed.
+	id changelog.Fleet
+
+	deployments deployments
+	integrity   integrity
+	health      health
+	// last is the newest observation that was decided, or nil.
+	last *inventory.Observation
+	// closed is true once the template is gone.
+	closed bool
+
+	// content caches the last recorded content.
+	content       *changelog.Content
+	contentUsedAt time.Time
+
+	// batch is being appended, and must be retried unchanged. waiting holds the later records.
+	batch, waiting []logstore.Entry
+	dropped        bool
+
+	// unreadable names the checkpoint that is not read again before readAfter.
+	unreadable                   string
+	readAfter, writeAfter        time.Time
+	watchFailedAt, writeFailedAt time.Time
+}
+
+// sync decides the queued observations and appends the records that are due.
+func (l *fleetLog) sync(ctx context.Context) {
+	// 1. Find out where the log ends.
+	if l.id.NamespaceUID == "" {
+		if !l.closed && !time.Now().Before(l.writeAfter) {
+			l.noteWrite(ctx, l.start(ctx))
+		}
+		if l.id.NamespaceUID == "" {
+			return
+		}
+	}
+
+	// 2. Decide. The last observation is repeated, because records also become due with time.
+	queued, now := l.inbox.take()
+	for _, q := range queued {
+		if !q.skippedSince.IsZero() {
+			l.add(newGap(reasonOverloaded, q.skippedSince, q.at))
+		}
+		l.decide(ctx, q.at, q.Observation)
+	}
+	if !l.closed {
+		l.decide(ctx, now, l.last)
+		l.checkWatches(now)
+	}
+	if now.Sub(l.contentUsedAt) > contentCachedFor {
+		l.content = nil
+	}
+
+	// 3. Write.
+	if !now.Before(l.writeAfter) {
+		l.noteWrite(ctx, l.write(ctx))
+	}
+	if !l.hasUnwritten() && l.watchFailedAt.IsZero() {
+		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag)) // newer records may still be held back
+	}
+}
+
+func (l *fleetLog) hasUnwritten() bool { return len(l.batch)+len(l.waiting) > 0 }
+
+// start resumes the log, and accounts for the time since the previous recorder stopped.
+func (l *fleetLog) start(ctx context.Context) error {
+	in := l.inbox
+	namespace, err := l.owners.refresh(ctx, in.namespace)
+	gone := in.isClosed() && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
+	if gone || err == nil && in.isClosed() && namespace.CreationTimestamp.After(in.created) {
+		l.closed = true // the observations must not reach a later owner of the name
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	l.id = changelog.Fleet{Namespace: in.namespace, NamespaceUID: namespace.UID, Template: in.template.Name}
+	lastRecord := l.resume(ctx)
+
+	since := in.recordingSince()
+	from := in.created
+	if !lastRecord.IsZero() {
+		from = slices.MaxFunc([]time.Time{from, lastRecord.Add(-contentTimeout), l.progress.get(in.template.UID)}, time.Time.Compare)
+	}
+	if !lastRecord.IsZero() || since.Sub(in.created) > newTemplateAge {
+		l.add(newGap(reasonRecorderStarted, from, since))
+	}
+	return nil
+}
+
+// resume resets the decisions to the stored records. It returns the time of the template's newest record.
+func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
+	l.deployments = deployments{}
+	l.integrity = integrity{}
+	l.health = newHealth()
+	l.content = nil
+	for _, record := range l.store.Records(l.id) {
+		c := &record.Status.Change
+		if c.Template.UID != l.inbox.template.UID {
+			continue
+		}
+		l.deployments.resume(c)
+		l.integrity.resume(c)
+		l.health.resume(c)
+		if c.Time.After(newest) {
+			newest = c.Time.Time
+		}
+	}
+	if content := l.lastContent(ctx); content != nil {
+		l.deployments.writtenShape = content.Shape
+	}
+	l.content = nil // most fleets do not change soon after a start
+	return newest
+}
+
+// lastContent returns the last recorded content. It returns nil if there is none, or if it cannot be read.
+func (l *fleetLog) lastContent(ctx context.Context) *changelog.Content {
+	l.contentUsedAt = time.Now()
+	if l.content != nil {
+		return l.content
+	}
+	for _, record := range slices.Backward(l.store.Records(l.id)) {
+		if record.Status.Content == nil {
+			continue
+		}
+		raw, err := l.store.Content(ctx, record)
+		if err == nil {
+			l.content, err = changelog.DecodeContent(raw, record.Status.Content.Digest)
+		}
+		if err != nil && !errors.Is(err, logstore.ErrNoContent) {
+			klog.FromContext(ctx).Error(err, "Reading the last recorded content failed")
+		}
+		break
+	}
+	return l.content
+}
+
+// decide handles one observation. o is nil if the template was deleted.
+func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observation) {
+	if o == nil {
+		l.closed = true
+		l.addDeployed(ctx, at.Add(contentTimeout))
+		l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
+		return
+	}
+	if o != l.last {
+		l.add(l.deployments.observe(at, o)...)
+	}
+	l.last = o
+	l.add(l.integrity.observe(at, o)...)
+	l.add(l.health.observe(at, o)...)
+	for r := l.deployments.nextRequest(o); r != nil; r = l.deployments.nextRequest(o) {
+		if r.checkpoint.Name == l.unreadable && time.Now().Before(l.readAfter) {
+			break
+		}
+		content, err := readContent(ctx, l.feed, r, func() *changelog.Content { return l.lastContent(ctx) })
+		if err != nil {
+			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)
+			l.unreadable = r.checkpoint.Name
+			l.readAfter = time.Now().Add(retryDelay)
+			break
+		}
+		l.deployments.setContent(at, r, content)
+	}
+	l.addDeployed(ctx, at)
+}
+
+func (l *fleetLog) addDeployed(ctx context.Context, now time.Time) {
+	for _, e := range l.deployments.takeDue(now) {
+		if e.Content != nil {
+			if e.Change.Reason == reasonNotReported && l.lastContent(ctx) != nil {
+				e.Change.Diff = diffContent(l.content, e.Content)
+				e.Change.Summary = summarize(e.Change.Diff)
+			}
+			l.content = e.Content
+		}
+		l.addEntry(e)
+	}
+}
+
+func (l *fleetLog) add(changes ...views.Change) {
+	for _, c := range changes {
+		l.addEntry(logstore.Entry{Change: c})
+	}
+}
+
+// addEntry queues a record. Beyond the bounds, it drops the oldest content, or the oldest record of the same chain.
+func (l *fleetLog) addEntry(e logstore.Entry) {
+	e.Change.Template = l.inbox.template
+	l.waiting = append(l.waiting, e)
+	var records, contents int
+	for i := len(l.waiting) - 1; i >= 0; i-- {
+		other := &l.waiting[i]
+		if other.Content != nil {
+			contents++
+			if contents > maxUnwrittenContent {
+				other.Content = nil
+				other.Change.NoContent = summaries[reasonWriteFailed] + " in time"
+			}
+		}
+		if changelog.ChainOf(other.Change.Type) == changelog.ChainOf(e.Change.Type) {
+			records++
+		}
+		if records > maxUnwritten {
+			l.dropped = true
+			l.markWriteFailed(other.Change.Time.Time)
+			l.waiting = slices.Delete(l.waiting, i, i+1)
+			return
+		}
+	}
+}
+
+// checkWatches records a gap when a failed watch has recovered, because it may have skipped changes.
+func (l *fleetLog) checkWatches(now time.Time) {
+	switch since := l.feed.FailingSince(l.id.Namespace); {
+	case l.watchFailedAt.IsZero():
+		l.watchFailedAt = since
+	case since.IsZero():
+		if now.Sub(l.watchFailedAt) >= minGap {
+			l.add(newGap(reasonWatchFailed, l.watchFailedAt, now))
+		}
+		l.watchFailedAt = time.Time{}
+	}
+}
+
+// write appends all waiting records.
+func (l *fleetLog) write(ctx context.Context) error {
+	for l.hasUnwritten() {
+		if len(l.batch) == 0 {
+			l.batch = l.waiting
+			l.waiting = nil
+		}
+		err := l.store.Append(ctx, l.id, l.batch...)
+		for errors.Is(err, logstore.ErrConflict) && ctx.Err() == nil {
+			l.resolveConflict()
+			err = l.store.Append(ctx, l.id, l.batch...)
+		}
+		if err != nil {
+			return fmt.Errorf("appending %d records: %w", len(l.batch), err)
+		}
+		l.batch = nil
+		if failedAt := l.writeFailedAt; l.dropped || !failedAt.IsZero() && time.Since(failedAt) >= minGap {
+			l.add(newGap(reasonWriteFailed, failedAt, time.Now()))
+		}
+		l.dropped = false
+		l.writeFailedAt = time.Time{}
+	}
+	return nil
+}
+
+// resolveConflict drops the records that another replica has written. It errs on the side of a duplicate.
+func (l *fleetLog) resolveConflict() {
+	stored := l.store.Records(l.id)
+	l.batch = slices.DeleteFunc(l.batch, func(e logstore.Entry) bool {
+		return slices.ContainsFunc(stored, func(record *views.ChangeRecord) bool {
+			a := &e.Change
+			b := &record.Status.Change
+			return a.Type == views.ChangeDeployed && a.Reported != nil && b.Reported != nil && a.Template == b.Template &&
+				a.Reported.Number == b.Reported.Number && a.Checksum == b.Checksum && (e.Content == nil || b.Content != nil)
+		})
+	})
+}
+
+func (l *fleetLog) markWriteFailed(at time.Time) {
+	if l.writeFailedAt.IsZero() || at.Before(l.writeFailedAt) {
+		l.writeFailedAt = at
+	}
+}
+
+// noteWrite handles the result of an attempt to use the log.
+func (l *fleetLog) noteWrite(ctx context.Context, err error) {
+	l.metrics.setFailure(ctx, string(l.inbox.template.UID), err)
+	if err != nil {
+		l.writeAfter = time.Now().Add(retryDelay)
+		if l.hasUnwritten() {
+			l.markWriteFailed(time.Now())
+		}
+	}
+}

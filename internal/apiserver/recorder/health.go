@@ -1,0 +1,92 @@
+package recorder
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// settleTime is how long a condition must differ from its last record. An ordinary change of leaders is shorter.
+	settleTime = 15 * time.Second
+	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the last known
+	// good template.
+	conditionFallback = "Fallback"
+)
+
+// health decides the Health records of one template. It is keyed by the type of the condition.
+type health map[string]*conditionState
+
+type conditionState struct {
+	recorded metav1.ConditionStatus
+	// differsSince is zero while the condition has the recorded status.
+	differsSince time.Time
+}
+
+// newHealth assumes a healthy fleet, which therefore needs no record.
+func newHealth() health {
+	return health{
+		views.ConditionRendering:   {recorded: metav1.ConditionTrue},
+		views.ConditionServing:     {recorded: metav1.ConditionTrue},
+		views.ConditionRecoverable: {recorded: metav1.ConditionTrue},
+		conditionFallback:          {recorded: metav1.ConditionFalse},
+	}
+}
+
+// resume takes note of a stored record. Call it in the order of the chain.
+func (h health) resume(c *views.Change) {
+	if c.Condition != nil && h[c.Condition.Type] != nil {
+		h[c.Condition.Type].recorded = c.Condition.Status
+	}
+}
+
+// observe returns the records that are due. They omit the messages of conditions, which can quote a template and could
+// never be purged.
+func (h health) observe(now time.Time, o *inventory.Observation) (changes []views.Change) {
+	for _, c := range append([]metav1.Condition{fallbackOf(o.Status)}, o.Status.Conditions...) {
+		state := h[c.Type]
+		if state == nil {
+			continue
+		}
+		// Every deployment waits for its checkpoint.
+		pending := c.Type == views.ConditionRecoverable && o.Status.State == views.IntentPending
+		if pending && state.recorded != metav1.ConditionTrue {
+			continue
+		}
+		if pending || c.Status == state.recorded {
+			state.differsSince = time.Time{}
+			continue
+		}
+		if state.differsSince.IsZero() {
+			state.differsSince = now
+		}
+		if c.Type == conditionFallback || now.Sub(state.differsSince) >= settleTime {
+			change := newChange(views.ChangeHealth, state.differsSince, c.Reason, fmt.Sprintf("%s is %s (%s)", c.Type, c.Status, c.Reason))
+			change.Condition = &views.ChangedCondition{Type: c.Type, Status: c.Status}
+			changes = append(changes, change)
+			*state = conditionState{recorded: c.Status}
+		}
+	}
+	return changes
+}
+
+// fallbackOf returns the Fallback condition, or the zero value if it is not known.
+func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
+	// A quarantined object does not count. Otherwise a tenant could displace other records.
+	isTemplate := func(held views.HeldInput) bool { return held.Input == "template" }
+	switch source := fleetstatus.Source(s.StartFrom); {
+	case s.Active != nil || s.State == views.IntentRecovering:
+		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: string(fleetstatus.SourceCheckpoint)}
+	case source == fleetstatus.SourceLastKnownGood && slices.ContainsFunc(s.HeldBack, isTemplate):
+		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: s.StartFrom}
+	case source != fleetstatus.SourceFreshRender && source != fleetstatus.SourceLastKnownGood:
+		return metav1.Condition{}
+	}
+	return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionFalse, Reason: string(fleetstatus.SourceFreshRender)}
+}

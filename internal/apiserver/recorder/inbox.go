@@ -1,0 +1,93 @@
+package recorder
+
+import (
+	"sync"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// maxQueued bounds the observations of one fleet that wait for a worker.
+const maxQueued = 512
+
+// inbox holds the observations of one template until a worker takes them.
+type inbox struct {
+	namespace string
+	template  views.TemplateReference
+	created   time.Time
+
+	mu     sync.Mutex
+	queue  []observed
+	latest *inventory.Observation
+	// since is when the inbox began to queue. It is zero on a standby, which keeps only the latest observation.
+	since time.Time
+	// wake schedules a worker. It is nil on a standby.
+	wake func()
+}
+
+// observed is an observation with its time. The observation is nil if the template was deleted.
+type observed struct {
+	*inventory.Observation
+	at time.Time
+	// skippedSince is the time of the first observation that this one replaces because the queue was full.
+	skippedSince time.Time
+}
+
+func (in *inbox) put(o *inventory.Observation) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.latest = o
+	switch {
+	case in.since.IsZero():
+	case len(in.queue) < maxQueued:
+		in.queue = append(in.queue, observed{Observation: o, at: time.Now()})
+		in.wake()
+	default:
+		last := &in.queue[maxQueued-1]
+		if last.skippedSince.IsZero() {
+			last.skippedSince = last.at
+		}
+		last.Observation = o
+		last.at = time.Now()
+	}
+}
+
+// take returns all observations up to now.
+func (in *inbox) take() (queued []observed, now time.Time) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	queued = in.queue
+	in.queue = nil
+	return queued, time.Now()
+}
+
+// start makes the inbox queue every observation, beginning with the latest one.
+func (in *inbox) start(wake func()) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.since = time.Now()
+	in.queue = []observed{{Observation: in.latest, at: in.since}}
+	in.wake = wake
+	wake()
+}
+
+func (in *inbox) stop() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.since = time.Time{}
+	in.wake = nil
+	in.queue = nil
+}
+
+func (in *inbox) recordingSince() time.Time {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.since
+}
+
+func (in *inbox) isClosed() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.latest == nil
+}

@@ -1,0 +1,150 @@
+package inventory
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// maxObservedEntries bounds the history of an Observation, which anyone who may write the Lease can extend.
+const maxObservedEntries = 64
+
+// Observation is the state of a fleet at one moment, as far as the change log needs it. It is immutable.
+type Observation struct {
+	Status *views.DeploymentIntentStatus
+	// Created is when the template was created.
+	Created time.Time
+	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
+	Changes []fencing.HistoryEntry
+	Drift   []fleetstatus.Drift
+	// Checkpoints holds the promoted checkpoints whose content is intact, oldest first.
+	Checkpoints []*views.RetainedCheckpoint
+	// Damage lists the damaged objects. A shared file is listed once for each HAProxyCfg.
+	Damage []Damage
+	// Intact has an entry for the ordinary HAProxyCfg and for each promoted checkpoint. It is false if that
+	// HAProxyCfg is damaged or still being verified.
+	Intact map[string]bool
+}
+
+// Damage describes an object that fails verification.
+type Damage struct {
+	Object File
+	// Path is the path of the stored file, if that is known.
+	Path string
+	// Within names the HAProxyCfg whose verification found the damage.
+	Within          string
+	Reason, Message string
+	// Writers names the object's last field managers.
+	Writers string
+	Deleted bool
+}
+
+// Observe returns the Observation for a view that Update has just computed. It returns nil if v is nil.
+func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
+	if v == nil {
+		return nil
+	}
+	t := n.templates[v.Name]
+	leases := leasesOf(t, n.leases)
+	output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	if output == nil {
+		output = &Output{}
+	}
+	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
+	if leases.Report != nil {
+		o.Drift = leases.Report.Drift
+	}
+	history := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent.History
+	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {
+		if e.Change == nil {
+			continue
+		}
+		if slices.ContainsFunc(output.Pods, func(p checkpoint.PodEntry) bool { return p.Confirms(e.Checksum, e.PlanID) }) {
+			e.Outcome = max(e.Outcome, fencing.OutcomeAcknowledged)
+		}
+		o.Changes = append(o.Changes, e)
+	}
+	for _, pointer := range slices.Backward(output.Pointers) {
+		n.observeCheckpoint(o, pointer.Name)
+	}
+	n.observeOrdinary(o, checkpoint.OrdinaryName(t.Name), output)
+	return o
+}
+
+func (n *Namespace) observeCheckpoint(o *Observation, name string) {
+	self := File{v1alpha1.KindCfg, name}
+	o.Intact[name] = false
+	r := n.checkpoints[name]
+	if r == nil || r.view == nil {
+		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonCheckpointMissing), "a pointer references the checkpoint, but it does not exist"))
+		return
+	}
+	before := len(o.Damage)
+	readable := r.view.Status.Configuration != nil
+	for i := range r.view.Status.StoredFiles {
+		f := &r.view.Status.StoredFiles[i]
+		if f.Verdict == string(checkpoint.Verified) {
+			continue
+		}
+		// A server without permission for Secrets never verifies their files, and the log does not need them.
+		readable = readable && !checkpoint.IsContentViewable(f.Family)
+		if f.Verdict == string(checkpoint.Damaged) && f.Object != nil {
+			d := n.damage(File{f.Object.Kind, f.Object.Name}, name, f.Reason, f.Message)
+			d.Path = f.Path
+			o.Damage = append(o.Damage, d)
+		}
+	}
+	verified := FindCondition(r.view.Status.Conditions, views.ConditionVerified)
+	if verified.Status == metav1.ConditionFalse && len(o.Damage) == before {
+		o.Damage = append(o.Damage, n.damage(self, name, verified.Reason, verified.Message))
+	}
+	if readable && isIntact(verified) {
+		o.Intact[name] = true
+		o.Checkpoints = append(o.Checkpoints, r.view)
+	}
+}
+
+func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output) {
+	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
+	o.Intact[name] = isIntact(published)
+	if published.Status != metav1.ConditionFalse {
+		return
+	}
+	object := File{v1alpha1.KindCfg, name}
+	for f := range output.files {
+		// The message of every finding begins with its object.
+		if strings.HasPrefix(published.Message, f.Kind+"/"+f.Name+": ") {
+			object = f
+		}
+	}
+	o.Damage = append(o.Damage, n.damage(object, name, published.Reason, published.Message))
+}
+
+// isIntact reports whether a verification has found no damage in everything that it is permitted to read.
+func isIntact(c metav1.Condition) bool {
+	forbidden, _ := checkpoint.Forbidden.Reason()
+	return c.Status == metav1.ConditionTrue || c.Status == metav1.ConditionUnknown && c.Reason == string(forbidden)
+}
+
+func (n *Namespace) damage(object File, within, reason, message string) Damage {
+	d := Damage{Object: object, Within: within, Reason: reason, Message: message}
+	switch isCfg := object.Kind == v1alpha1.KindCfg; {
+	case n.IsKnown(object):
+		d.Writers = n.files[object].child.writers
+	case isCfg && n.checkpoints[object.Name] != nil:
+		d.Writers = n.checkpoints[object.Name].writers
+	case isCfg && n.outputs[object.Name] != nil:
+		d.Writers = n.outputs[object.Name].writers
+	default:
+		d.Deleted = true
+	}
+	return d
+}

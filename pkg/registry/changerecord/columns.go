@@ -1,0 +1,54 @@
+package changerecord
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// wide is the priority of columns that kubectl shows only with "-o wide".
+const wide = 1
+
+// columns are the table columns of ChangeRecords.
+var columns = []metav1.TableColumnDefinition{
+	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object."},
+	{Name: "Time", Type: "string", Description: "When the recorder saw the change."},
+	{Name: "Type", Type: "string", Description: "Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified."},
+	{Name: "Summary", Type: "string", Description: "Description of the change."},
+	{Name: "Cause", Type: "string", Description: "First object that the controller reported, and the field manager that last wrote it."},
+	{Name: "Reason", Type: "string", Priority: wide, Description: "Machine-readable code for the change."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the output."},
+	{Name: "Outcome", Type: "string", Priority: wide, Description: "How far the deployment had got when it was recorded."},
+}
+
+// cells returns a table row in the order of columns.
+func cells(v *views.ChangeRecord, _ string) []any {
+	s := &v.Status
+	return []any{v.Name, s.Time.UTC().Format(time.RFC3339), string(s.Type), s.Summary, cmp.Or(causeOf(&s.Change), "<none>"), s.Reason, s.Checksum, string(s.Outcome)}
+}
+
+func causeOf(c *views.Change) string {
+	if c.Object != nil {
+		return c.Object.FieldManager
+	}
+	if c.Reported == nil || len(c.Reported.Causes) == 0 {
+		return ""
+	}
+	first := &c.Reported.Causes[0]
+	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
+	if first.Deleted {
+		text += " (deleted)"
+	} else if first.FieldManager != "" {
+		text += " (" + first.FieldManager + ")"
+	}
+	if more := len(c.Reported.Causes) - 1 + int(c.Reported.OmittedCauses); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
