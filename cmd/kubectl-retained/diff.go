@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -8,22 +10,29 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const diffHelp = `Show a unified diff of the configuration and files of two checkpoints. For
-certificates and CA bundles, only the fact that they changed is shown.
+const diffHelp = `Compare two moments in the change log, or two checkpoints. The output begins
+with the routes and certificates that changed, followed by a unified diff of the
+configuration and files. Certificates and CA bundles are never printed.
 
-Specify each checkpoint by its name, its stored name or a prefix of its
-checksum. Damaged checkpoints are rejected. Requires the retained-config-reader
-role.
+Specify a moment by a time or by the name of a ChangeRecord.
+` + timeHelp + `
+
+Specify a checkpoint by its name, its stored name or a prefix of its checksum.
+Damaged checkpoints are rejected. Requires the retained-config-reader role. To
+list the routes of checkpoints, it needs the retained-auditor role.
 
 Output to a terminal is colored unless NO_COLOR is set. Use --color=always with
 a pager. Redirected output is a plain patch.
 
 Exit codes:
-  0  the checkpoints are identical
-  1  the checkpoints differ
-  3  invalid usage, or a checkpoint cannot be read or verified`
+  0  there is no difference
+  1  there are differences
+  3  invalid usage, or the content is missing or cannot be verified`
 
-const diffExamples = `  # Compare two checkpoints by checksum prefix
+const diffExamples = `  # Show what changed in the last hour
+  %[1]s diff -n edge 1h now
+
+  # Compare two checkpoints by checksum prefix
   %[1]s diff -n edge 4e61de13 c37ac098
 
   # Read from a file and show the colored diff in a pager
@@ -35,6 +44,11 @@ with --path. Certificates, private keys and CA bundles are never printed.
 The command reads the stored objects. If you cannot read them, it uses the
 aggregated API instead, which requires the retained-config-reader role.
 
+With --at, it prints the file from the change log, and fails if the record of
+that moment has no content. The servers in it are those of the recorded
+checkpoint, because endpoint changes are not recorded.
+` + timeHelp + `
+
 Exit codes:
   0  the file was printed
   3  invalid usage, or the checkpoint or file cannot be read or verified`
@@ -42,32 +56,29 @@ Exit codes:
 const configExamples = `  # Print the HAProxy configuration
   %[1]s config -n edge 4e61de13
 
+  # Print the configuration of an hour ago
+  %[1]s config -n edge --at 1h
+
   # Print a map file
   %[1]s config -n edge 4e61de13 --path maps/hosts.map`
 
+var errNeedsMoment = errors.New("--key and --template apply to the change log, not to checkpoints")
+
 func newDiffCommand(o *options) *cobra.Command {
+	var log revisionOptions
 	cmd := &cobra.Command{
 		Use:     "diff FROM TO [-f FILE|DIR|-]...",
-		Short:   "Show the differences between two checkpoints",
+		Short:   "Show the differences between two moments or checkpoints",
 		Long:    diffHelp,
 		Example: diffExamples,
 		Args:    cobra.ExactArgs(2),
 
 		ValidArgsFunction: o.completeCheckpoints(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := o.readContents(cmd.Context())
+			text, err := readDiff(cmd.Context(), o, log, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			from, err := report.Restore(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			to, err := report.Restore(cmd.Context(), args[1])
-			if err != nil {
-				return err
-			}
-			text := cli.Diff(from, to)
 			if text != "" {
 				*o.exitCode = 1
 			}
@@ -75,27 +86,51 @@ func newDiffCommand(o *options) *cobra.Command {
 			return err
 		},
 	}
+	log.addFlags(cmd)
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Search")
 	return cmd
 }
 
+func readDiff(ctx context.Context, o *options, log revisionOptions, fromRef, toRef string) (string, error) {
+	switch {
+	case cli.IsRevision(fromRef) || cli.IsRevision(toRef):
+		revisions, err := log.read(ctx, o, fromRef, toRef)
+		if err != nil {
+			return "", err
+		}
+		return cli.DiffRevisions(revisions[0], revisions[1]), nil
+	case log != revisionOptions{}:
+		return "", errNeedsMoment
+	}
+	report, err := o.readContents(ctx)
+	if err != nil {
+		return "", err
+	}
+	from, err := report.Restore(ctx, fromRef)
+	if err != nil {
+		return "", err
+	}
+	to, err := report.Restore(ctx, toRef)
+	if err != nil {
+		return "", err
+	}
+	return cli.Diff(from, to), nil
+}
+
 func newConfigCommand(o *options) *cobra.Command {
-	var path string
+	var path, at string
+	var log revisionOptions
 	cmd := &cobra.Command{
-		Use:     "config CHECKPOINT [-f FILE|DIR|-]...",
-		Short:   "Print a checkpoint's configuration or one of its files",
+		Use:     "config CHECKPOINT|--at TIME [-f FILE|DIR|-]...",
+		Short:   "Print the configuration or a file of a checkpoint or moment",
 		Long:    configHelp,
 		Example: configExamples,
-		Args:    cobra.ExactArgs(1),
+		Args:    cobra.MaximumNArgs(1),
 
 		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := o.readContents(cmd.Context())
-			if err != nil {
-				return err
-			}
-			text, err := report.FileContent(cmd.Context(), args[0], path)
+			text, err := readConfig(cmd.Context(), o, log, args, at, path)
 			if err != nil {
 				return err
 			}
@@ -103,7 +138,29 @@ func newConfigCommand(o *options) *cobra.Command {
 			return err
 		},
 	}
+	cmd.Flags().StringVar(&at, "at", "", "Read from the change log, at this time or from the ChangeRecord with this name.")
+	log.addFlags(cmd)
 	cmd.Flags().StringVar(&path, "path", "", "Print the file at this path instead of the configuration.")
 	o.addFlags(cmd, "Search")
 	return cmd
+}
+
+func readConfig(ctx context.Context, o *options, log revisionOptions, args []string, at, path string) ([]byte, error) {
+	switch {
+	case (at == "") == (len(args) == 0):
+		return nil, errors.New("specify either a checkpoint or --at")
+	case at != "":
+		revisions, err := log.read(ctx, o, at)
+		if err != nil {
+			return nil, err
+		}
+		return revisions[0].File(path)
+	case log != revisionOptions{}:
+		return nil, errNeedsMoment
+	}
+	report, err := o.readContents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return report.FileContent(ctx, args[0], path)
 }

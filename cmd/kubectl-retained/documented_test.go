@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,8 @@ import (
 // against a fake cluster or the files that the command names. Exit code 3 means that the
 // documented command is invalid.
 func TestDocumentedCommands_Run(t *testing.T) {
-	server := startFakeCluster(t)
+	log := newFakeLog(t)
+	server := log.url
 	kubeconfig := filepath.Join(t.TempDir(), "config")
 	contexts := "apiVersion: v1\nkind: Config\ncontexts: [{name: production, context: {cluster: c, user: u}}]\n" +
 		"clusters: [{name: c, cluster: {server: " + server + "}}]\nusers: [{name: u, user: {}}]\n"
@@ -44,14 +46,18 @@ func TestDocumentedCommands_Run(t *testing.T) {
 	healthy := read(t, testdataDir+"healthy.yaml")
 	names := checkpointNames(t)
 	// Drop --wait, because the fake cluster has no aggregated API to wait for.
-	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "")
+	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "",
+		`"$(cat head.txt)"`, log.head())
+	exampleTime := regexp.MustCompile(`\S+T\S+Z`)
 	run := map[string]bool{}
 	for where, text := range texts {
 		t.Run(where, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			writeExampleFiles(t, healthy)
+			write(t, "holdfast.pub", read(t, log.keyFile))
+			log.save("records")
 			for _, command := range pluginCommands(text) {
-				args := append([]string{"kubectl-retained"}, strings.Fields(known.Replace(command))...)
+				args := append([]string{"kubectl-retained"}, strings.Fields(exampleTime.ReplaceAllString(known.Replace(command), "now"))...)
 				if !slices.Contains(args, "-f") && args[1] != "completion" {
 					args = append(args, "--server", server)
 				}
@@ -106,13 +112,20 @@ func pluginCommands(text string) []string {
 // Its aggregated API is unavailable.
 func startFakeCluster(t *testing.T) string {
 	t.Helper()
+	server := httptest.NewServer(storedObjects(t))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func storedObjects(t *testing.T) http.HandlerFunc {
+	t.Helper()
 	var list struct {
 		Items []map[string]any `json:"items"`
 	}
 	if err := yaml.Unmarshal([]byte(read(t, testdataDir+"healthy.yaml")), &list); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return func(w http.ResponseWriter, r *http.Request) {
 		resource := r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]
 		items := []any{}
 		for _, item := range list.Items {
@@ -127,7 +140,5 @@ func startFakeCluster(t *testing.T) string {
 		if err := json.NewEncoder(w).Encode(map[string]any{"kind": "List", "apiVersion": "v1", "items": items}); err != nil {
 			t.Errorf("writing response: %v", err)
 		}
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
+	}
 }

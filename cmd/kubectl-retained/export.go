@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,10 +14,11 @@ import (
 
 const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar.
 The export contains the stored objects, the configuration and files as the
-proxies had them, and a manifest that records the verification result and lists
-everything that was left out.
+proxies had them, and a manifest that lists everything that was left out. An
+export from a cluster also has an attestation, in which the API server signs its
+verdict, the time and the digest of the export.
 
-You can verify an export without a cluster by running verify -f DIRECTORY. A
+You can verify an export without a cluster: verify -f EXPORT --key FILE. A
 damaged checkpoint can be exported too, but its damaged files are not extracted.
 
 Certificates, private keys and CA bundles are only included with --with-secrets,
@@ -36,11 +39,12 @@ const exportExamples = `  # Create an archive without private keys, for example 
   %[1]s export 4e61de13 -n edge --with-secrets -o checkpoint
 
   # Verify the export without a cluster
-  %[1]s verify -f checkpoint`
+  %[1]s verify -f checkpoint --key holdfast.pub`
 
 func newExportCommand(o *options) *cobra.Command {
 	settings := cli.ExportSettings{Version: "kubectl-retained " + version.Get().GitVersion}
 	var to string
+	var withLog bool
 	cmd := &cobra.Command{
 		Use:     "export CHECKPOINT -o DIR|FILE.tar [-f FILE|DIR|-]...",
 		Short:   "Export a checkpoint to a directory or tar archive",
@@ -66,6 +70,11 @@ func newExportCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if !o.fromFiles() {
+				if err := attest(ctx, o, export, withLog); err != nil {
+					return err
+				}
+			}
 			if err := export.Write(ctx, to); err != nil {
 				return err
 			}
@@ -76,6 +85,30 @@ func newExportCommand(o *options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVarP(&to, "output", "o", "", "Directory to create, or archive if the name ends in .tar. The path must not exist.")
 	flags.BoolVar(&settings.Secrets, "with-secrets", false, "Include certificates, private keys and CA bundles.")
+	flags.BoolVar(&withLog, "with-log", false, "Include the fleet's change records, without their content.")
 	o.addFlags(cmd, "Search")
+	cmd.MarkFlagsMutuallyExclusive("with-log", "filename")
 	return cmd
+}
+
+// attest adds the change log, if requested, and the attestation to an export. A missing attestation
+// is only a warning, because an export must be possible while the aggregated API is down.
+func attest(ctx context.Context, o *options, export *cli.Export, withLog bool) error {
+	cluster, err := o.cluster()
+	if err != nil {
+		return err
+	}
+	if withLog {
+		logs, err := cluster.Logs(ctx, "")
+		if err != nil {
+			return err
+		}
+		if err := export.AddLog(logs); err != nil {
+			return err
+		}
+	}
+	if err := export.Attest(ctx, cluster); err != nil {
+		fmt.Fprintf(o.ErrOut, "Warning: the export has no attestation, so verify --key will reject it: %v\n", err)
+	}
+	return nil
 }

@@ -1,79 +1,140 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-const historyHelp = `Show the outputs that were deployed to each fleet, newest first. Each line has
-the start time, the checksum, the number of routes and backends, the leader's
-epoch, and the outcome. The last 50 outputs are kept. Outputs that differ only
-in their endpoints share one line.
+const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,
+tampering and repairs, changes of health, and gaps in the log. Endpoint changes
+are not recorded. Requires the retained-viewer role, and with -p the
+retained-config-reader role. With -f, it reads saved ChangeRecords.
 
-Outcomes:
-  Retained      a proxy ran the output, and its checkpoint was promoted
-  Acknowledged  a proxy ran the output
-  Refused       proxies rejected the output, and none ran it
-  Replaced      a newer output replaced it before any proxy responded
-  Pending       this is the newest output, and no proxy runs it yet
+` + timeHelp + `
 
-Like list, this command uses the aggregated API. With -p, it also shows a diff
-between consecutive outputs if both checkpoints still exist. That requires the
-retained-config-reader role.
+With --verify, the command checks every signature and link, and prints the head
+of the log. Pass that head to the next audit, to detect that the newest records
+were removed or that an older log was restored.
 
 Exit codes:
-  0  the history was printed
+  0  the history was printed, or it is verified
+  1  --verify found a modified, missing or replaced record
+  2  --verify found no records, or the given head has been pruned
   3  invalid usage, or the input cannot be read`
 
-const historyExamples = `  # Show which output was deployed at what time
-  %[1]s history -n edge
+const historyExamples = `  # Show what happened in the last day
+  %[1]s history -n edge --since 24h
 
   # Show the changes for one template as a colored diff in a pager
   %[1]s history web -n edge -p --color=always | less -R
 
-  # Read from a file
-  %[1]s history -f edge.yaml`
+  # Verify the log with a key that you saved earlier
+  %[1]s history -n edge --verify --key holdfast.pub`
+
+type historyOptions struct {
+	*options
+	patch, verify           bool
+	since, until, key, head string
+}
 
 func newHistoryCommand(o *options) *cobra.Command {
-	var patch bool
+	h := &historyOptions{options: o}
 	cmd := &cobra.Command{
 		Use:     "history [TEMPLATE] [-f FILE|DIR|-]...",
-		Short:   "Show the deployment history of a fleet",
+		Short:   "Show or verify the change log of a fleet",
 		Long:    historyHelp,
 		Example: historyExamples,
 		Args:    cobra.MaximumNArgs(1),
 
 		ValidArgsFunction: o.completeTemplates(),
+		PreRunE:           rejectEmpty("key", "head"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query := (*cli.Cluster).Intents
-			if patch {
-				query = (*cli.Cluster).Contents
+			if h.verify {
+				return h.runVerify(cmd.Context(), strings.Join(args, ""))
 			}
-			report, err := o.readViews(cmd.Context(), query)
-			if err != nil {
-				return err
-			}
-			if err := report.PrintOmissions(o.ErrOut); err != nil {
-				return err
-			}
-			histories, err := cli.Histories(cmd.Context(), report, strings.Join(args, ""), patch)
-			if err != nil {
-				return err
-			}
-			var text strings.Builder
-			if err := cli.PrintHistories(&text, histories, o.output); err != nil {
-				return err
-			}
-			_, err = io.WriteString(o.Out, o.color.formatDiff(text.String(), o.Out))
-			return err
+			return h.runPrint(cmd.Context(), strings.Join(args, ""))
 		},
 	}
-	cmd.Flags().BoolVarP(&patch, "patch", "p", false, "Show the changes in each output as a diff.")
+	flags := cmd.Flags()
+	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
+	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
+	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
+	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")
+	flags.StringVar(&h.key, "key", "", "File with the public key for --verify. The default is the key that the cluster serves.")
+	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", cli.ScreenFormats...)
+	for _, name := range []string{"patch", "since", "until", "output"} {
+		cmd.MarkFlagsMutuallyExclusive("verify", name)
+	}
 	return cmd
+}
+
+func (h *historyOptions) runPrint(ctx context.Context, template string) error {
+	if h.key != "" || h.head != "" {
+		return errors.New("--key and --head require --verify")
+	}
+	if h.patch && h.output == "json" {
+		return errors.New("--patch cannot be used with -o json")
+	}
+	since, sinceErr := optionalTime(h.since)
+	until, untilErr := optionalTime(h.until)
+	if err := errors.Join(sinceErr, untilErr); err != nil {
+		return err
+	}
+	logs, err := h.readLogs(ctx, template)
+	if err != nil {
+		return err
+	}
+	if template != "" && len(logs) == 0 {
+		return fmt.Errorf("template %q has no change records", template)
+	}
+	var text strings.Builder
+	if err := cli.PrintHistory(ctx, &text, logs, cli.HistoryOptions{Since: since, Until: until, Patch: h.patch, Format: h.output}); err != nil {
+		return err
+	}
+	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))
+	return err
+}
+
+func optionalTime(text string) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	return cli.ParseTime(text, time.Now())
+}
+
+func (h *historyOptions) runVerify(ctx context.Context, template string) (err error) {
+	var last changelog.Head
+	if h.head != "" {
+		if last, err = changelog.ParseHead(h.head); err != nil {
+			return err
+		}
+	}
+	if h.key == "" && h.fromFiles() {
+		return errors.New("--verify with -f requires --key")
+	}
+	if h.key == "" {
+		fmt.Fprintln(h.ErrOut, "Warning: without --key, a log that was replaced together with its key is not detected")
+	}
+	keys, err := h.readKeys(ctx, h.key)
+	if err != nil {
+		return err
+	}
+	logs, err := h.readLogs(ctx, template)
+	if err != nil {
+		return err
+	}
+	result, err := cli.VerifyLogs(h.Out, logs, keys, last)
+	*h.exitCode = int(result)
+	return err
 }

@@ -2,44 +2,99 @@ package main
 
 import (
 	"flag"
-	"os"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
 )
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-func TestHistory_FromFile(t *testing.T) {
-	tests := []struct {
-		name, golden string
-		args         []string
-	}{
-		{"table", "table", nil},
-		{"patch", "patch", []string{"web", "-p"}},
-		{"JSON", "json", []string{"-o", "json"}},
+func TestHistory_Output(t *testing.T) {
+	l := newFakeLog(t)
+	for golden, command := range map[string]string{
+		"table": "history",
+		"patch": "history web -p --since 2025-03-01T12:10:00Z --until 2025-03-01T12:20:00Z",
+	} {
+		out := l.expect(command, 0, "")
+		path := "testdata/history." + golden + ".golden"
+		if *update {
+			write(t, path, out)
+		}
+		if diff := cmp.Diff(read(t, path), out); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", command, diff)
+		}
 	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			code, out, errOut := runPlugin(t, "", append([]string{"kubectl-retained", "history", "-f", testdataDir + "healthy.yaml"}, tc.args...)...)
-			path := "testdata/history." + tc.golden + ".golden"
-			if *update {
-				if err := os.WriteFile(path, []byte(out), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if diff := cmp.Diff(read(t, path), out); diff != "" || code != 0 {
-				t.Errorf("exit code %d (-want +got):\n%s%s", code, diff, errOut)
-			}
-			for line := range strings.Lines(out) {
-				if len(line) > 81 && strings.HasPrefix(line, "  ") && tc.golden != "json" {
-					t.Errorf("a line has %d columns: %s", len(line)-1, line)
-				}
-			}
+	l.expect("history --since 2025-03-01T12:41:00Z --until 2025-03-01T12:42:00Z", 0, "Gap")
+	l.expect("history --since 1h", 0, "No change records")
+	l.expect("history --since Tuesday", exitError, "is invalid")
+	l.expect("history none", exitError, "has no change records")
+	l.expect("history --key KEY", exitError, "require --verify")
+	l.expect("history --verify --head=", exitError, "must not be empty")
+	l.forbidden = "content"
+	l.expect("history -p", exitError, "-n edge --clusterrole=retained-config-reader")
+}
+
+func TestHistory_VerifyDetectsTampering(t *testing.T) {
+	for name, tamper := range map[string]func(*fakeLog){
+		"decoded field": func(l *fakeLog) { l.records[1].Status.Reported.Causes[0].FieldManager = "other" },
+		"payload":       func(l *fakeLog) { l.records[1].Status.Envelope.Payload[20]++ },
+		"removed":       func(l *fakeLog) { l.records = slices.Delete(l.records, 1, 2) },
+		"truncated":     func(l *fakeLog) { l.records = l.records[:7] },
+		"erased":        func(l *fakeLog) { l.records = nil },
+		"another key": func(l *fakeLog) {
+			l.signer = changelog.NewSigner([32]byte{2})
+			l.deploy(55, "forged", true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newFakeLog(t)
+			command := "history --verify --key KEY --head " + l.head()
+			l.expect(command, 0, "head "+l.head())
+			tamper(l)
+			l.expect(command, 1, "")
 		})
 	}
-	if code, _, errOut := runPlugin(t, "", "kubectl-retained", "history", "none", "-f", testdataDir+"healthy.yaml"); code != exitError || !strings.Contains(errOut, `HAProxyTemplateConfig "none" not found`) {
-		t.Errorf("an unknown template: exit code %d\n%s", code, errOut)
-	}
+}
+
+func TestHistory_VerifiesOverlappingFiles(t *testing.T) {
+	l := newFakeLog(t)
+	dir := t.TempDir()
+	l.save(dir)
+	l.records = nil
+	l.expect("history --verify --key KEY -f "+dir, 0, "verified 8 records")
+	l.expect("history --verify", 2, "without --key")
+}
+
+func TestConfigAt_SelectsTheRecordOfThatMoment(t *testing.T) {
+	l := newFakeLog(t)
+	const at = "config --at 2025-03-01T"
+	l.expect(at+"11:59:59Z", exitError, "no deployment at or before")
+	l.expect(at+"12:10:00.4Z", 0, "backend shop")
+	l.expect(at+"12:10:00Z --key KEY", 0, "backend blog")
+	l.expect(at+"13:15:00+01:00 --path maps/prefix.map", 0, "pay.example/ blog")
+	l.expect(at+"12:15:00Z --path ssl/a.pem", exitError, "never recorded")
+	l.expect(at+"12:25:00Z", exitError, "has no content: it had no checkpoint")
+	l.expect(at+"12:30:30Z", 0, "backend late")
+	l.expect(at+"12:42:00Z", 0, "Warning: changes may be missing from 2025-03-01T12:40:00Z")
+	l.expect("config --at now", 0, "may not be recorded yet")
+	l.expect("diff "+l.records[1].Name+" now", 1, "route pay.example/ in maps/prefix.map: blog -> shop")
+	l.expect("diff "+l.records[0].Name+" 1h", 0, "")
+}
+
+func TestConfigAt_NeverPrintsOtherContent(t *testing.T) {
+	l := newFakeLog(t)
+	const command = "config --at 2025-03-01T12:15:00Z"
+	record := l.records[1]
+	l.contents[record.Name] = l.contents[l.records[0].Name]
+	l.expect(command, exitError, "verifying the content")
+	record.Status.Content = l.records[0].Status.Content
+	l.expect(command+" --key KEY", exitError, "failed verification")
+	delete(l.contents, record.Name)
+	l.expect(command, exitError, "has no content")
+	l.expect("history -p", 0, "no diff")
+	l.records = slices.Delete(l.records, 1, 2)
+	l.expect(command, exitError, "is damaged")
 }

@@ -68,6 +68,7 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	for _, create := range []func(*options) *cobra.Command{
 		newCheckCommand, newStatusCommand, newListCommand, newVerifyCommand, newDrillCommand,
 		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newAnnotationsCommand,
+		newPublicKeyCommand,
 	} {
 		c := create(newOptions(streams, code))
 		c.Example = fmt.Sprintf(c.Example, name)

@@ -52,13 +52,31 @@ func (o *options) addFlags(cmd *cobra.Command, verb string, formats ...string) {
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&o.files, "filename", "f", nil, "Read from a file, a directory (searched recursively for .yaml, .yml and .json), or - for standard input. Can be repeated.")
 	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, verb+" all namespaces. With -f, this is the default unless -n is set.")
-	o.config.AddFlags(flags)
-	logflags.Add(flags, "v")
-	registerCompletion(cmd, "namespace", o.completeNamespaces)
+	o.addClusterFlags(cmd)
 	o.formats = formats
 	if len(formats) > 0 {
 		flags.StringVarP(&o.output, "output", "o", "table", "Output format: "+strings.Join(formats, ", ")+".")
 		registerCompletion(cmd, "output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+	}
+}
+
+// addClusterFlags adds the standard kubectl flags.
+func (o *options) addClusterFlags(cmd *cobra.Command) {
+	o.config.AddFlags(cmd.Flags())
+	logflags.Add(cmd.Flags(), "v")
+	registerCompletion(cmd, "namespace", o.completeNamespaces)
+}
+
+// rejectEmpty returns a check that none of the flags is set to an empty value. An unset variable in
+// a script must not turn a verification off.
+func rejectEmpty(names ...string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		for _, name := range names {
+			if flag := cmd.Flag(name); flag.Changed && flag.Value.String() == "" {
+				return fmt.Errorf("--%s must not be empty", name)
+			}
+		}
+		return nil
 	}
 }
 
@@ -97,7 +115,11 @@ func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, er
 		return nil, err
 	}
 	if o.fromFiles() {
-		return o.readFiles(ctx)
+		input, err := o.readInput(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return cli.Verify(input)
 	}
 	cluster, err := o.cluster()
 	if err != nil {
@@ -140,7 +162,7 @@ func (o *options) readContents(ctx context.Context) (*cli.Report, error) {
 	return report, report.PrintOmissions(o.ErrOut)
 }
 
-func (o *options) readFiles(ctx context.Context) (*cli.Report, error) {
+func (o *options) readInput(ctx context.Context) (*cli.Input, error) {
 	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}
 	if o.allNamespaces && files.Namespace != "" {
 		return nil, errors.New("-A and -n cannot be used together")
@@ -150,7 +172,7 @@ func (o *options) readFiles(ctx context.Context) (*cli.Report, error) {
 		return nil, err
 	}
 	klog.FromContext(ctx).V(1).Info("Ignored objects of other kinds", "count", input.Ignored)
-	return cli.Verify(input)
+	return input, nil
 }
 
 // cluster returns a client for the cluster and namespace that the flags select.

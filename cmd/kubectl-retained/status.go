@@ -130,13 +130,13 @@ func readStatus(ctx context.Context, o *options, query clusterQuery) (*cli.Statu
 }
 
 const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
-result of the status command, a timeline of outputs, outages and recoveries, the
+result of the status command, a timeline from the change log, the
 verification result of each checkpoint, and the changes between checkpoints.
 
 The report is a single file with no scripts or external resources. It includes
 the names of files, backends and pods, but no file content, private keys or
 digests of individual files. Requires the same permissions as status. To include
-past incidents, it also needs to read events, which retained-auditor allows.
+Kubernetes Events, it needs the retained-auditor role.
 
 Exit codes:
   0  the report was written, regardless of the status

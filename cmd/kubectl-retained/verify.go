@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
@@ -13,6 +15,10 @@ role. Objects that you cannot read are reported as Unknown, not as damaged. That
 role cannot read Secrets, so certificates are Unknown and the exit code is 2.
 With -f, the command reads files written by kubectl or a backup tool, and needs
 no cluster. It never modifies anything.
+
+With --key, the command checks one export against its attestation, which also
+covers the certificates that the export omits. An export that was modified or
+has no attestation counts as damaged.
 
 Exit codes:
   0  every promoted checkpoint is verified and acknowledged
@@ -35,14 +41,16 @@ const verifyExamples = `  # Verify the checkpoints in a namespace of the current
   %[1]s verify -f edge.yaml -o yaml`
 
 func newVerifyCommand(o *options) *cobra.Command {
+	var key string
 	cmd := &cobra.Command{
 		Use:     "verify [-f FILE|DIR|-]...",
 		Short:   "Verify checkpoints in a cluster or in files",
 		Long:    verifyHelp,
 		Example: verifyExamples,
 		Args:    cobra.NoArgs,
+		PreRunE: rejectEmpty("key"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
+			report, err := readVerified(cmd.Context(), o, key)
 			if err != nil {
 				return err
 			}
@@ -51,8 +59,21 @@ func newVerifyCommand(o *options) *cobra.Command {
 			return printer.Print(report)
 		},
 	}
+	cmd.Flags().StringVar(&key, "key", "", "Verify an export's attestation with the public key in this file.")
 	o.addFlags(cmd, "Verify", cli.Formats...)
 	return cmd
+}
+
+func readVerified(ctx context.Context, o *options, key string) (*cli.Report, error) {
+	if key == "" {
+		return o.read(ctx, (*cli.Cluster).Verify)
+	}
+	keys, err := o.readKeys(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	files := cli.Files{Paths: o.files, Stdin: o.In}
+	return files.VerifyExport(keys)
 }
 
 const listHelp = `List checkpoints and their verification results.

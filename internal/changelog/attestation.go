@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -39,6 +41,30 @@ type Attestation struct {
 type AttestedFile struct {
 	Path   string `json:"path"`
 	Digest string `json:"digest,omitempty"`
+}
+
+// AttestationOf returns the statement about a view, without a head.
+func AttestationOf(v *views.RetainedCheckpoint, subject string, now time.Time) *Attestation {
+	s := &v.Status
+	a := &Attestation{
+		Time: now.UTC(), Namespace: v.Namespace, Template: s.Template, Name: v.Name, StoredName: s.StoredName, UID: v.UID,
+		Created: v.CreationTimestamp.UTC(), Checksum: s.Checksum, PlanID: s.PlanID, Verified: metav1.ConditionUnknown, Subject: subject,
+	}
+	if c := s.Configuration; c != nil {
+		a.Files = append(a.Files, AttestedFile{Path: c.Path, Digest: c.SHA256})
+	}
+	for _, f := range s.StoredFiles {
+		attested := AttestedFile{Path: f.Path}
+		if family := checkpoint.ParseFamily(f.Family); family.Valid() && !family.IsSealed() {
+			attested.Digest = f.Checksum
+		}
+		a.Files = append(a.Files, attested)
+	}
+	if c := meta.FindStatusCondition(s.Conditions, views.ConditionVerified); c != nil {
+		a.Verified = c.Status
+		a.Reason = c.Reason
+	}
+	return a
 }
 
 // Attest signs an attestation.

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // maxLists limits the nesting depth of Lists.
@@ -122,6 +123,9 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 	gv, err := schema.ParseGroupVersion(kind.APIVersion)
 	if err != nil {
 		return fmt.Errorf("%s contains an object with an invalid apiVersion", where)
+	}
+	if gv == views.SchemeGroupVersion && kind.Kind == recordKind {
+		return in.readRecord(raw, where)
 	}
 	known := resourceOf(kind.Kind)
 	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(kind.Kind, raw) {

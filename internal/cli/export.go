@@ -25,6 +25,8 @@ const (
 	// Layout of an export. exportManifest marks a directory as an export, exportObjects holds the
 	// stored objects, and exportDirectory holds the files as the proxies had them.
 	exportManifest, exportObjects, exportDirectory = "holdfast-export.json", "objects.json", "files"
+	// exportLog holds the fleet's change records, if they were requested.
+	exportLog = "changerecords.json"
 )
 
 // ErrSecretsUnavailable is returned when an export should include Secrets, but one cannot be read
@@ -42,7 +44,7 @@ type ExportSettings struct {
 	Version string
 }
 
-// ExportManifest describes the content of an export and its verification result.
+// ExportManifest describes the content of an export.
 type ExportManifest struct {
 	Format      string    `json:"format"`
 	ExportedAt  time.Time `json:"exportedAt"`
@@ -51,21 +53,10 @@ type ExportManifest struct {
 	// ObservedAt is the cluster's time when the objects were read. It shows whether their Leases had expired.
 	ObservedAt time.Time `json:"observedAt,omitzero"`
 	// Secrets is true if the export includes private keys.
-	Secrets    bool   `json:"secrets"`
-	Namespace  string `json:"namespace"`
-	Checkpoint string `json:"checkpoint"`
-	// Verdict and Findings record the verification result at export time. They are informational:
-	// an export is verified again when it is read.
-	Verdict  checkpoint.State `json:"verdict"`
-	Findings []ExportFinding  `json:"findings"`
-	LeftOut  []LeftOut        `json:"leftOut"`
-}
-
-// ExportFinding is one finding from the verification at export time.
-type ExportFinding struct {
-	State   checkpoint.State  `json:"state"`
-	Reason  checkpoint.Reason `json:"reason"`
-	Message string            `json:"message"`
+	Secrets    bool      `json:"secrets"`
+	Namespace  string    `json:"namespace"`
+	Checkpoint string    `json:"checkpoint"`
+	LeftOut    []LeftOut `json:"leftOut"`
 }
 
 // LeftOut describes a part of the checkpoint that the export omits, and why.
@@ -107,12 +98,9 @@ func NewExport(report *Report, settings ExportSettings) (*Export, error) {
 		state: verdict.State, contents: map[string][]byte{}, report: report, checkpoint: selected, cfg: report.input.checkpointIn(namespace, name),
 		Manifest: ExportManifest{
 			Format: ExportFormat, ExportedAt: settings.Now.UTC(), ExportedBy: settings.Version, FromCluster: report.input.live,
-			Secrets: settings.Secrets, Namespace: namespace, Checkpoint: name, Verdict: verdict.State,
-			ObservedAt: report.input.timeOf(namespace).UTC(), Findings: []ExportFinding{}, LeftOut: []LeftOut{},
+			Secrets: settings.Secrets, Namespace: namespace, Checkpoint: name,
+			ObservedAt: report.input.timeOf(namespace).UTC(), LeftOut: []LeftOut{},
 		},
-	}
-	for _, f := range verdict.Findings {
-		x.Manifest.Findings = append(x.Manifest.Findings, ExportFinding(f))
 	}
 	if err := x.addObjects(); err != nil {
 		return nil, err

@@ -248,8 +248,8 @@ func TestExport_DamagedCheckpoint(t *testing.T) {
 	if err := json.Unmarshal([]byte(contents[exportManifest]), &manifest); err != nil {
 		t.Fatal(err)
 	}
-	if len(manifest.Findings) == 0 || manifest.Findings[0].State != checkpoint.Damaged {
-		t.Errorf("the manifest's findings are %v", manifest.Findings)
+	if !slices.ContainsFunc(manifest.LeftOut, func(l LeftOut) bool { return strings.HasPrefix(l.Why, "verification failed") }) {
+		t.Errorf("the manifest does not list the damaged file: %v", manifest.LeftOut)
 	}
 }
 

@@ -196,6 +196,11 @@ func (in *Input) readExport(t *fileTree, directory string) error {
 		e.checksums[within] = checkpoint.FileChecksum(raw)
 	}
 	in.exports = append(in.exports, e)
+	if log := path.Join(directory, exportLog); t.files[log] != nil {
+		if err := in.readFrom(t, log); err != nil {
+			return err
+		}
+	}
 	return in.readFrom(t, path.Join(directory, exportObjects))
 }
 

@@ -139,6 +139,8 @@ type fileTree struct {
 	name string
 	// single is true if the tree is one file, which is read regardless of its extension.
 	single bool
+	// skipped names the last entry that is not in files, apart from directories and macOS metadata.
+	skipped string
 	// depth is the number of archives that enclose this tree.
 	depth  int
 	budget *inputBudget
@@ -209,6 +211,7 @@ func (t *fileTree) addDirectory(top, prefix string, seen map[string]bool) error 
 		info, err := os.Stat(name)
 		switch {
 		case err != nil && !hasExtension(name, extensions) && !hasExtension(name, archives):
+			t.skipped = below
 		case err != nil:
 			return err
 		case isMacOSMetadata(name):
@@ -221,9 +224,11 @@ func (t *fileTree) addDirectory(top, prefix string, seen map[string]bool) error 
 				return decompress(name, file, t.budget)
 			}
 		case !info.IsDir():
+			t.skipped = below
 		case entry.Type()&fs.ModeSymlink != 0:
 			return t.addDirectory(name, below, seen)
 		case seen[name]:
+			t.skipped = below
 			return fs.SkipDir
 		default:
 			seen[name] = true
@@ -255,7 +260,11 @@ func (t *fileTree) addMember(header *tar.Header, content io.Reader) error {
 	if len(header.Name) > maxNameBytes {
 		return fmt.Errorf("%w: a file name exceeds %d bytes", errTooLarge, maxNameBytes)
 	}
-	if header.Typeflag != tar.TypeReg || isMacOSMetadata(header.Name) {
+	if header.Typeflag == tar.TypeDir || isMacOSMetadata(header.Name) {
+		return nil
+	}
+	if header.Typeflag != tar.TypeReg {
+		t.skipped = header.Name
 		return nil
 	}
 	if err := cmp.Or(t.budget.archiveBytes.charge(header.Size), t.budget.unpackedBytes.charge(header.Size)); err != nil {
@@ -268,6 +277,7 @@ func (t *fileTree) addMember(header *tar.Header, content io.Reader) error {
 	if hasExtension(header.Name, extensions) && bytes.Contains(raw, []byte(`"kind":"Secret"`)) && isUnrelated(raw) {
 		// Skip unrelated Secrets: a Velero backup has two copies of each Helm release.
 		t.budget.archiveBytes.used -= header.Size
+		t.skipped = header.Name
 		return nil
 	}
 	// The name can be a slice of a much larger PAX header.

@@ -148,9 +148,9 @@ func newFixture(t testing.TB) *fixture {
 	intent := fencing.Intent{
 		UID: templateUID, Epoch: 3, Claim: "CLAIM", PlanID: newer.Plan.ID, Checksum: newer.Checksum(), Holder: "controller-1",
 		History: fencing.History{
-			{PlanID: newer.Plan.ID, Checksum: newer.Checksum(), First: created.Time, Last: created.Time, Epoch: 3, Routes: 1, Backends: 1},
-			{PlanID: older.Plan.ID, Checksum: older.Checksum(), First: created.Add(-time.Hour), Last: created.Add(-time.Minute), Epoch: 2, Routes: 1, Backends: 1},
-			{PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", First: created.Add(-25 * time.Hour), Last: created.Add(-24 * time.Hour), Epoch: 2, Backends: 2, Outcome: fencing.OutcomeAcknowledged},
+			{PlanID: newer.Plan.ID, Checksum: newer.Checksum(), First: created.Time, Last: created.Time, Epoch: 3},
+			{PlanID: older.Plan.ID, Checksum: older.Checksum(), First: created.Add(-time.Hour), Last: created.Add(-time.Minute), Epoch: 2},
+			{PlanID: "dab11d4e1e25f968", Checksum: "818464325855b5b6", First: created.Add(-25 * time.Hour), Last: created.Add(-24 * time.Hour), Epoch: 2, Outcome: fencing.OutcomeAcknowledged},
 		},
 	}
 	e.retained = convert.NewRetainedLease(namespace, checkpoint.RetainedStateLeaseName(templateName), fencing.TemplateRef{Name: templateName, UID: templateUID}, intent)

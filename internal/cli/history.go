@@ -2,161 +2,227 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
-
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// History lists the outputs that were deployed to one template's fleet, newest first.
-type History struct {
-	Namespace string       `json:"namespace"`
-	Template  string       `json:"template"`
-	Entries   []HistoryRow `json:"history"`
-	// Canaries lists the running canary and the last rejected ones, newest first. Their outputs are
-	// not among the entries, because they never became the intent.
-	Canaries []views.Canary `json:"canaries,omitempty"`
-	// Unknown explains why the history could not be read. It is empty otherwise.
-	Unknown string `json:"unknown,omitempty"`
+const (
+	noRecordsText = "No change records were found.\n"
+	// detailsIndent is the column in which the details of a record start.
+	detailsIndent = 24
+)
+
+// HistoryOptions selects what PrintHistory shows.
+type HistoryOptions struct {
+	// Since and Until are inclusive. The zero value means no limit.
+	Since, Until time.Time
+	// Patch adds a diff to each record that has content.
+	Patch bool
+	// Format is one of ScreenFormats.
+	Format string
 }
 
-// HistoryRow is a history entry together with its changes from the previous entry.
-type HistoryRow struct {
-	views.HistoryEntry
-	Changes string `json:"changes,omitempty"`
+// includes reports whether a record concerns the selected period. A gap is recorded after its end,
+// and the time of an unverified record is unknown.
+func (o *HistoryOptions) includes(r *views.ChangeRecord) bool {
+	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
+	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
 }
 
-// Histories returns the history of the named template, or of all templates if the name is empty.
-// If patch is true, each entry includes its changes. It returns an error if the named template is
-// not in the report.
-func Histories(ctx context.Context, report *Report, template string, patch bool) ([]History, error) {
-	found := []History{}
-	for _, intent := range report.Intents {
-		if template != "" && intent.Name != template {
-			continue
-		}
-		h := History{Namespace: intent.Namespace, Template: intent.Name, Entries: []HistoryRow{}, Canaries: canariesOf(intent)}
-		c := intentCondition(intent, views.ConditionRecoverable)
-		if intent.Status.Intent == nil && (c.Status == metav1.ConditionUnknown || c.Reason == string(checkpoint.ReasonIntentUnreadable)) {
-			h.Unknown = c.Reason + ": " + c.Message
-		}
-		for _, e := range intent.Status.History {
-			h.Entries = append(h.Entries, HistoryRow{HistoryEntry: e})
-		}
-		if patch {
-			if err := h.addChanges(ctx, report); err != nil {
-				return nil, err
+// PrintHistory prints the records of each log, newest first.
+func PrintHistory(ctx context.Context, out io.Writer, logs []*Log, o HistoryOptions) error {
+	var text strings.Builder
+	var selected []*views.ChangeRecord
+	for _, l := range logs {
+		fmt.Fprintf(&text, "%s\n  %-20s  %-8s  %-8s  %s\n", l, "TIME", "TYPE", "OUTPUT", "SUMMARY")
+		patches := patchReader{log: l}
+		for i, r := range slices.Backward(l.Records) {
+			if !o.includes(r) {
+				continue
 			}
-		}
-		found = append(found, h)
-	}
-	if template != "" && len(found) == 0 {
-		return nil, fmt.Errorf("HAProxyTemplateConfig %q not found", template)
-	}
-	return found, nil
-}
-
-// addChanges compares each entry with the previous one and sets its Changes field.
-func (h *History) addChanges(ctx context.Context, report *Report) error {
-	restored := make([]*Restored, len(h.Entries))
-	for i := range h.Entries {
-		c := slices.IndexFunc(report.Checkpoints, func(c Checkpoint) bool {
-			return c.View.Namespace == h.Namespace && c.View.Status.Template.Name == h.Template && c.View.Status.Checksum == h.Entries[i].Checksum
-		})
-		// Damaged checkpoints get no diff. The verify command reports the damage.
-		if c >= 0 && isRestorable(report.Checkpoints[c].View) {
-			var err error
-			restored[i], err = report.Restore(ctx, h.Namespace+"/"+report.Checkpoints[c].View.Name)
-			if err != nil {
+			selected = append(selected, r)
+			printRecord(&text, &r.Status)
+			if !o.Patch || r.Status.Content == nil {
+				continue
+			}
+			patch, err := patches.read(ctx, i)
+			if errors.Is(err, errNoContent) {
+				wrapAt(&text, detailsIndent, "", "no diff: "+err.Error())
+			} else if err != nil {
 				return err
 			}
+			text.WriteString(patch)
 		}
 	}
-	for i := range len(h.Entries) - 1 {
-		is := &h.Entries[i]
-		was := &h.Entries[i+1]
-		if is.Outcome == views.OutcomeRecovery {
-			continue // a recovery does not change the output
-		}
-		if restored[i] != nil && restored[i+1] != nil {
-			is.Changes = Diff(restored[i+1], restored[i])
-			continue
-		}
-		is.Changes = fmt.Sprintf("  routes %+d, backends %+d (no diff: a checkpoint is unavailable)\n", is.Routes-was.Routes, is.Backends-was.Backends)
+	if o.Format == "json" {
+		return printJSON(out, recordList(selected))
 	}
-	return nil
-}
-
-// PrintHistories prints the histories in one of ScreenFormats.
-func PrintHistories(out io.Writer, histories []History, format string) error {
-	if format == "json" {
-		return printJSON(out, histories)
-	}
-	var text strings.Builder
-	if len(histories) == 0 {
-		text.WriteString("No HAProxyTemplateConfig was found.\n")
-	}
-	for _, h := range histories {
-		fmt.Fprintf(&text, "%s/%s\n", printable(h.Namespace), printable(h.Template))
-		if len(h.Entries) == 0 && h.Unknown != "" {
-			wrap(&text, "unknown", printable(h.Unknown))
-			continue
-		}
-		if len(h.Entries) == 0 && len(h.Canaries) == 0 {
-			text.WriteString("  No history: nothing was deployed yet, or the controller does not record it.\n")
-			continue
-		}
-		fmt.Fprintf(&text, "  %-20s  %-8s  %6s  %8s  %5s  %s\n", "SINCE", "OUTPUT", "ROUTES", "BACKENDS", "EPOCH", "OUTCOME")
-		canaries := h.Canaries
-		for i := range h.Entries {
-			e := &h.Entries[i]
-			canaries = printCanaries(&text, canaries, e.FirstTime.Time)
-			fmt.Fprintf(&text, "  %-20s  %-8.8s  %6d  %8d  %5d  %s\n", e.FirstTime.UTC().Format(time.RFC3339),
-				printable(e.Checksum), e.Routes, e.Backends, e.Epoch, printable(string(e.Outcome))+recoveryDuration(&e.HistoryEntry))
-			if e.Message != "" {
-				wrap(&text, "", printable(e.Message))
-			}
-			if e.Changes != "" {
-				text.WriteString(e.Changes + "\n")
-			}
-		}
-		printCanaries(&text, canaries, time.Time{})
+	if len(selected) == 0 {
+		text.Reset()
+		text.WriteString(noRecordsText)
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
 }
 
-// printCanaries prints a table row for each leading canary that did not start before the given
-// time, and returns the remaining ones.
-func printCanaries(text *strings.Builder, canaries []views.Canary, notBefore time.Time) []views.Canary {
-	for ; len(canaries) > 0 && !canaries[0].Since.Time.Before(notBefore); canaries = canaries[1:] {
-		c := &canaries[0]
-		fmt.Fprintf(text, "  %-20s  %-8s  %6s  %8s  %5s  Canary%s\n", c.Since.UTC().Format(time.RFC3339), "-", "-", "-", "-", printable(string(c.State)))
-		wrap(text, "", printable(c.Message))
+func printRecord(text *strings.Builder, s *views.ChangeRecordStatus) {
+	fmt.Fprintf(text, "  %-20s  %-8s  %-8.8s  %s\n", formatTime(s.Time.Time), printable(string(s.Type)), printable(s.Checksum), printable(s.Summary))
+	for _, line := range detailsOf(s) {
+		wrapAt(text, detailsIndent, "", printable(longDigest.ReplaceAllString(line, "$2…")))
 	}
-	return canaries
 }
 
-// recoveryDuration returns a suffix such as " for 2m" for a recovery entry, or "" if the duration
-// is unknown.
-func recoveryDuration(e *views.HistoryEntry) string {
-	if e.Outcome != views.OutcomeRecovery || !e.LastTime.After(e.FirstTime.Time) {
-		return ""
+// detailsOf returns what a record states beyond its summary.
+func detailsOf(s *views.ChangeRecordStatus) []string {
+	var lines []string
+	add := func(label, text string) {
+		if text != "" {
+			lines = append(lines, label+text)
+		}
 	}
-	return " for " + duration.HumanDuration(e.LastTime.Sub(e.FirstTime.Time))
+	if r := s.Reported; r != nil {
+		for i := range r.Causes {
+			add("cause: ", describeObject(&r.Causes[i]))
+		}
+		if r.OmittedCauses > 0 {
+			add("cause: ", fmt.Sprintf("%d more objects", r.OmittedCauses))
+		}
+		if r.Incomplete {
+			add("", "the controller may not know all causes")
+		}
+		if r.Diff != nil {
+			add("backends: ", strings.Join(r.Diff.BackendNames, ", "))
+			add("certificates: ", strings.Join(r.Diff.Certificates, ", "))
+		}
+	}
+	if s.Object != nil {
+		add("object: ", describeObject(s.Object))
+	}
+	if s.Gap != nil {
+		add("", describeGap(s.Gap))
+	}
+	if s.Outcome != views.OutcomeRetained {
+		add("outcome: ", string(s.Outcome))
+	}
+	add("no content: ", s.NoContent)
+	add("", s.Message)
+	add("", s.Problem)
+	return lines
 }
 
-// canariesOf returns the running canary, if there is one, followed by the last rejected ones.
-func canariesOf(intent *views.DeploymentIntent) []views.Canary {
-	if c := intent.Status.Canary; c != nil && c.State == views.CanaryRunning {
-		return append([]views.Canary{*c}, intent.Status.RejectedCanaries...)
+func describeObject(o *views.ChangedObject) string {
+	text := o.Kind + " " + path.Join(o.Namespace, o.Name)
+	switch {
+	case o.Deleted:
+		return text + " was removed"
+	case o.FieldManager != "":
+		return text + " (" + o.FieldManager + ")"
 	}
-	return intent.Status.RejectedCanaries
+	return text
+}
+
+func describeGap(gap *views.Period) string {
+	if gap.From.IsZero() {
+		return "before " + formatTime(gap.To.Time)
+	}
+	return "from " + formatTime(gap.From.Time) + " to " + formatTime(gap.To.Time)
+}
+
+// patchReader compares records with their predecessors. If it is called from newest to oldest, it
+// fetches each content once.
+type patchReader struct {
+	log  *Log
+	last *Revision
+}
+
+// read returns the diff between record i and the last record before it that has content.
+func (p *patchReader) read(ctx context.Context, i int) (string, error) {
+	to, err := p.load(ctx, p.log.Records[i])
+	if err != nil {
+		return "", err
+	}
+	for _, r := range slices.Backward(p.log.Records[:i]) {
+		if r.Status.Content == nil {
+			continue
+		}
+		from, err := p.load(ctx, r)
+		if err != nil {
+			return "", err
+		}
+		return DiffRevisions(from, to) + "\n", nil
+	}
+	return "", nil
+}
+
+func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revision, error) {
+	if p.last == nil || p.last.Record != r {
+		content, err := p.log.content(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		p.last = &Revision{Record: r, content: content}
+	}
+	return p.last, nil
+}
+
+// VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. last
+// is the head of an earlier verification, or nil. It can be used with only one log.
+func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.Head) (Result, error) {
+	if len(logs) > 1 && last != nil {
+		_, err := OnlyLog(logs)
+		return ResultUnknown, err
+	}
+	var text strings.Builder
+	result := ResultVerified
+	switch {
+	case len(logs) == 0 && last != nil:
+		result = ResultDamaged
+		text.WriteString("The change log is empty, but it had records at the last audit.\n")
+	case len(logs) == 0:
+		result = ResultUnknown
+		text.WriteString(noRecordsText)
+	}
+	for _, l := range logs {
+		if r := l.verify(&text, keys, last); r != ResultVerified {
+			result = r
+		}
+	}
+	_, err := io.WriteString(out, text.String())
+	return result, err
+}
+
+func (l *Log) verify(text *strings.Builder, keys changelog.Keys, last changelog.Head) Result {
+	checked := changelog.Verify(keys, l.Records, last)
+	fmt.Fprintln(text, l)
+	for _, p := range checked.Problems {
+		wrap(text, "damaged", printable(p.String()))
+	}
+	if len(checked.Problems) > 0 {
+		return ResultDamaged
+	}
+	wrap(text, "verified", fmt.Sprintf("%d records from %s to %s", len(l.Records),
+		formatTime(l.Records[0].Status.Time.Time), formatTime(l.Records[len(l.Records)-1].Status.Time.Time)))
+	for _, r := range checked.Records {
+		if r.Status.Gap != nil {
+			wrap(text, "gap", printable(describeGap(r.Status.Gap)+": "+r.Status.Reason))
+		}
+		if r.Status.Type == views.ChangePruned && r.Status.Reason != "" {
+			wrap(text, "pruned", printable(formatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))
+		}
+	}
+	result := ResultVerified
+	for _, message := range checked.Unchecked {
+		wrap(text, "unknown", printable(message))
+		result = ResultUnknown
+	}
+	wrap(text, "head", checked.Head.String())
+	return result
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Input holds all objects that were read from files or from a cluster.
@@ -55,6 +56,7 @@ type Input struct {
 	// UID.
 	withoutUID int
 	exports    []*exportedFiles
+	records    []*views.ChangeRecord
 	// now is the API server's time. It is zero for files. See timeOf.
 	now time.Time
 }

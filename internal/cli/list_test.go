@@ -102,6 +102,10 @@ func (s *viewServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, "text of "+r.URL.Query().Get("path"))
 		return
 	}
+	if strings.HasSuffix(r.URL.Path, "/changerecords") {
+		s.write(w, http.StatusOK, recordList(nil))
+		return
+	}
 	if strings.HasSuffix(r.URL.Path, "/deploymentintents") {
 		s.write(w, http.StatusOK, &views.DeploymentIntentList{Items: s.intents})
 		return
@@ -187,10 +191,6 @@ func TestFileContent_UsesSubresourceAndNamesRequiredRole(t *testing.T) {
 		t.Errorf("the diff is\n%s", diff)
 	}
 	s.configCode = http.StatusForbidden
-	contents.Intents = mustVerify(t, e.yaml(t)).Intents
-	if _, err := Histories(t.Context(), contents, "", true); err == nil || !strings.Contains(err.Error(), "-n edge --clusterrole=retained-config-reader") {
-		t.Errorf("Histories() error = %v, want it to name the role", err)
-	}
 	_, err = text("")
 	if err == nil || !strings.Contains(err.Error(), "-n edge --clusterrole=retained-config-reader") {
 		t.Errorf("FileContent() error = %v, want it to name the role", err)

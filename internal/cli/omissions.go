@@ -26,7 +26,7 @@ var (
 		{v1alpha1.KindMapFile, "maps were not verified", auditorGrantsIt},
 		{v1alpha1.KindGeneralFile, "general files were not verified", auditorGrantsIt},
 		{v1alpha1.KindCRTListFile, "crt-lists were not verified", auditorGrantsIt},
-		{inventory.KindLease, "the intent, the history and the leader are unknown", auditorGrantsIt},
+		{inventory.KindLease, "the intent and the leader are unknown", auditorGrantsIt},
 		{
 			v1alpha1.KindSecret, "certificates, and the checksums that cover them, were not verified",
 			"Secrets hold private keys, so no Holdfast role for people grants it. The API server's verdict, which the list command shows, covers them",
@@ -35,7 +35,7 @@ var (
 	// statusOmissions covers the kinds that matter only to the status and the HTML report.
 	statusOmissions = []omission{
 		{inventory.KindPod, "proxy pods are known only from the leader's report", "A Role that allows only listing pods in the fleet's namespace is enough"},
-		{inventory.KindEvent, "past incidents, such as tampering that was repaired, are not shown", auditorGrantsIt},
+		{inventory.KindEvent, "Kubernetes Events are not shown", auditorGrantsIt},
 	}
 )
 

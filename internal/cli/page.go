@@ -16,7 +16,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -34,17 +33,17 @@ type page struct {
 	// NoTemplate is shown if Templates is empty.
 	NoTemplate string
 	Elsewhere  []string
-	// NoEvents is true if the user has no permission to read Events.
-	NoEvents bool
-	Notices  []Notice
+	Notices    []Notice
 }
 
 type pageTemplate struct {
-	Name        string
-	Health      Health
-	Screen      *screen
-	Timeline    []timelineEntry
-	Checkpoints []pageCheckpoint
+	Name     string
+	Health   Health
+	Screen   *screen
+	Timeline []timelineEntry
+	// Records is the size of the change log, of which the timeline shows the newest ShownRecords.
+	Records, ShownRecords int
+	Checkpoints           []pageCheckpoint
 }
 
 type pageCheckpoint struct {
@@ -63,13 +62,13 @@ type pageCheckpoint struct {
 func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.report.input.live || s.report.viewSource != nil, Elsewhere: s.report.otherTemplates, Notices: s.report.Notices}
 	p.NoTemplate = s.report.noTemplateText()
-	p.NoEvents = s.report.input.isUnreadable(inventory.KindEvent)
 	var names []string
 	for _, intent := range s.Intents {
 		checkpoints := s.report.checkpointsOf(intent)
+		records, total := s.report.input.timelineRecords(intent)
 		shown := pageTemplate{
 			Name: intent.Namespace + "/" + intent.Name, Health: healthOf(intent), Screen: s.report.screenOf(intent),
-			Timeline: s.report.input.timeline(intent, checkpoints),
+			Timeline: s.report.input.timeline(intent, records, checkpoints), Records: total, ShownRecords: len(records),
 		}
 		names = append(names, shown.Name)
 		for k, c := range checkpoints {
@@ -188,34 +187,55 @@ type timelineEntry struct {
 	Bad bool
 }
 
-var outcomeDescriptions = map[views.HistoryOutcome]string{
-	views.OutcomeRetained: "retained as a checkpoint", views.OutcomeAcknowledged: "acknowledged, but not retained",
-	views.OutcomeRefused: "rejected by every pod that responded", views.OutcomeReplaced: "replaced before any pod responded",
-	views.OutcomePending: "no pod has responded yet",
+// maxTimelineRecords limits the records of each chain in the timeline, to keep the page readable.
+const maxTimelineRecords = 100
+
+// timelineRecords returns a fleet's newest records, newest first, and the number of all its records.
+func (in *Input) timelineRecords(intent *views.DeploymentIntent) (records []*views.ChangeRecord, total int) {
+	for _, l := range in.Logs(intent.Name) {
+		if l.Namespace != intent.Namespace {
+			continue
+		}
+		total += len(l.Records)
+		count := map[views.Chain]int{}
+		for _, r := range slices.Backward(l.Records) {
+			count[r.Status.Link.Chain]++
+			if count[r.Status.Link.Chain] <= maxTimelineRecords {
+				records = append(records, r)
+			}
+		}
+	}
+	return records, total
 }
 
-// timeline returns the recorded history of a fleet, newest first. It combines the intent's
-// history, the False conditions, and Events, which a cluster keeps for an hour.
-func (in *Input) timeline(intent *views.DeploymentIntent, checkpoints []*views.RetainedCheckpoint) []timelineEntry {
+// needsAttention reports whether a record is about a problem.
+func needsAttention(s *views.ChangeRecordStatus) bool {
+	return slices.Contains([]views.ChangeType{views.ChangeTampered, views.ChangeGap, views.ChangeUnverified}, s.Type) ||
+		s.Outcome == views.OutcomeRefused || s.Outcome == views.OutcomeRecovery || s.Condition != nil && s.Condition.Status != metav1.ConditionTrue
+}
+
+// canariesOf returns the running canary, if there is one, followed by the last rejected ones.
+func canariesOf(intent *views.DeploymentIntent) []views.Canary {
+	if c := intent.Status.Canary; c != nil && c.State == views.CanaryRunning {
+		return append([]views.Canary{*c}, intent.Status.RejectedCanaries...)
+	}
+	return intent.Status.RejectedCanaries
+}
+
+// timeline returns the history of a fleet, newest first. It combines the change records with the
+// False conditions, the canaries, and Events, which a cluster keeps for an hour.
+func (in *Input) timeline(intent *views.DeploymentIntent, records []*views.ChangeRecord, checkpoints []*views.RetainedCheckpoint) []timelineEntry {
 	var found []timelineEntry
 	add := func(at time.Time, bad bool, what, format string, args ...any) {
 		found = append(found, timelineEntry{at, what, fmt.Sprintf(format, args...), bad})
 	}
 	known := map[string]bool{}
-	recoveries := []time.Time{}
-	for _, e := range intent.Status.History {
-		if e.Outcome == views.OutcomeRecovery {
-			recoveries = append(recoveries, e.FirstTime.Time)
-			add(e.FirstTime.Time, true, "Recovery", "New pods were started from checkpoint %.8s%s because rendering failed: %s", e.Checksum, recoveryDuration(&e), e.Message)
-			continue
+	for _, r := range records {
+		s := &r.Status
+		if s.Content != nil {
+			known[s.Content.Checksum] = true
 		}
-		known[e.Checksum] = true
-		changed := ""
-		if e.LastTime.After(e.FirstTime.Time) {
-			changed = fmt.Sprintf("; endpoints or routes changed until %s", e.LastTime.UTC().Format(screenTime))
-		}
-		add(e.FirstTime.Time, e.Outcome == views.OutcomeRefused, "Output", "%.8s of epoch %d, %d routes and %d backends: %s%s",
-			e.Checksum, e.Epoch, e.Routes, e.Backends, cmp.Or(outcomeDescriptions[e.Outcome], string(e.Outcome)), changed)
+		add(s.Time.Time, needsAttention(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, detailsOf(s)...), "; "))
 	}
 	for _, v := range checkpoints {
 		if !known[v.Status.Checksum] {
@@ -228,14 +248,9 @@ func (in *Input) timeline(intent *views.DeploymentIntent, checkpoints []*views.R
 		}
 	}
 	for _, e := range objectsOf[*corev1.Event](in, intent.Namespace) {
-		at := e.FirstTimestamp.Time
-		// Skip Events about other objects, and recovery Events that the history already covers in
-		// more detail.
-		if e.InvolvedObject.Kind != v1alpha1.KindTemplateConfig || e.InvolvedObject.Name != intent.Name ||
-			e.Reason == selection.EventActive && slices.ContainsFunc(recoveries, func(r time.Time) bool { return at.Sub(r).Abs() < time.Minute }) {
-			continue
+		if e.InvolvedObject.Kind == v1alpha1.KindTemplateConfig && e.InvolvedObject.Name == intent.Name {
+			add(e.FirstTimestamp.Time, e.Type == corev1.EventTypeWarning, e.Reason, "%s", e.Message)
 		}
-		add(at, e.Type == corev1.EventTypeWarning, e.Reason, "%s", e.Message)
 	}
 	for _, c := range canariesOf(intent) {
 		switch {

@@ -126,7 +126,7 @@ func TestWriteHTML_ListsTemplatesInOtherNamespaces(t *testing.T) {
 	}
 }
 
-// The timeline merges the intent's history, conditions and Events, newest first.
+// The timeline merges the change log, conditions and Events, newest first.
 func TestWriteHTML_Timeline(t *testing.T) {
 	e := newFleet(t)
 	e.freeze("unexpected {{end}}")
@@ -138,20 +138,25 @@ func TestWriteHTML_Timeline(t *testing.T) {
 		})
 	}
 	s := statusFrom(t, e.yaml(t), time.Time{})
-	at := func(minutes int) metav1.Time {
-		return metav1.NewTime(created.Add(time.Duration(minutes) * time.Minute))
+	at := func(minutes int) metav1.MicroTime {
+		return metav1.NewMicroTime(created.Add(time.Duration(minutes) * time.Minute))
 	}
-	s.report.Intents[0].Status.History = []views.HistoryEntry{
-		{Checksum: e.newest.Spec.Checksum, FirstTime: at(61), LastTime: at(63), Epoch: 3, Outcome: views.OutcomeRecovery, Message: "TemplateInvalid"},
-		{Checksum: "0123456789abcdef", FirstTime: at(48), LastTime: at(48), Epoch: 3, Outcome: views.OutcomeRefused},
-		{Checksum: e.newest.Spec.Checksum, FirstTime: at(40), LastTime: at(45), Epoch: 2, Routes: 7, Backends: 5, Outcome: views.OutcomeRetained},
+	for _, change := range []views.Change{
+		{Type: views.ChangeDeployed, Time: at(40), Summary: "1 route changed", Content: &views.RecordedContent{Checksum: e.newest.Spec.Checksum}},
+		{Type: views.ChangeTampered, Time: at(61), Summary: "a map was modified", Object: &views.ChangedObject{Kind: "HAProxyMapFile", Name: "m", FieldManager: "intruder"}},
+	} {
+		change.Template.Name = templateName
+		for _, in := range []string{namespace, "another"} {
+			s.report.input.records = append(s.report.input.records, &views.ChangeRecord{
+				ObjectMeta: metav1.ObjectMeta{Namespace: in}, Status: views.ChangeRecordStatus{Change: change, Link: views.ChainLink{Namespace: in}},
+			})
+		}
 	}
 	_, text := pageOf(t, s)
-	want := "Details 2026-03-01 13:02:00 UTC CheckpointDamaged ours 2026-03-01 13:01:00 UTC Recovery New pods were started from checkpoint " + e.newest.Spec.Checksum[:8] +
-		" for 2m because rendering failed: TemplateInvalid" +
+	want := "Details 2026-03-01 13:02:00 UTC CheckpointDamaged ours" +
+		" 2026-03-01 13:01:00 UTC Tampered a map was modified; object: HAProxyMapFile m (intruder)" +
 		" 2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}" +
-		" 2026-03-01 12:48:00 UTC Output 01234567 of epoch 3, 0 routes and 0 backends: rejected by every pod that responded" +
-		" 2026-03-01 12:40:00 UTC Output " + e.newest.Spec.Checksum[:8] + " of epoch 2, 7 routes and 5 backends: retained as a checkpoint; endpoints or routes changed until 2026-03-01 12:45Z" +
+		" 2026-03-01 12:40:00 UTC Deployed 1 route changed" +
 		" 2026-03-01 12:00:00 UTC Checkpoint " + e.predecessor.Spec.Checksum[:8] + " was stored Checkpoints"
 	if !strings.Contains(text, want) {
 		t.Errorf("the page lacks\n%s\nin\n%s", want, text)

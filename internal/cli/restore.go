@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -106,11 +107,6 @@ func (in *Input) output(v *views.RetainedCheckpoint) (*checkpoint.Output, error)
 		return nil, fmt.Errorf("checkpoint %s cannot be restored: %s; run the verify command for details", displayName(v), verdict.Reason)
 	}
 	return output, nil
-}
-
-// isRestorable reports whether Restore can return the content of a checkpoint.
-func isRestorable(v *views.RetainedCheckpoint) bool {
-	return inventory.StateOf(v) == checkpoint.Verified || lacksOnlySecrets(v)
 }
 
 // lacksOnlySecrets reports whether a checkpoint has no damage, and the only files that were not
@@ -207,11 +203,16 @@ func isSensitive(a *checkpoint.Artifact) bool {
 }
 
 // Diff returns a unified diff of two checkpoints, or "" if they are equal. For certificates and CA
-// bundles it reports only that they changed, without content or digest.
+// bundles it reports only that they changed, without content or digest. Those lines come first,
+// after the changed routes if both plans are known.
 func Diff(from, to *Restored) string {
-	var out strings.Builder
+	var out, patch strings.Builder
+	if from.Output.Plan != nil && to.Output.Plan != nil {
+		routes := func(p *plan.Plan) []routing.Route { return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added }
+		diffRoutes(&out, routes(from.Output.Plan), routes(to.Output.Plan))
+	}
 	text := func(path string, was, is []byte) {
-		out.WriteString(udiff.Unified(from.checksum+":"+path, to.checksum+":"+path, string(was), string(is)))
+		patch.WriteString(udiff.Unified(from.checksum+":"+path, to.checksum+":"+path, string(was), string(is)))
 	}
 	text(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)
@@ -230,7 +231,7 @@ func Diff(from, to *Restored) string {
 			fmt.Fprintf(&out, "%s %s: changed\n", is.Family, path)
 		}
 	}
-	return out.String()
+	return out.String() + patch.String()
 }
 
 func artifactsOf(r *Restored) map[string]checkpoint.Artifact {
@@ -243,7 +244,8 @@ func artifactsOf(r *Restored) map[string]checkpoint.Artifact {
 
 // keysOf returns the sorted union of the keys of two maps.
 func keysOf[V any](a, b map[string]V) []string {
-	all := maps.Clone(a)
+	all := map[string]V{}
+	maps.Copy(all, a)
 	maps.Copy(all, b)
 	return slices.Sorted(maps.Keys(all))
 }

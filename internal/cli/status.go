@@ -126,8 +126,8 @@ func (c *Cluster) statusFromStored(ctx context.Context, apiErr error) (*Report, 
 	return nil, bothFailed(apiErr, err)
 }
 
-// StatusWithDetails is like Status, but also reads the Events and plans that the HTML report shows, if
-// the user has permission. They do not affect the verdicts.
+// StatusWithDetails is like Status, but also reads the change log, Events and plans that the HTML report
+// shows, if the user has permission. They do not affect the verdicts.
 func (c *Cluster) StatusWithDetails(ctx context.Context) (*Report, error) {
 	report, err := c.Status(ctx)
 	if err != nil || report.viewSource == nil {
@@ -139,6 +139,10 @@ func (c *Cluster) StatusWithDetails(ctx context.Context) (*Report, error) {
 			return nil, fmt.Errorf("listing %s: %w", resourceOf(kind).Resource, err)
 		}
 		report.input.forbiddenKinds[kind] = apierrors.IsForbidden(err)
+	}
+	report.input.records, err = c.records(ctx, "")
+	if err != nil {
+		report.addNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)
 	}
 	report.noteUnreadable(statusOmissions)
 	return report, nil

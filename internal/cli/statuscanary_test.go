@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
@@ -37,32 +35,6 @@ func (e *fixture) rejectCanary() {
 	e.report.InUse = fleetstatus.False(checkpoint.ReasonCanaryFailed, "%s", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+
 		v1alpha1.OverrideCommand(e.template, "2-abc"))
 	e.template.Status.Override = "2-abc"
-}
-
-func TestHistory_ListsCanariesBetweenOutputs(t *testing.T) {
-	e := newFleet(t)
-	e.rejectCanary()
-	e.startCanary()
-	histories, err := Histories(t.Context(), mustVerify(t, e.yaml(t)), "", false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var out strings.Builder
-	if err := PrintHistories(&out, histories, "table"); err != nil {
-		t.Fatal(err)
-	}
-	var outcomes []string
-	for line := range strings.Lines(out.String()) {
-		if fields := strings.Fields(line); strings.HasPrefix(line, "  2026-") {
-			outcomes = append(outcomes, fields[len(fields)-1])
-		}
-	}
-	if diff := cmp.Diff([]string{"CanaryRunning", "Retained", "CanaryRejected", "Retained", "Acknowledged"}, outcomes); diff != "" {
-		t.Errorf("outcomes (-want +got):\n%s", diff)
-	}
-	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), rejection) {
-		t.Errorf("the history does not name the pod and the probe:\n%s", out.String())
-	}
 }
 
 func TestWriteHTML_ListsEachCanaryOnce(t *testing.T) {

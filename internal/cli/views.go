@@ -12,6 +12,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -47,6 +48,7 @@ var errNoResponse = errors.New("no response")
 const (
 	checkpointViews = "retainedcheckpoints"
 	intentViews     = "deploymentintents"
+	recordViews     = "changerecords"
 )
 
 // List returns a report with the checkpoints. It prefers the aggregated API, which requires no
@@ -166,9 +168,13 @@ func isUnavailable(err error) bool {
 }
 
 func listViews[T any](ctx context.Context, c *Cluster, resource string) ([]*T, error) {
+	return selectViews[T](ctx, c, resource, metav1.ListOptions{Limit: pageSize})
+}
+
+func selectViews[T any](ctx context.Context, c *Cluster, resource string, options metav1.ListOptions) ([]*T, error) {
 	var items []json.RawMessage
 	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) (err error) {
-		items, err = c.list(ctx, views.SchemeGroupVersion, resource, metav1.ListOptions{Limit: pageSize})
+		items, err = c.list(ctx, views.SchemeGroupVersion, resource, options)
 		return err
 	})
 	if apierrors.IsForbidden(err) {
@@ -205,16 +211,26 @@ func (c *Cluster) fetchFile(ctx context.Context, v *views.RetainedCheckpoint, pa
 			return nil, sensitiveFileError(path, displayName(v), a.Family)
 		}
 	}
-	request := c.request(views.SchemeGroupVersion, v.Namespace, checkpointViews).Name(v.Name).SubResource("config").SetHeader("Accept", "*/*")
+	request := c.subresource(v.Namespace, checkpointViews, v.Name, "config")
 	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {
 		request = request.Param("path", path)
 	}
 	text, err := bodyOf(request.Do(ctx))
-	if apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("%w\nReading content requires the retained-config-reader role. An administrator can grant it with:\n"+
-			"  kubectl create rolebinding retained-config-reader -n %s --clusterrole=retained-config-reader --user=NAME", err, v.Namespace)
+	return text, withContentAdvice(err, v.Namespace)
+}
+
+// subresource builds a GET request for a subresource of a view.
+func (c *Cluster) subresource(namespace, resource, name, subresource string) *rest.Request {
+	return c.request(views.SchemeGroupVersion, namespace, resource).Name(name).SubResource(subresource).SetHeader("Accept", "*/*")
+}
+
+// withContentAdvice names the missing role if a request for content was denied.
+func withContentAdvice(err error, namespace string) error {
+	if !apierrors.IsForbidden(err) {
+		return err
 	}
-	return text, err
+	return fmt.Errorf("%w\nReading content requires the retained-config-reader role. An administrator can grant it with:\n"+
+		"  kubectl create rolebinding retained-config-reader -n %s --clusterrole=retained-config-reader --user=NAME", err, namespace)
 }
 
 // output fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are

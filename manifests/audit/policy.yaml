@@ -1,6 +1,8 @@
-# An audit policy for kube-apiserver that records every read of HAProxy configuration text. It is
-# not a Kubernetes object: pass it to --audit-policy-file. If the cluster already has a policy, put
-# these rules first, because the first matching rule wins. See docs/tasks/audit-a-fleet.md.
+# An audit policy for kube-apiserver that records every read of HAProxy configuration text, and the
+# writes that change it.
+#
+# It is not a Kubernetes object: pass it to --audit-policy-file. If the cluster already has a policy,
+# put these rules first, because the first matching rule wins. See docs/tasks/audit-a-fleet.md.
 #
 # Do not raise the level. Higher levels copy configurations and private keys into the log.
 apiVersion: audit.k8s.io/v1
@@ -11,7 +13,7 @@ rules:
   resources:
   # The text that the aggregated API serves.
   - group: retained.haproxy-haptic.org
-    resources: [retainedcheckpoints/config]
+    resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
   # Templates, checkpoints and stored files. All verbs and subresources are recorded, because the
   # response to a write also contains the object.
   - group: haproxy-haptic.org
@@ -19,3 +21,16 @@ rules:
   # namespaces would miss requests across all namespaces.
   - group: ""
     resources: [secrets]
+# Writes to the other inputs of the Ingress template. Add the resources that your template watches.
+- level: Metadata
+  verbs: [create, update, patch, delete, deletecollection]
+  resources:
+  - group: networking.k8s.io
+    resources: [ingresses, ingressclasses]
+  - group: ""
+    resources: [services, configmaps]
+# The ways to reach HAProxy's sockets through the Kubernetes API.
+- level: Metadata
+  resources:
+  - group: ""
+    resources: [pods/exec, pods/attach, pods/ephemeralcontainers]

@@ -7,7 +7,7 @@
 
 def exposes_content:
   .apiGroup == "haproxy-haptic.org"
-  or (.apiGroup == "retained.haproxy-haptic.org" and .subresource == "config")
+  or (.apiGroup == "retained.haproxy-haptic.org" and (.subresource | IN("config", "content")))
   or ((.apiGroup // "") == "" and .resource == "secrets");
 
 # A watch is logged when it starts and again when it ends. Count the start, so that open watches

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -73,6 +74,7 @@ func TestAuditPolicy_DocumentedQueryListsReaders(t *testing.T) {
 		{"carol", "", http.MethodGet, views + "retainedcheckpoints/y/config"},
 		{"carol", "", http.MethodGet, stored + "namespaces/edge/haproxycrtlistfiles?watch=true"},
 		{"carol", "admin", http.MethodGet, "/api/v1/namespaces/edge/secrets/x"},
+		{"bob", "", http.MethodGet, views + "changerecords/x/content"},
 		// These requests return no configuration of the namespace.
 		{"dave", "", http.MethodGet, views + "retainedcheckpoints"},
 		{"dave", "", http.MethodGet, stored + "namespaces/other/haproxycfgs"},
@@ -104,6 +106,7 @@ alice - list haproxycfgs allowed 1
 alice - list secrets allowed 1
 alice - patch haproxygeneralfiles allowed 1
 alice - watch haproxymapfiles allowed 1
+bob - get changerecords/content allowed 1
 carol - get retainedcheckpoints/config denied 2
 carol - get secrets denied 1
 carol - watch haproxycrtlistfiles denied 1
@@ -111,5 +114,46 @@ carol - watch haproxycrtlistfiles denied 1
 	got := strings.ReplaceAll(regexp.MustCompile(`\t[-0-9]+T[:0-9]+Z`).ReplaceAllString(string(out), ""), "\t", " ")
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("readers (-want +got):\n%s", diff)
+	}
+}
+
+func TestAuditPolicy_QueryListsWritersOfARecord(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("jq not found; run make deps")
+	}
+	const ingresses = "/apis/networking.k8s.io/v1/namespaces/web/ingresses"
+	var log bytes.Buffer
+	handler := auditedHandler(t, &log)
+	for _, r := range []struct{ user, method, path string }{
+		{"alice", http.MethodPatch, ingresses + "/pay?fieldManager=dryRun=All"},
+		{"bob", http.MethodDelete, ingresses},
+		{"eve", http.MethodGet, "/api/v1/namespaces/edge/pods/proxy-0/exec"},
+		// These requests do not change the record's objects.
+		{"carol", http.MethodPatch, ingresses + "/pay"},
+		{"dave", http.MethodPatch, ingresses + "/pay?dryRun=All"},
+		{"dave", http.MethodPatch, ingresses + "/pay/status"},
+		{"dave", http.MethodPatch, ingresses + "/other"},
+		{"dave", http.MethodPatch, "/api/v1/namespaces/web/services/pay"},
+		{"dave", http.MethodGet, "/api/v1/namespaces/other/pods/proxy-0/exec"},
+	} {
+		ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: r.user})
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, r.method, r.path, nil))
+	}
+	for offset, want := range map[time.Duration]string{0: "USER eve bob alice", time.Hour: "USER", -time.Hour: "USER"} {
+		record := `[{"status": {"time": "` + time.Now().Add(offset).UTC().Format(time.RFC3339Nano) + `", "link": {"namespace": "edge"},
+			"object": {"kind": "Pod", "name": "proxy-0"}, "reported": {"causes": [{"kind": "Ingress", "namespace": "web", "name": "pay"}]}}}]`
+		query := exec.CommandContext(t.Context(), "jq", "-nr", "--argjson", "record", record, "-f", "../../manifests/audit/writers.jq")
+		query.Stdin = bytes.NewReader(log.Bytes())
+		out, err := query.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		var users []string
+		for line := range strings.Lines(string(out)) {
+			users = append(users, strings.Fields(line)[1])
+		}
+		if got := strings.Join(users, " "); got != want {
+			t.Errorf("users for a record in %s = %q, want %q", offset, got, want)
+		}
 	}
 }

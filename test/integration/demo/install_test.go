@@ -21,6 +21,9 @@ func testedElsewhere(c docs.Command) bool {
 	case "Run two API servers":
 		return true // TestHighAvailability_ReplicasActAsOneServer
 	}
+	if usesChangeLog(c) {
+		return true // TestChangeLog_AnswersAnAuditor
+	}
 	return inTutorial(c) // TestTutorials_DocumentedCommandsWork
 }
 

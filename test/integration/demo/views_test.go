@@ -63,9 +63,6 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 		t.Errorf("intent %+v does not name checkpoint %s (plan %s, checksum %s)",
 			status.Intent, found.Name, found.Status.PlanID, found.Status.Checksum)
 	}
-	if h := status.History; len(h) == 0 || h[0].Checksum != found.Status.Checksum || h[0].Outcome != views.OutcomeRetained || h[0].Routes == 0 {
-		t.Errorf("the history does not start with the newest checkpoint as a retained entry: %+v", h)
-	}
 	for _, kind := range []string{views.ConditionReady, views.ConditionRendering, views.ConditionServing, views.ConditionRecoverable} {
 		if err := wantCondition(status.Conditions, kind, metav1.ConditionTrue); err != nil {
 			t.Error(err)

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/cli"
+)
+
+const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,
+or as now.`
+
+// readLogs returns the change log of a template, or of all templates if the name is empty.
+func (o *options) readLogs(ctx context.Context, template string) ([]*cli.Log, error) {
+	if err := o.validate(ctx); err != nil {
+		return nil, err
+	}
+	if o.fromFiles() {
+		input, err := o.readInput(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return input.Logs(template), nil
+	}
+	cluster, err := o.cluster()
+	if err != nil {
+		return nil, err
+	}
+	return cluster.Logs(ctx, template)
+}
+
+// readKeys returns the public keys in a file, or those of the cluster if the name is empty.
+func (o *options) readKeys(ctx context.Context, file string) (keys changelog.Keys, err error) {
+	if err := o.validate(ctx); err != nil {
+		return keys, err
+	}
+	if file == "" {
+		cluster, err := o.cluster()
+		if err != nil {
+			return keys, err
+		}
+		return cluster.PublicKeys(ctx)
+	}
+	raw, err := os.ReadFile(file)
+	if err != nil {
+		return keys, err
+	}
+	return changelog.ParseKeys(raw)
+}
+
+// revisionOptions holds the flags of the commands that read content from the change log.
+type revisionOptions struct{ template, key string }
+
+func (r *revisionOptions) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&r.template, "template", "", "Read the change log of this template. Required if there are several.")
+	cmd.Flags().StringVar(&r.key, "key", "", "Verify the change log with the public key in this file first.")
+	cmd.PreRunE = rejectEmpty("key")
+}
+
+// read returns the revision for each time or record name, and names its record on standard error.
+func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*cli.Revision, error) {
+	now := time.Now()
+	logs, err := o.readLogs(ctx, r.template)
+	if err != nil {
+		return nil, err
+	}
+	log, err := cli.OnlyLog(logs)
+	if err != nil {
+		return nil, err
+	}
+	if r.key != "" {
+		keys, err := o.readKeys(ctx, r.key)
+		if err != nil {
+			return nil, err
+		}
+		if len(changelog.Verify(keys, log.Records, nil).Problems) > 0 {
+			return nil, fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
+		}
+	}
+	var revisions []*cli.Revision
+	for _, ref := range refs {
+		revision, err := log.Revision(ctx, ref, now)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(o.ErrOut, "Using %s\n", revision)
+		for _, warning := range revision.Warnings {
+			fmt.Fprintf(o.ErrOut, "Warning: %s\n", warning)
+		}
+		revisions = append(revisions, revision)
+	}
+	return revisions, nil
+}
+
+const publicKeyHelp = `Print the public key that verifies change records and exports, in PEM format.
+After a rotation, the current key is followed by the earlier ones. Keep the key
+outside the cluster, and pass it to other commands with --key. Requires the
+retained-viewer role.
+
+Exit codes:
+  0  the key was printed
+  3  invalid usage, or the key cannot be read`
+
+const publicKeyExamples = `  # Save the key for later audits
+  %[1]s public-key -n edge > holdfast.pub`
+
+func newPublicKeyCommand(o *options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "public-key",
+		Short:   "Print the key that verifies change records and exports",
+		Long:    publicKeyHelp,
+		Example: publicKeyExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			keys, err := o.readKeys(cmd.Context(), "")
+			if err != nil {
+				return err
+			}
+			_, err = o.Out.Write(keys.PEM())
+			return err
+		},
+	}
+	o.addClusterFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"archive/tar"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+)
+
+// export exports a checkpoint as an auditor, and returns the export's path.
+func (l *fakeLog) export(name string, wantCode int) string {
+	l.t.Helper()
+	l.forbidden = "secrets"
+	to := filepath.Join(l.t.TempDir(), name)
+	l.expect("export --with-log -o "+to+" "+l.checkpoints.Items[1].Name, wantCode, "")
+	return to
+}
+
+func TestVerifyKey_AcceptsUntouchedExport(t *testing.T) {
+	l := newFakeLog(t)
+	for _, name := range []string{"directory", "archive.tar"} {
+		export := l.export(name, 0)
+		l.expect("verify --key KEY -f "+export, 0, "unchanged since")
+		l.expect("verify -f "+export, 2, "")
+		l.expect("history --verify --key KEY -f "+export, 0, l.head())
+	}
+}
+
+func TestVerifyKey_RejectsAnyModification(t *testing.T) {
+	l := newFakeLog(t)
+	dir := l.export("export", 0)
+	command := "verify --key KEY -f " + dir
+	err := filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			added := filepath.Join(name, "added.yaml")
+			write(t, added, "{apiVersion: v1, kind: ConfigMap}")
+			l.expect(command, 1, "added.yaml was added")
+			return os.Remove(added)
+		}
+		original := read(t, name)
+		defer write(t, name, original)
+		for _, modified := range []string{
+			original + "\n", "x", strings.ReplaceAll(original, `"202`, `"201`),
+			strings.Replace(original, `"items": [`, `"items": [{"apiVersion": "v1", "kind": "ConfigMap"},`, 1),
+		} {
+			if modified != original {
+				write(t, name, modified)
+				l.expect(command, 1, "ExportAltered")
+			}
+		}
+		err = os.Remove(name)
+		l.expect(command, 1, "ExportAltered")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.expect(command, 0, "")
+	write(t, l.keyFile, string(changelog.NewSigner([32]byte{2}).Keys().PEM()))
+	l.expect(command, 1, "verifying the attestation")
+}
+
+func TestVerifyKey_RejectsAddedArchiveMembers(t *testing.T) {
+	l := newFakeLog(t)
+	name := l.export("export.tar", 0)
+	const trailerBytes = 1024
+	original := read(t, name)
+	for _, header := range []*tar.Header{{Name: "outside.yaml"}, {Name: "export/objects.json", Typeflag: tar.TypeSymlink, Linkname: "other"}} {
+		var added strings.Builder
+		w := tar.NewWriter(&added)
+		if err := errors.Join(w.WriteHeader(header), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		write(t, name, original[:len(original)-trailerBytes]+added.String())
+		l.expect("verify --key KEY -f "+name, 1, "was added")
+	}
+}
+
+// The author of an export can have any digest signed, so the server's own statements must match too.
+func TestVerifyKey_ComparesExportWithWhatTheServerSaw(t *testing.T) {
+	l := newFakeLog(t)
+	dir := l.export("export", 0)
+	subject := changelog.Digest([]byte(read(t, dir+"/SHA256SUMS")))
+	for _, tc := range []struct {
+		edit func(*changelog.Attestation)
+		code int
+		want string
+	}{
+		{nil, 0, "unchanged"},
+		{func(a *changelog.Attestation) { a.Time = a.Time.Add(time.Hour) }, 1, "is dated"},
+		{func(a *changelog.Attestation) { a.Created = a.Created.Add(time.Hour) }, 1, "creation time"},
+		{func(a *changelog.Attestation) { a.PlanID = "other" }, 1, "identity"},
+		{func(a *changelog.Attestation) { a.Files[0].Digest = subject }, 1, "differs from the attestation"},
+		{func(a *changelog.Attestation) { a.Verified = metav1.ConditionFalse }, 1, "Damaged"},
+		{func(a *changelog.Attestation) { a.Verified = metav1.ConditionUnknown }, 2, "Unknown"},
+	} {
+		l.editAttestation = tc.edit
+		write(t, dir+"/attestation.json", string(l.attest(l.checkpoints.Items[1].Name, subject)))
+		l.expect("verify --key KEY -f "+dir, tc.code, tc.want)
+	}
+}
+
+func TestExport_WarnsWithoutAttestation(t *testing.T) {
+	l := newFakeLog(t)
+	l.forbidden = "attestation"
+	to := filepath.Join(t.TempDir(), "export")
+	l.expect("export -o "+to+" "+l.checkpoints.Items[1].Name, 0, "Warning: the export has no attestation")
+	l.expect("verify --key KEY -f "+to, 1, "has no attestation")
+}

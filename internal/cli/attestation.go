@@ -1,0 +1,243 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// exportSums lists the digests of an export's files in the format of sha256sum.
+	// exportAttestation signs the digest of that list.
+	exportSums, exportAttestation = "SHA256SUMS", "attestation.json"
+	// maxAttestationDelay limits the time between reading the objects and attesting them. It
+	// includes the clock skew between kube-apiserver and the aggregated API server.
+	maxAttestationDelay = 5 * time.Minute
+
+	reasonAttested checkpoint.Reason = "Attested"
+)
+
+// AddLog adds the records of the checkpoint's fleet to the export, without their content.
+func (x *Export) AddLog(logs []*Log) (err error) {
+	v := x.checkpoint.View
+	log, err := OnlyLog(slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool {
+		return l.Namespace != v.Namespace || l.Template != v.Status.Template.Name
+	}))
+	if err != nil {
+		return err
+	}
+	x.contents[exportLog], err = marshalPrintable(recordList(log.Records), "")
+	return err
+}
+
+// Attest asks the API server to sign its verdict on the checkpoint together with the digest of the
+// export. Nothing may be added afterwards. After an error, the export is unchanged.
+func (x *Export) Attest(ctx context.Context, c *Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, aggregatedTimeout)
+	defer cancel()
+	var sums []byte
+	for _, name := range slices.Sorted(maps.Keys(x.contents)) {
+		sums = fmt.Appendf(sums, "%s  %s\n", changelog.Digest(x.contents[name]), name)
+	}
+	v := x.checkpoint.View
+	raw, err := bodyOf(c.subresource(v.Namespace, checkpointViews, v.Name, "attestation").Param("subject", changelog.Digest(sums)).MaxRetries(aggregatedRetries).Do(ctx))
+	if err != nil {
+		return err
+	}
+	keys, err := c.PublicKeys(ctx)
+	if err != nil {
+		return err
+	}
+	a, canonical, err := openAttestation(raw, keys)
+	if err != nil {
+		return err
+	}
+	if err := x.checkpoint.matches(a); err != nil {
+		return err
+	}
+	x.contents[exportSums] = sums
+	x.contents[exportAttestation] = canonical
+	if x.state == x.checkpoint.Verdict.State { // otherwise a file could not be exported
+		x.state = x.checkpoint.attestedState(a)
+	}
+	return nil
+}
+
+// openAttestation verifies an envelope. It also returns the encoding that an export stores.
+func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, []byte, error) {
+	var envelope views.Envelope
+	if err := json.Unmarshal(raw, &envelope); err != nil {
+		return nil, nil, fmt.Errorf("decoding the attestation: %w", decodeError(err))
+	}
+	a, err := keys.OpenAttestation(envelope)
+	if err != nil {
+		return nil, nil, fmt.Errorf("verifying the attestation: %w", err)
+	}
+	canonical, err := marshalPrintable(envelope, "  ")
+	return a, canonical, err
+}
+
+// matches returns an error unless the API server saw the same checkpoint. It signs any digest of an
+// export, so this check is what stops the author of an export from modifying it beforehand.
+func (c *Checkpoint) matches(a *changelog.Attestation) error {
+	v := c.View
+	if a.Namespace != v.Namespace || a.StoredName != v.Status.StoredName || a.UID != v.UID || !a.Created.Equal(v.CreationTimestamp.Time) ||
+		a.Checksum != v.Status.Checksum || a.PlanID != v.Status.PlanID {
+		return errors.New("the identity or creation time of the checkpoint differs from the attestation")
+	}
+	if a.Verified != metav1.ConditionTrue {
+		return nil // the attestation vouches for no file
+	}
+	attested := map[string]string{}
+	for _, f := range a.Files {
+		attested[f.Path] = f.Digest
+	}
+	found := map[string]string{}
+	if config := v.Status.Configuration; config != nil {
+		found[config.Path] = config.SHA256
+	}
+	for _, f := range c.Verdict.Artifacts {
+		found[f.Path] = f.Checksum
+		if !checkpoint.IsContentViewable(f.Family.String()) && (f.Checksum == "" || attested[f.Path] == "") {
+			found[f.Path] = attested[f.Path] // the plan identifies the file
+		}
+	}
+	for _, name := range keysOf(attested, found) {
+		if attested[name] != found[name] {
+			return fmt.Errorf("file %s differs from the attestation", quoted(name))
+		}
+	}
+	return nil
+}
+
+// attestedState combines the local verdict with that of a matching attestation.
+func (c *Checkpoint) attestedState(a *changelog.Attestation) checkpoint.State {
+	switch {
+	case c.Verdict.State == checkpoint.Damaged, a.Verified == metav1.ConditionFalse:
+		return checkpoint.Damaged
+	case a.Verified == metav1.ConditionTrue:
+		return checkpoint.Verified
+	}
+	return checkpoint.Unknown
+}
+
+// VerifyExport verifies one export against its attestation. The API server's verdict stands in for
+// the secret files that the export omits. Any modification is reported as damage.
+func (f *Files) VerifyExport(keys changelog.Keys) (*Report, error) {
+	if len(f.Paths) != 1 {
+		return nil, errors.New("--key requires exactly one export, given with -f")
+	}
+	in := newInput(false)
+	t, err := openTree(f.Paths[0], f.Stdin, &in.budget)
+	if err != nil {
+		return nil, err
+	}
+	report, err := in.verifyAttested(t, keys)
+	if errors.Is(err, errTooLarge) {
+		return nil, err
+	}
+	if err != nil {
+		report = &Report{input: in}
+		report.addNotice("", checkpoint.Damaged, checkpoint.ReasonExportAltered, "%s", printable(err.Error()))
+	}
+	return report, nil
+}
+
+func (in *Input) verifyAttested(t *fileTree, keys changelog.Keys) (*Report, error) {
+	a, err := t.authenticate(keys)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.readTree(t); err != nil {
+		return nil, err
+	}
+	r, err := Verify(in)
+	if err != nil {
+		return nil, err
+	}
+	if len(in.exports) != 1 || len(r.Checkpoints) != 1 {
+		return nil, errors.New("an export must have one manifest and one checkpoint")
+	}
+	if observed := in.exports[0].observedAt; a.Time.Sub(observed).Abs() > maxAttestationDelay {
+		return nil, fmt.Errorf("the export is dated %s, but was attested at %s", formatTime(observed), formatTime(a.Time))
+	}
+	c := &r.Checkpoints[0]
+	if err := c.matches(a); err != nil {
+		return nil, err
+	}
+	c.Verdict.State = c.attestedState(a)
+	severity := c.Verdict.State
+	if c.Verdict.State == checkpoint.Verified {
+		severity = checkpoint.Note
+		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
+	}
+	r.addNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", formatTime(a.Time), printable(a.Reason))
+	for _, l := range in.Logs("") {
+		for _, p := range changelog.Verify(keys, l.Records, nil).Problems {
+			r.addNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", printable(p.String()))
+		}
+	}
+	return r, nil
+}
+
+// authenticate returns the attestation in a tree, if it covers exactly the tree's other files.
+func (t *fileTree) authenticate(keys changelog.Keys) (*changelog.Attestation, error) {
+	names := t.names()
+	i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == exportAttestation })
+	if i < 0 {
+		return nil, errors.New("the export has no " + exportAttestation)
+	}
+	directory := path.Dir(names[i])
+	raw, err := t.read(names[i])
+	if err != nil {
+		return nil, err
+	}
+	a, canonical, err := openAttestation(raw, keys)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := t.read(path.Join(directory, exportSums))
+	if err != nil {
+		return nil, err
+	}
+	if changelog.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
+		return nil, fmt.Errorf("%s or %s was modified", exportSums, exportAttestation)
+	}
+	signed := map[string]bool{names[i]: true, path.Join(directory, exportSums): true}
+	for line := range strings.Lines(string(sums)) {
+		digest, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
+		if signed[path.Join(directory, name)] {
+			return nil, fmt.Errorf("%s is listed twice", name)
+		}
+		content, err := t.read(path.Join(directory, name))
+		if err != nil {
+			return nil, err
+		}
+		if changelog.Digest(content) != digest {
+			return nil, fmt.Errorf("%s was modified", name)
+		}
+		signed[path.Join(directory, name)] = true
+	}
+	for _, name := range names {
+		if !signed[name] {
+			return nil, fmt.Errorf("%s was added", name)
+		}
+	}
+	if t.skipped != "" {
+		return nil, fmt.Errorf("%s was added", t.skipped)
+	}
+	return a, nil
+}

@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// recordingDelay is how long the API server may wait for a checkpoint before it writes a record.
+const recordingDelay = 30 * time.Second
+
+// Revision is a past output, read from the change log.
+type Revision struct {
+	Record *views.ChangeRecord
+	// Warnings say why the fleet may have served something else at the requested time.
+	Warnings []string
+	content  *changelog.Content
+}
+
+// ParseTime parses an RFC 3339 time, a duration before now, or "now".
+func ParseTime(text string, now time.Time) (time.Time, error) {
+	if text == "now" {
+		return now, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
+		return now.Add(-ago), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, fmt.Errorf("time %q is invalid: use a time such as 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
+	}
+	return at, nil
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// isAfter reports whether a record is newer than t. A time without a fraction includes that whole
+// second, so the time that is printed for a record selects it.
+func isAfter(r *views.ChangeRecord, t time.Time) bool {
+	if t.Nanosecond() == 0 {
+		return r.Status.Time.Truncate(time.Second).After(t)
+	}
+	return r.Status.Time.After(t)
+}
+
+var recordName = regexp.MustCompile(`-\d{8}-\d{6}-[a-z]\d{1,12}$`)
+
+// IsRevision reports whether ref is a time or the name of a record, as opposed to a checkpoint.
+func IsRevision(ref string) bool {
+	_, err := ParseTime(ref, time.Time{})
+	return err == nil || recordName.MatchString(ref)
+}
+
+// Revision returns the output of the named record, or the output that was intended at a time. If
+// that record has no content, it returns an error and never the content of an older record.
+func (l *Log) Revision(ctx context.Context, ref string, now time.Time) (*Revision, error) {
+	revision, err := l.find(ref, now)
+	if err != nil {
+		return nil, err
+	}
+	revision.content, err = l.content(ctx, revision.Record)
+	return revision, err
+}
+
+func (l *Log) find(ref string, now time.Time) (*Revision, error) {
+	if recordName.MatchString(ref) {
+		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
+		if i < 0 {
+			return nil, fmt.Errorf("the change log of %s has no record %s", l, ref)
+		}
+		return &Revision{Record: l.Records[i]}, nil
+	}
+	at, err := ParseTime(ref, now)
+	if err != nil {
+		return nil, err
+	}
+	current, next, err := l.deploymentsAround(at)
+	if err != nil {
+		return nil, err
+	}
+	found := &Revision{Record: current}
+	switch {
+	case next == nil && now.Sub(at) < recordingDelay:
+		found.Warnings = append(found.Warnings, fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay))
+	case next == nil:
+	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:
+		found.Record = next // the content arrived late
+	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:
+		found.Warnings = append(found.Warnings, fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s",
+			printable(next.Name), formatTime(next.Status.Reported.Time.Time)))
+	}
+	for _, r := range l.Records {
+		if gap := r.Status.Gap; gap != nil && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
+			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
+		}
+	}
+	return found, nil
+}
+
+// deploymentsAround returns the last Deployed record up to a time, and the next one if there is
+// one. It returns an error if a record between them is missing or has failed verification.
+func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord, err error) {
+	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool { return r.Status.Link.Chain != views.ChainDeployments })
+	slices.SortFunc(chain, compareLinks)
+	broken := false
+	for i, r := range chain {
+		broken = broken || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
+		if r.Status.Type != views.ChangeDeployed {
+			continue
+		}
+		if isAfter(r, at) {
+			next = r
+			break
+		}
+		current = r
+		broken = false
+	}
+	switch {
+	case broken:
+		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, formatTime(at))
+	case current == nil:
+		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s", l, formatTime(at))
+	}
+	return current, next, nil
+}
+
+func (r *Revision) String() string {
+	return printable(fmt.Sprintf("record %s, checkpoint %.8s", r.Record.Name, r.content.Checksum))
+}
+
+// File returns the file at path, or the configuration if path is empty.
+func (r *Revision) File(path string) ([]byte, error) {
+	text, found := r.content.Files[cmp.Or(path, plan.ConfigPath)]
+	if !found {
+		return nil, fmt.Errorf("record %s has no file %s; certificates, keys and CA bundles are never recorded", printable(r.Record.Name), path)
+	}
+	return text, nil
+}
+
+// DiffRevisions lists the routes and certificates that differ, followed by a unified diff of the
+// files. It returns "" if there is no difference.
+func DiffRevisions(from, to *Revision) string {
+	was := from.content
+	is := to.content
+	var out strings.Builder
+	diffRoutes(&out, was.Routes, is.Routes)
+	diffValues(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
+	for _, path := range keysOf(was.Files, is.Files) {
+		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
+	}
+	return out.String()
+}
+
+func diffRoutes(out *strings.Builder, from, to []routing.Route) {
+	backends := func(routes []routing.Route) map[string]string {
+		found := make(map[string]string, len(routes))
+		for _, r := range routes {
+			found[r.Key+" in "+r.Map] = r.Backend
+		}
+		return found
+	}
+	diffValues(out, "route %s: %s -> %s\n", backends(from), backends(to))
+}
+
+// diffValues formats the key and both values of each entry that differs.
+func diffValues(out *strings.Builder, format string, from, to map[string]string) {
+	for _, key := range keysOf(from, to) {
+		if from[key] != to[key] {
+			fmt.Fprintf(out, format, printable(key), printable(cmp.Or(from[key], "(none)")), printable(cmp.Or(to[key], "(none)")))
+		}
+	}
+}
