@@ -147,6 +147,9 @@ func newView(status views.ChangeRecordStatus) *views.ChangeRecord {
 		prefix = prefix[:maxNamePrefix] + Digest([]byte(prefix))[:8]
 	}
 	name := fmt.Sprintf("%s-%s-%.1s%06d", prefix, status.Time.UTC().Format("20060102-150405"), status.Link.Chain, status.Link.Sequence)
+	if status.Problem != "" {
+		name += "-unverified" // an authentic record may have the same number
+	}
 	uid := uuid.NewSHA1(uuid.NameSpaceOID, append([]byte(status.Link.Namespace+"/"+name), status.Envelope.Payload...))
 	return &views.ChangeRecord{
 		ObjectMeta: metav1.ObjectMeta{

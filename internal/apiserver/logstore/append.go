@@ -70,7 +70,7 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 			continue
 		}
 		if e.Content != nil {
-			if err := s.attachContent(ctx, id, &e.Change, e.Content); err != nil {
+			if err := s.attachContent(ctx, id.fleet, &e.Change, e.Content); err != nil {
 				return err
 			}
 		}

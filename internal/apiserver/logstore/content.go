@@ -59,11 +59,17 @@ func chunkOf(m *metav1.ObjectMeta) chunk {
 // began it adds to it, so writers never compete for content.
 type group struct {
 	id       string
-	versions int32
+	versions map[versionKey]*views.RecordedContent
 	bytes    int
 	chunks   []revision
 	// tail is the data of the last chunk, and newest is the last version.
 	tail, newest []byte
+}
+
+// versionKey identifies the content of an entry by the entry's time and its checkpoint.
+type versionKey struct {
+	unixMicro int64
+	checksum  string
 }
 
 // intact reports whether the group's Secrets are as this process wrote them.
@@ -77,18 +83,17 @@ func (g *group) intact(stored map[string]chunk) bool {
 }
 
 // attachContent stores content, and sets the change's Content or NoContent.
-func (s *Store) attachContent(ctx context.Context, id chainID, change *views.Change, content *changelog.Content) error {
+func (s *Store) attachContent(ctx context.Context, f changelog.Fleet, change *views.Change, content *changelog.Content) error {
 	// A retry reuses the content of its first attempt, so that a long failure does not fill the namespace.
-	g := s.groups[id.fleet]
-	for _, r := range s.unconfirmed[id] {
-		if c := r.Status.Content; c != nil && g != nil && c.Group == g.id && c.Checksum == content.Checksum && changelog.States(r, *change) {
-			change.Content = c
-			return nil
-		}
+	g := s.groups[f]
+	key := versionKey{change.Time.UnixMicro(), content.Checksum}
+	if g != nil && g.versions[key] != nil {
+		change.Content = g.versions[key]
+		return nil
 	}
 
-	if g == nil || g.versions == groupVersions || g.bytes >= groupBytes {
-		g = &group{id: strings.ToLower(rand.Text()[:16])}
+	if g == nil || len(g.versions) == groupVersions || g.bytes >= groupBytes {
+		g = &group{id: strings.ToLower(rand.Text()[:16]), versions: map[versionKey]*views.RecordedContent{}}
 	}
 	var salt [16]byte
 	rand.Read(salt[:])
@@ -99,19 +104,19 @@ func (s *Store) attachContent(ctx context.Context, id chainID, change *views.Cha
 		change.NoContent = "the content is too large for the log"
 		return nil
 	}
-	if err := s.writeFrame(ctx, id.fleet, g, frame); err != nil {
-		delete(s.groups, id.fleet) // it may end in a partial frame
+	if err := s.writeFrame(ctx, f, g, frame); err != nil {
+		delete(s.groups, f) // it may end in a partial frame
 		if !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err) && !apierrors.IsRequestEntityTooLargeError(err) {
 			return err
 		}
 		change.NoContent = "a quota or a policy of the log's namespace refused the content"
 		return nil
 	}
-	change.Content = &views.RecordedContent{Checksum: content.Checksum, Digest: changelog.Digest(version), Group: g.id, Index: g.versions}
-	g.versions++
+	change.Content = &views.RecordedContent{Checksum: content.Checksum, Digest: changelog.Digest(version), Group: g.id, Index: int32(len(g.versions))}
+	g.versions[key] = change.Content
 	g.bytes += len(frame)
 	g.newest = version
-	s.groups[id.fleet] = g
+	s.groups[f] = g
 	return nil
 }
 

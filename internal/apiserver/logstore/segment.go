@@ -65,17 +65,28 @@ type storedRecord struct {
 	views.Signature
 }
 
+func appendLine(text []byte, e views.Envelope) []byte {
+	signature := e.Signatures[0]
+	return fmt.Appendf(text, `{"payload":%s,"keyid":"%s","sig":"%s"}`+"\n", e.Payload, signature.Keyid, base64.StdEncoding.EncodeToString(signature.Sig))
+}
+
+// parseLine accepts only what appendLine writes, without the newline.
+func parseLine(line []byte) (views.Envelope, bool) {
+	var stored storedRecord
+	err := json.Unmarshal(line, &stored)
+	e := views.Envelope{PayloadType: changelog.RecordType, Payload: stored.Payload, Signatures: []views.Signature{stored.Signature}}
+	if err != nil || string(appendLine(nil, e)) != string(line)+"\n" {
+		return views.Envelope{}, false
+	}
+	return e, true
+}
+
 // decodeSegment never fails. Anything that does not verify becomes an Unverified record.
 func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys changelog.Keys) *segment {
 	s := &segment{revision: revisionOf(secret), first: first}
-	text, unpackErr := changelog.Unpack(secret.Data[partRecords], 2*segmentBytes)
+	text, _ := changelog.Unpack(secret.Data[partRecords], 2*segmentBytes) // an error leaves one empty line
 	for i, line := range bytes.SplitN(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"), segmentRecords+1) {
-		var stored storedRecord
-		var envelope views.Envelope
-		readable := unpackErr == nil && json.Unmarshal(line, &stored) == nil
-		if readable {
-			envelope = views.Envelope{PayloadType: changelog.RecordType, Payload: stored.Payload, Signatures: []views.Signature{stored.Signature}}
-		}
+		envelope, readable := parseLine(line)
 		r := keys.OpenAt(envelope, id.fleet, id.name, first+int64(i), secret.CreationTimestamp.Time)
 		if !readable {
 			r.Status.Problem = fmt.Sprintf("Secret %s is malformed", secret.Name)
@@ -88,8 +99,7 @@ func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys changelo
 func (s *segment) encode() []byte {
 	var text []byte
 	for _, r := range s.records {
-		e := &r.Status.Envelope
-		text = fmt.Appendf(text, `{"payload":%s,"keyid":"%s","sig":"%s"}`+"\n", e.Payload, e.Signatures[0].Keyid, base64.StdEncoding.EncodeToString(e.Signatures[0].Sig))
+		text = appendLine(text, r.Status.Envelope)
 	}
 	return changelog.Pack(text)
 }

@@ -104,7 +104,11 @@ func (s *Store) Head(f changelog.Fleet) changelog.Head {
 func (s *Store) Problems() []changelog.Problem {
 	var problems []changelog.Problem
 	for _, id := range s.chainIDs() {
-		problems = append(problems, s.chain(id).problems...)
+		c := s.chain(id)
+		problems = append(problems, c.problems...)
+		if gap := c.rollback; gap != nil {
+			problems = append(problems, changelog.Problem{Fleet: id.fleet, Reason: gap.Reason, Message: gap.Message})
+		}
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -3,7 +3,6 @@ package logstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -11,13 +10,15 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
-// records since the store last saw it, Sync appends a Gap record that says so.
+// records since the store last saw it, Sync appends a Gap record that says so. Problems reports
+// the loss until that has succeeded.
 func (s *Store) Sync(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -25,11 +26,13 @@ func (s *Store) Sync(ctx context.Context) error {
 		return err
 	}
 	s.overtaken.Clear()
-	var errs []error
 	for _, id := range s.chainIDs() {
-		errs = append(errs, s.extend(ctx, id, changelog.Cut{}))
+		// One chain that cannot be written must not make the others unreadable.
+		if err := s.extend(ctx, id, changelog.Cut{}); err != nil {
+			klog.FromContext(ctx).Error(err, "Recording a rollback of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
+		}
 	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // load brings the store up to date. It changes nothing in memory if it fails.
