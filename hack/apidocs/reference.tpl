@@ -35,6 +35,18 @@ GET /apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAMESPACE/retainedchec
 `path` defaults to the configuration, `haproxy.cfg`. It can also be a path from `status.storedFiles`, but certificates and CA bundles
 are never returned. The `--subresource` flag of kubectl cannot print plain text, so use its `--raw` flag or
 [`kubectl retained config`](cli.md#kubectl-retained-config).
+
+## The subresources of the change log
+
+These paths are under `/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAMESPACE/`. Like ChangeRecords, they exist only while the
+[change log](../tasks/manage-the-change-log.md) is enabled.
+
+| GET | Returns | Least role |
+|---|---|---|
+| `changerecords/NAME/config?path=PATH` | One recorded file, by default the configuration. 404 if the record has no content, and 409 if the content was modified. | `retained-config-reader` |
+| `changerecords/NAME/content` | All recorded files and routes, in the form whose digest the record signs. | `retained-config-reader` |
+| `retainedcheckpoints/NAME/attestation?subject=SHA256` | A signed statement of the checkpoint's digests and verdict. It includes the optional `subject`, which the server does not check. | `retained-viewer` |
+| `deploymentintents/NAME/publickey` | The verification keys as PEM, newest first. The template need not exist. | `retained-viewer` |
 {{ range reverse . }}
 ## {{ .GroupVersionString }}
 {{ $stored := eq .Group "haproxy-haptic.org" }}

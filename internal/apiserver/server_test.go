@@ -32,6 +32,8 @@ import (
 
 // testFeed is a fake feed. Tests write to the view caches directly.
 type testFeed struct {
+	// feed is nil. These tests run no recorder, which would call its other methods.
+	feed
 	ready     atomic.Bool
 	stale     atomic.Bool
 	verifying atomic.Bool
@@ -123,7 +125,7 @@ func startServer(t *testing.T, at string, namespaces ...string) *testServer {
 	s.feed.ready.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- (&server{config, s.views, s.feed, namespaces, nil}).run(ctx) }()
+	go func() { done <- (&server{config, s.views, s.feed, namespaces, nil, nil}).run(ctx) }()
 	s.stop = func() error {
 		cancel()
 		err := <-done

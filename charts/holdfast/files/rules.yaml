@@ -231,6 +231,24 @@ spec:
         summary: The Holdfast API server is not serving
         description: The API server is not running, has no active replica, or has not finished its initial verification. Recovery does not depend on it, and kubectl retained status still works.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewnotready
+    - alert: HAProxyChangeLogFailing
+      expr: max(holdfast_apiserver_change_log_failing) > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The change log cannot be written
+        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the other views are not affected.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogfailing
+    - alert: HAProxyChangeLogDamaged
+      expr: max(holdfast_apiserver_change_log_problems) > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The stored change log fails verification
+        description: A stored record was modified, removed or replaced. kubectl retained history --verify names it. Recording continues.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogdamaged
     - alert: HAProxyRetainedViewStale
       expr: max by (kind, stream_namespace) (time() - holdfast_apiserver_stream_failing_since_timestamp_seconds) > 60
       for: 4m

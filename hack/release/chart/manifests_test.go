@@ -29,6 +29,11 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		{name: "audit defaults", overlay: "audit-only", values: "mode: audit"},
 		{name: "full defaults", overlay: "full"},
 		{
+			name: "audit without the change log", overlay: "audit-only",
+			values: "{mode: audit, apiserver: {changeLog: {enabled: false}}}",
+			edits:  []string{"- ../../components/change-log\n", ""},
+		},
+		{
 			name: "audit with all components", overlay: "audit-only",
 			values: "{mode: audit, apiserver: {replicaCount: 2, auditLog: true, secretAccess: false, clusterWideWatches: true}, monitoring: {enabled: true}, networkPolicy: {enabled: true}}",
 			edits:  []string{components, add("high-availability", "audit-log", "without-secrets", "cluster-wide-watches", "monitoring", "network-policies/apiserver")},

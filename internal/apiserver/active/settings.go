@@ -50,7 +50,7 @@ func (s *Settings) Enabled() bool { return s.Lease != "" }
 // AddFlags registers the --active-* flags.
 func (s *Settings) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&s.Lease, "active-lease", s.Lease,
-		"Name of the Lease used to elect the active replica. Leave empty for a single replica, which then writes nothing to the cluster.")
+		"Name of the Lease used to elect the active replica. Leave empty for a single replica.")
 	fs.StringVar(&s.Service, "active-service", s.Service,
 		"Name of the Service, without a selector, that routes clients to the active replica. The active replica writes its address to the EndpointSlice <service>-active and to the Endpoints <service>.")
 	fs.StringVar(&s.Namespace, "active-namespace", s.Namespace, "Namespace of the Lease and the Service.")

@@ -67,6 +67,9 @@ func newChange(kind views.ChangeType, at time.Time, reason, summary string) view
 
 // newGap returns a Gap record. Its period is widened to whole seconds.
 func newGap(reason string, from, to time.Time) views.Change {
+	if from.After(to) {
+		from = to // the clocks of two replicas differ
+	}
 	c := newChange(views.ChangeGap, to, reason, summaries[reason])
 	c.Gap = &views.Period{From: reportedTime(from), To: reportedTime(to.Add(time.Second - 1))}
 	return c

@@ -113,9 +113,12 @@ func (l *fleetLog) start(ctx context.Context) error {
 	lastRecord := l.resume(ctx)
 
 	since := in.recordingSince()
-	from := in.created
-	if !lastRecord.IsZero() {
-		from = slices.MaxFunc([]time.Time{from, lastRecord.Add(-contentTimeout), l.progress.get(in.template.UID)}, time.Time.Compare)
+	from, known := l.progress.get(in.template.UID)
+	if !known || lastRecord.IsZero() {
+		from = lastRecord.Add(-contentTimeout)
+	}
+	if from.Before(in.created) {
+		from = in.created
 	}
 	if !lastRecord.IsZero() || since.Sub(in.created) > newTemplateAge {
 		l.add(newGap(reasonRecorderStarted, from, since))

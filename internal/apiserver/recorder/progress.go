@@ -37,10 +37,11 @@ type progress struct {
 	until map[types.UID]int64
 }
 
-func (p *progress) get(template types.UID) time.Time {
+func (p *progress) get(template types.UID) (until time.Time, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return time.Unix(p.until[template], 0)
+	seconds, known := p.until[template]
+	return time.Unix(seconds, 0), known
 }
 
 func (p *progress) set(template types.UID, until time.Time) {

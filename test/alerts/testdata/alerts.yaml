@@ -444,6 +444,40 @@ tests:
         summary: No controller of never is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
+- name: the change log cannot be written
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_change_log_failing{pod="active"}
+    values: 0 1 1 0 0 1x20
+  - series: holdfast_apiserver_change_log_failing{pod="standby"}
+    values: 0x25
+  alert_rule_test:
+  - {eval_time: 8m, alertname: HAProxyChangeLogFailing, exp_alerts: []}
+  - eval_time: 15m
+    alertname: HAProxyChangeLogFailing
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: The change log cannot be written
+        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the other views are not affected.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogfailing
+- name: the stored change log fails verification
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_change_log_problems{pod="active"}
+    values: 0 1 1 0 0 1x20
+  - series: holdfast_apiserver_change_log_problems{pod="standby"}
+    values: 0x25
+  alert_rule_test:
+  - {eval_time: 8m, alertname: HAProxyChangeLogDamaged, exp_alerts: []}
+  - eval_time: 15m
+    alertname: HAProxyChangeLogDamaged
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: The stored change log fails verification
+        description: A stored record was modified, removed or replaced. kubectl retained history --verify names it. Recording continues.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogdamaged
 - name: a watch fails persistently, or only briefly
   interval: 1m
   input_series:

@@ -29,6 +29,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -38,14 +39,9 @@ const certificate = "ssl/site.pem"
 // TestPlugin_AuditorRolesSeeSameOutputAsAdmin runs the plugin as ServiceAccounts that each have a
 // single ClusterRole, and compares the output with a cluster administrator's.
 func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
-	serve(t, "")
-	// Helm refuses to install over these ClusterRoles, so they must not outlive the test.
-	roles, err := os.ReadFile("../../../manifests/base/apiserver/viewer-roles.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	applyForTest(t, string(roles))
+	serveWithLog(t)
 	o := retain(t)
+	awaitRecords(t, views.ChangeDeployed, 1)
 	admin := os.Getenv("KUBECONFIG")
 	viewer := serviceAccountKubeconfig(t, "retained-viewer")
 	reader := serviceAccountKubeconfig(t, "retained-config-reader")
@@ -59,6 +55,9 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		t.Helper()
 		want, wantCode := runPlugin(t, admin, args...)
 		got, code := runPlugin(t, user, args...)
+		if args[0] == "history" && normalize(want) != normalize(got) {
+			want, wantCode = runPlugin(t, admin, args...) // a Health record may have been added in between
+		}
 		if diff := cmp.Diff(normalize(want), normalize(got)); code != wantCode || diff != "" {
 			t.Errorf("%q exited with %d, want %d (-administrator +%s):\n%s", args, code, wantCode, filepath.Base(user), diff)
 		}
@@ -198,7 +197,10 @@ func retain(t *testing.T) *checkpoint.Output {
 	now := time.Now().UTC().Truncate(time.Second)
 	intent := fencing.Intent{
 		UID: uid, Epoch: 1, Claim: "c", PlanID: id, Checksum: o.Checksum(), Holder: "leader",
-		History: fencing.History{{PlanID: id, Checksum: o.Checksum(), First: now, Last: now, Epoch: 1, Routes: 1}},
+		History: fencing.History{{PlanID: id, Checksum: o.Checksum(), First: now, Last: now, Epoch: 1, Change: &fencing.Change{
+			Number: 1, Checksum: o.Checksum(), Routes: fencing.ChangeCounts{Added: 1},
+			Causes: []fencing.ChangeCause{{Kind: "Ingress", Namespace: "web", Name: "pay", FieldManager: "argocd-controller"}},
+		}}},
 	}
 	t.Cleanup(func() {
 		if _, err := tryKube(context.WithoutCancel(t.Context()), "-n", edge, "delete", "leases,hpcfg,hpmap,secrets", "--all"); err != nil {

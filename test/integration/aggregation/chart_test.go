@@ -105,10 +105,11 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	helm(t, "uninstall", "second", "--namespace=haptic")
 	runCheck(t, 0, "the aggregated API is installed, reachable, permitted and current", "-A", "--wait")
 
-	// 5. Uninstalling keeps the template, which owns the checkpoints.
+	// 5. Uninstalling keeps the template, which owns the checkpoints, and the change log.
 	helm(t, "uninstall", "holdfast", "--namespace", system)
 	check(uid, ".metadata.uid", template)
-	kube(t, "delete", "--timeout=3m", "namespace", system, edge, "web", "haptic")
+	kube(t, "-n", logNamespace, "get", "secret", "signing-key")
+	kube(t, "delete", "--timeout=3m", "namespace", system, logNamespace, edge, "web", "haptic")
 	kube(t, "delete", "--ignore-not-found", "-k", "../../../manifests/base/crd")
 	awaitNoLeftovers(t, before)
 }

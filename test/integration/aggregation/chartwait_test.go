@@ -103,7 +103,7 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 	succeeds("a valid change without proxies", "--wait", noProxies, requestRules(respondWith("fourth")))
 
 	helm(t, "uninstall", "holdfast", "--namespace", system)
-	kube(t, "delete", "--timeout=3m", "namespace", system, edge, "web")
+	kube(t, "delete", "--timeout=3m", "namespace", system, logNamespace, edge, "web")
 	kube(t, "delete", "--ignore-not-found", "-k", "../../../manifests/base/crd")
 	awaitNoLeftovers(t, before)
 }

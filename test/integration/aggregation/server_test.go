@@ -53,12 +53,12 @@ type server struct {
 
 // serve starts a server and waits until the APIService is available. If kubeconfig is empty, the
 // server uses the test's kubeconfig.
-func serve(t *testing.T, kubeconfig string) *server {
+func serve(t *testing.T, kubeconfig string, flags ...string) *server {
 	t.Helper()
 	if kubeconfig == "" {
 		kubeconfig = os.Getenv("KUBECONFIG")
 	}
-	s := newServer(t, kubeconfig, certificates.NewAuthority(t, "first"), serverAddress)
+	s := newServer(t, kubeconfig, certificates.NewAuthority(t, "first"), serverAddress, flags...)
 	kube(t, "apply", "--server-side", "-f", "../../../manifests/base/apiserver/service.yaml", "-f", apiServiceFile)
 	s.setCABundle(s.ca.PEM)
 	createEndpointSlice(t, serverAddress)

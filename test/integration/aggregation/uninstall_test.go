@@ -212,6 +212,7 @@ func checkInstallAndUninstall(t *testing.T, file string, withJob bool) {
 		checkNamespaceDeletion(t)
 		eventually(t, "the system namespace is gone", settleTimeout, namespaceGone(t, system))
 		eventually(t, "the fleet's namespace is gone", settleTimeout, namespaceGone(t, edge))
+		eventually(t, "the log's namespace is gone", settleTimeout, namespaceGone(t, logNamespace))
 	})
 	t.Run("deleting without unregistering also removes the APIService", func(t *testing.T) {
 		began := time.Now()
@@ -248,7 +249,8 @@ func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
 		checkNoDeadAPIService(t)
 	}
 	checkNamespaceDeletion(t)
-	kube(t, "delete", "--timeout=60s", "namespace", system)
+	kube(t, "-n", logNamespace, "get", "secret", "signing-key")
+	kube(t, "delete", "--timeout=60s", "namespace", system, logNamespace)
 	awaitNoLeftovers(t, before)
 }
 

@@ -83,13 +83,16 @@ func (a auditedRequests) add(t *testing.T, line []byte, user string) {
 	}
 }
 
-// wantWrites checks that the audit log shows exactly the given writes by the user.
+// wantWrites checks that the audit log shows exactly the given writes by the user, apart from those
+// in the change log's namespace.
 func wantWrites(t *testing.T, user string, want ...string) {
 	t.Helper()
 	got := []string{}
 	found := requestsBy(t, user)
 	for write := range found.writes {
-		got = append(got, write)
+		if !strings.Contains(write, " "+changeLogNamespace+"/") {
+			got = append(got, write)
+		}
 	}
 	slices.Sort(got)
 	slices.Sort(want)

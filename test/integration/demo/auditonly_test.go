@@ -25,7 +25,7 @@ const (
 
 // TestAuditOnly_ServesHAPTICObjectsWithoutWriting installs only the API server next to HAPTIC. It
 // must serve checkpoints in both of HAPTIC's storage layouts. The audit log must show no writes
-// with one replica, and only writes to the server's own Lease and EndpointSlice with two.
+// outside the change log with one replica, and only writes to the server's own Lease and EndpointSlice with two.
 func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
 	onClusterWithHAPTIC(t, "create", "--field-manager=helm")
 	kube(t, "create", "namespace", hapticNamespace)
@@ -37,10 +37,11 @@ func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
 	}
 	before := hapticObjects(t)
 
-	t.Run("one replica serves both layouts and writes nothing", func(t *testing.T) {
+	t.Run("one replica serves both layouts and writes only the change log", func(t *testing.T) {
 		installAuditOnly(t)
 		awaitViews(t, wanted)
 		checkDamageDetected(t, wanted[1])
+		awaitRecordTypes(t, newerTemplate, "Deployed", "Tampered", "Repaired")
 		wantWrites(t, apiServerAccount)
 	})
 	t.Run("two replicas write their own Lease and EndpointSlice", func(t *testing.T) {
@@ -51,6 +52,7 @@ func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
 		awaitRollout(t)
 		awaitViews(t, wanted)
 		checkDamageDetected(t, wanted[0])
+		awaitRecordTypes(t, olderTemplate, "Deployed", "Gap", "Tampered", "Repaired")
 		wantWrites(t, apiServerAccount,
 			"update leases "+system+"/holdfast-apiserver", "update endpointslices "+system+"/holdfast-apiserver-active",
 			"patch endpoints "+system+"/holdfast-apiserver", "update endpoints "+system+"/holdfast-apiserver")
@@ -65,6 +67,20 @@ func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
 	}
 	if after := hapticObjects(t); after != before {
 		t.Errorf("HAPTIC's objects changed from:\n%s\nto:\n%s", before, after)
+	}
+}
+
+// awaitRecordTypes waits until the change log of one of HAPTIC's templates has a record of each type.
+func awaitRecordTypes(t *testing.T, template string, want ...string) {
+	t.Helper()
+	for _, kind := range want {
+		eventually(t, template+" has a "+kind+" record", func(ctx context.Context) error {
+			out, err := tryKube(ctx, "-n", hapticNamespace, "get", "changerecords", "-o", "name", "--field-selector=status.type="+kind+",status.template.name="+template)
+			if err == nil && out == "" {
+				err = errors.New("there is none")
+			}
+			return err
+		})
 	}
 }
 

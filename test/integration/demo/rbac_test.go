@@ -17,6 +17,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+const changeLogNamespace = "holdfast-log"
+
 // permission is a verb on a resource in a namespace.
 type permission struct {
 	verb, group, resource, namespace string
@@ -66,11 +68,15 @@ func TestRBAC_BuiltInRolesGrantViewsButNotConfig(t *testing.T) {
 		kube(t, "-n", fleet, "create", "rolebinding", user, "--clusterrole="+role, "--user="+user)
 		defer kube(t, "-n", fleet, "delete", "rolebinding", user)
 		want := map[permission]bool{
-			{"get", views.GroupName, "retainedcheckpoints/config", fleet}: reads,
-			{"get", views.GroupName, "retainedcheckpoints/config", web}:   false,
-			{"list", views.GroupName, "retainedcheckpoints", web}:         false,
+			{"get", views.GroupName, "changerecords/config", fleet}:        reads,
+			{"get", views.GroupName, "changerecords/content", fleet}:       reads,
+			{"get", views.GroupName, "deploymentintents/publickey", fleet}: true,
+			{"get", "", "secrets", changeLogNamespace}:                     false,
+			{"get", views.GroupName, "retainedcheckpoints/config", fleet}:  reads,
+			{"get", views.GroupName, "retainedcheckpoints/config", web}:    false,
+			{"list", views.GroupName, "retainedcheckpoints", web}:          false,
 		}
-		for _, resource := range []string{"retainedcheckpoints", "deploymentintents"} {
+		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "changerecords"} {
 			for _, verb := range []string{"get", "list", "watch"} {
 				want[permission{verb, views.GroupName, resource, fleet}] = true
 			}
@@ -95,6 +101,8 @@ func TestRBAC_ServiceAccountsHaveLeastPrivilege(t *testing.T) {
 	account := func(namespace, name string) string { return "system:serviceaccount:" + namespace + ":" + name }
 	for user, want := range map[string]map[permission]bool{
 		account(fleet, "holdfast-controller"): {
+			{"get", "", "secrets", changeLogNamespace}:                        false,
+			{"create", "", "secrets", changeLogNamespace}:                     false,
 			{"update", "", "secrets", fleet}:                                  true,
 			{"update", "", "secrets", web}:                                    false,
 			{"get", "", "secrets", system}:                                    false,
@@ -109,6 +117,10 @@ func TestRBAC_ServiceAccountsHaveLeastPrivilege(t *testing.T) {
 			{"get", "", "secrets", fleet}: false, {"get", "", "pods", fleet}: false, {"list", views.GroupName, "retainedcheckpoints", fleet}: false,
 		},
 		account(system, "holdfast-apiserver"): {
+			{"create", "", "secrets", changeLogNamespace}:          true,
+			{"create", "", "pods", changeLogNamespace}:             false,
+			{"get", "", "namespaces", fleet}:                       true,
+			{"get", "", "namespaces", web}:                         false,
 			{"watch", "", "pods", fleet}:                           true,
 			{"watch", "", "events", fleet}:                         true,
 			{"list", "", "pods", web}:                              false,

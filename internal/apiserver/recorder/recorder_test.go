@@ -1,0 +1,410 @@
+package recorder
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+func TestDeployed_BriefRedirectionHasItsOwnRecord(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("pay")
+		redirectedAt := time.Now()
+		w.intend("evil")
+		w.after(3 * time.Second)
+		w.intend("pay")
+		got := w.want("Deployed to-pay [pay]", "Deployed to-evil", "Deployed to-pay [pay]")[1]
+		if !got.Time.Time.Equal(redirectedAt) || got.Summary != "1 route changed" || got.NoContent == "" {
+			w.Errorf("the redirection at %s has the record %+v", redirectedAt, got.Change)
+		}
+	})
+}
+
+func TestDeployed_KeepsContentButIgnoresEndpoints(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var want []string
+		for i := range maxOutputs + 5 {
+			backend := fmt.Sprint("v", i)
+			w.intend(backend)
+			w.state.Changes = w.state.Changes[max(0, len(w.state.Changes)-50):]
+			for endpoint := 1; endpoint < 6; endpoint++ {
+				w.merge(backend, endpoint)
+				if endpoint > 1 {
+					w.promote(backend, endpoint-1) // checkpoints lag behind the intent
+				}
+				w.after(2 * time.Second)
+			}
+			want = append(want, fmt.Sprintf("Deployed to-%s [%[1]s]", backend))
+		}
+		w.want(want...)
+	})
+}
+
+func TestDeployed_MatchesCheckpointsWithChanges(t *testing.T) {
+	for name, body := range map[string]func(w *world){
+		"checkpoint before the Lease": func(w *world) {
+			w.promote("b", 0)
+			w.after(2 * time.Second)
+			w.intend("b")
+			w.want("Deployed to-b [b]")
+		},
+		"checkpoint after the next change": func(w *world) {
+			w.intend("b")
+			w.intend("c")
+			w.after(2 * time.Second)
+			w.promote("b", 0)
+			w.want("Deployed to-b [b]", "Deployed to-c")
+		},
+		"checkpoint long after the next change": func(w *world) {
+			w.intend("b")
+			w.intend("a")
+			w.want("Deployed to-b", "Deployed to-a [a]")
+			w.promote("b", 0)
+			w.want()
+		},
+		"checkpoint after the timeout": func(w *world) {
+			w.intend("b")
+			w.want("Deployed to-b")
+			w.promote("b", 0)
+			w.want("Deployed ContentAdded [b]")
+		},
+		"controller hides a change": func(w *world) {
+			w.merge("evil", 1)
+			w.promote("evil", 1)
+			w.want("Deployed NotReported [evil]")
+		},
+		"file modified before it is read": func(w *world) {
+			w.intend("b")
+			w.promote("b", 0)
+			w.objects.Store(checksumOf("b", 0)+hostsMap, "pay.example evil")
+			w.want("Deployed to-b")
+		},
+		"newest pointer removed": func(w *world) {
+			older := w.state.Checkpoints
+			w.deploy("b")
+			w.after(2 * publishLag)
+			w.state.Checkpoints = older
+			w.want("Deployed to-b [b]")
+		},
+		"history rewritten": func(w *world) {
+			before := w.records()
+			e := &w.state.Changes[0]
+			e.First = e.First.AddDate(-1, 0, 0)
+			e.Change = new(*e.Change)
+			e.Change.Causes = nil
+			w.want()
+			if diff := cmp.Diff(before, w.records()); diff != "" {
+				w.Errorf("records (-before +after):\n%s", diff)
+			}
+		},
+		"history lost": func(w *world) {
+			w.state.Changes = nil
+			w.deploy("b")
+			w.want("Deployed to-b [b]", "Gap HistoryIncomplete")
+		},
+		"control characters in the history": func(w *world) {
+			w.intend("\x1b[2J\n")
+			w.want("Deployed to-?[2J?")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.deploy("a")
+				w.want("Deployed to-a [a]")
+				body(w)
+			})
+		})
+	}
+}
+
+func TestDeployed_BesideHAPTICFollowsCheckpoints(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.promote("a", 0)
+		w.want("Deployed NotReported [a]")
+		w.stop()
+		w.promote("a", 1)
+		w.start()
+		w.want("Gap RecorderStarted")
+		w.promote("b", 1)
+		if got := w.want("Deployed NotReported [b]")[0]; got.Summary != "1 route changed" {
+			w.Errorf("summary = %q", got.Summary)
+		}
+	})
+}
+
+// setDamage damages a map that two checkpoints share, or repairs it if reason is empty.
+func (w *world) setDamage(reason checkpoint.Reason) {
+	w.state.Damage = nil
+	w.state.Intact = map[string]bool{"one": reason == "", "two": reason == ""}
+	for within, intact := range w.state.Intact {
+		if !intact {
+			w.state.Damage = append(w.state.Damage, inventory.Damage{
+				Object: inventory.File{Kind: checkpoint.KindMapFile, Name: "hosts"}, Path: hostsMap, Within: within,
+				Reason: string(reason), Writers: "kubectl", Deleted: reason == checkpoint.ReasonChildMissing,
+			})
+		}
+	}
+	w.observe()
+}
+
+func TestTampered_RecordsDamageThatIsRepairedAtOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for reason, summary := range map[checkpoint.Reason]string{
+			checkpoint.ReasonChecksumMismatch: "map hosts.map was modified", checkpoint.ReasonChildMissing: "map hosts.map was deleted",
+		} {
+			w.setDamage(reason)
+			w.setDamage("")
+			if got := w.want("Tampered "+string(reason)+" kubectl", "Repaired Verified")[0]; got.Summary != summary {
+				w.Errorf("summary = %q, want %q", got.Summary, summary)
+			}
+		}
+	})
+}
+
+func TestTampered_IgnoresGarbageCollection(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.setDamage(checkpoint.ReasonChildMissing)
+		w.after(time.Second)
+		w.state.Damage = nil
+		w.state.Intact = nil
+		w.want()
+	})
+}
+
+func TestHealth_IgnoresMomentsAndTenants(t *testing.T) {
+	inWorld(t, func(w *world) {
+		set := func(conditionType string, status metav1.ConditionStatus, reason string) {
+			w.status.Conditions = []metav1.Condition{{Type: conditionType, Status: status, Reason: reason}}
+		}
+		set(views.ConditionRendering, metav1.ConditionFalse, "NoLeader")
+		w.after(5 * time.Second)
+		set(views.ConditionRendering, metav1.ConditionTrue, "Rendering")
+		w.want()
+		w.status.State = views.IntentPending
+		set(views.ConditionRecoverable, metav1.ConditionFalse, "NotCheckpointed")
+		w.want()
+		w.status.State = views.IntentUnrecoverable
+		w.want("Health NotCheckpointed")
+
+		w.status.StartFrom = string(fleetstatus.SourceLastKnownGood)
+		w.status.HeldBack = []views.HeldInput{{Input: "ingresses web/pay"}}
+		w.want()
+		w.status.HeldBack = []views.HeldInput{{Input: "template"}}
+		w.want("Health LastKnownGood")
+		w.status.StartFrom = string(fleetstatus.SourceFreshRender)
+		w.want("Health FreshRender")
+	})
+}
+
+func TestRecorder_RestartBridgesChangesAndRepeatsNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("a")
+		drift := fleetstatus.Drift{Pod: "proxy-1", PodUID: "p1", Found: time.Now()}
+		w.state.Drift = []fleetstatus.Drift{drift}
+		w.status.Conditions = []metav1.Condition{{Type: views.ConditionServing, Status: metav1.ConditionFalse, Reason: "NoPods"}}
+		w.setDamage(checkpoint.ReasonChecksumMismatch)
+		w.want("Deployed to-a [a]", "Tampered ChecksumMismatch kubectl", "Tampered Drift", "Health NoPods")
+		w.after(10 * time.Minute)
+
+		w.stop()
+		stoppedAt := time.Now()
+		w.deploy("b")
+		w.deploy("c")
+		startedAt := time.Now()
+		w.start()
+		gap := w.want("Deployed to-b", "Deployed to-c [c]", "Gap RecorderStarted")[2].Gap
+		if early := stoppedAt.Sub(gap.From.Time); early < 0 || early > 70*time.Second || !gap.To.Time.Equal(startedAt) {
+			w.Errorf("gap = %v, but no recorder ran from %s to %s", gap, stoppedAt, startedAt)
+		}
+
+		drift.Repaired = time.Now()
+		w.state.Drift = []fleetstatus.Drift{drift}
+		w.setDamage("")
+		w.want("Repaired Verified", "Repaired Drift")
+		w.stop()
+		w.start()
+		w.want("Gap RecorderStarted")
+	})
+}
+
+// The process dies before or after each write of a deployment and of a repair.
+func TestRecorder_KilledAtEachWriteLosesNoChange(t *testing.T) {
+	for killAt, survived := 0, false; !survived && !t.Failed(); killAt++ {
+		inWorld(t, func(w *world) {
+			w.deploy("a")
+			step := 0
+			w.intercept.Store(new(func(apply func() error) (err error) {
+				if step < killAt {
+					err = apply()
+				}
+				step += 2
+				if step > killAt {
+					return errors.New("killed")
+				}
+				return err
+			}))
+			w.deploy("b")
+			damagedAt := time.Now()
+			w.setDamage(checkpoint.ReasonChecksumMismatch)
+			w.after(time.Second)
+			w.setDamage("")
+			w.after(5 * time.Minute)
+			w.stop()
+			survived = step <= killAt
+			w.intercept.Store(nil)
+			w.start()
+			w.after(time.Minute)
+
+			var deployed []string
+			accounted := false
+			for _, r := range w.records() {
+				if r.Status.Type == views.ChangeDeployed {
+					deployed = append(deployed, w.describe(r))
+				}
+				accounted = accounted || r.Status.Type == views.ChangeTampered || r.Status.Gap != nil && !r.Status.Gap.From.After(damagedAt)
+			}
+			if !slices.Equal(deployed, []string{"Deployed to-a [a]", "Deployed to-b [b]"}) || !accounted {
+				w.Errorf("killed at step %d: %q; the damage has a record or a gap: %t", killAt, deployed, accounted)
+			}
+		})
+	}
+}
+
+func TestRecorder_TwoActiveReplicasRecordEachChangeOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.start()
+		w.deploy("a")
+		w.deploy("b")
+		w.want("Deployed to-a [a]", "Deployed to-b [b]")
+	})
+}
+
+func TestRecorder_StandbyWritesNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("a")
+		w.replicas[0].standby.Store(true)
+		w.after(time.Second)
+		before := w.secrets.Snapshot()
+		w.deploy("b")
+		if !cmp.Equal(before, w.secrets.Snapshot()) {
+			w.Error("the standby has written to the log")
+		}
+		w.replicas[0].standby.Store(false)
+		w.want("Deployed to-a [a]", "Deployed to-b [b]", "Gap RecorderStarted")
+	})
+}
+
+func TestRecorder_FailuresEndWithGap(t *testing.T) {
+	inWorld(t, func(w *world) {
+		failing := w.replicas[0].metrics.failing
+		w.intercept.Store(new(func(func() error) error { return errors.New("etcd is full") }))
+		w.deploy("a")
+		w.want()
+		during := testutil.ToFloat64(failing)
+		w.intercept.Store(nil)
+		w.want("Deployed to-a [a]", "Gap WriteFailed")
+		if after := testutil.ToFloat64(failing); during != 1 || after != 0 {
+			w.Errorf("the metric was %v during the failure and %v after it", during, after)
+		}
+
+		w.failingSince.Store(new(time.Now()))
+		w.want()
+		w.failingSince.Store(&time.Time{})
+		w.want("Gap WatchFailed")
+
+		w.intercept.Store(new(func(apply func() error) error {
+			time.Sleep(2 * time.Second)
+			return apply()
+		}))
+		w.intend("b")
+		w.promote("b", 0)
+		w.after(time.Second)
+		for range maxQueued + 1 {
+			w.observe()
+		}
+		w.want("Deployed to-b [b]", "Gap Overloaded")
+	})
+}
+
+func TestRecorder_LogBelongsToTheNamespaceUID(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("a")
+		version := w.records()[0].ResourceVersion
+		w.status.Template.UID = "t2"
+		w.state = inventory.Observation{Created: time.Now()}
+		w.want("Deployed to-a [a]", "Health TemplateDeleted")
+
+		w.namespaceUID.Store(types.UID("second-owner"))
+		if records := w.records(); len(records) > 0 {
+			w.Errorf("the next owner of the name sees %d records", len(records))
+		}
+		replay, err := w.replicas[0].config.Cache.Watch(w.Context(), namespace, &metainternalversion.ListOptions{ResourceVersion: version}, func() error { return nil })
+		if err == nil {
+			defer replay.Stop()
+			if event := <-replay.ResultChan(); event.Type != watch.Error {
+				w.Errorf("a watch from an old version replays %v", event)
+			}
+		}
+	})
+}
+
+func TestRecorder_RevealsNoSecretsOrRouteKeys(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("a")
+		r := w.replicas[0]
+		var printed views.ChangeRecord
+		if err := json.Unmarshal(r.stdout.Bytes(), &printed); err != nil || strings.Count(r.stdout.String(), "\n") != 1 {
+			w.Fatalf("the output is not one line of JSON: %v\n%s", err, &r.stdout)
+		}
+		record, err := r.store.Keys().Open(printed.Status.Envelope)
+		if err != nil {
+			w.Fatal(err)
+		}
+		content, err := r.Content(w.Context(), record)
+		if err != nil {
+			w.Fatal(err)
+		}
+		attestation, err := r.Attest(w.state.Checkpoints[0], "")
+		if err != nil {
+			w.Fatal(err)
+		}
+		public := r.stdout.String() + string(printed.Status.Envelope.Payload) + string(attestation.Payload)
+		if strings.Contains(public+string(content), secretText) || strings.Contains(public, "pay.example") {
+			w.Errorf("found a secret or a route key in:\n%s\n%s", public, content)
+		}
+		if n := strings.Count(public, checkpoint.FileChecksum([]byte(secretText))); n != 1 {
+			w.Errorf("%d files in Secrets have a digest, want only the certificate", n)
+		}
+	})
+}
+
+func TestShape_IgnoresOnlyEndpoints(t *testing.T) {
+	shape := func(lines string) string { return shapeOf("backend b\n"+lines+"\nbackend c\n", nil) }
+	for lines, same := range map[string]bool{
+		"server b [fd00::1]:81 weight 3 ssl disabled\nserver c 10.0.0.2:80 ssl": true,
+		"server a 10.0.0.1:80 guid srv:a ssl # pod-1":                           true,
+		"server a 10.0.0.1:80":                        false,
+		"server a evil.example:80 ssl":                false,
+		"server a 10.0.0.1:80 ssl\nhttp-request deny": false,
+	} {
+		if got := shape(lines) == shape("server a 10.0.0.1:80 ssl"); got != same {
+			t.Errorf("%q has the same shape: %t, want %t", lines, got, same)
+		}
+	}
+}
