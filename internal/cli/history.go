@@ -149,7 +149,11 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	note := ""
 	for _, r := range slices.Backward(p.log.Records[:i]) {
+		if r.Status.NoContent != "" {
+			note = "This diff includes the earlier changes that have no content.\n"
+		}
 		if r.Status.Content == nil {
 			continue
 		}
@@ -157,7 +161,7 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return DiffRevisions(from, to) + "\n", nil
+		return note + DiffRevisions(from, to) + "\n", nil
 	}
 	return "", nil
 }

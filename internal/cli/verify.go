@@ -171,6 +171,9 @@ func (r *Report) verifyNamespace(namespace string) error {
 			if !now.IsZero() && !object.Renewed.IsZero() && now.Sub(object.Renewed) > object.Duration {
 				object = object.Expired()
 			}
+			if cfg, ok := g.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(r.input.exports) > 0 {
+				object.OmitContent()
+			}
 			inv.Put(object)
 		}
 	}

@@ -10,6 +10,15 @@ import (
 type ordinaryContent struct {
 	// checksum is spec.checksum, which also covers the files. digest is empty if the text cannot be decoded.
 	checksum, digest string
+	omitted          bool
+}
+
+// OmitContent declares that the configuration text was removed from a copy of an ordinary HAProxyCfg, so that its
+// absence is not damage. It has no effect on other objects.
+func (o *Object) OmitContent() {
+	if output, ok := o.fact.(*Output); ok {
+		output.content.omitted = true
+	}
 }
 
 func readOrdinaryContent(o *v1alpha1.HAProxyCfg) ordinaryContent {
@@ -23,6 +32,9 @@ func readOrdinaryContent(o *v1alpha1.HAProxyCfg) ordinaryContent {
 // verifyOrdinaryContent compares the configuration of the ordinary output with that of a checkpoint that has the same
 // checksum. Computing the checksum itself would read every file again. found is false if no damage is known.
 func (n *Namespace) verifyOrdinaryContent(t *Template, output *Output) (_ fleetstatus.Verdict, found bool) {
+	if output.content.omitted {
+		return fleetstatus.Verdict{}, false
+	}
 	name := checkpoint.OrdinaryName(t.Name)
 	if output.content.digest == "" {
 		return fleetstatus.False(checkpoint.ReasonContentUnreadable, "HAProxyCfg/%s: spec.content cannot be decoded", name).At(output.written), true

@@ -112,10 +112,13 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	wantIn(t, a.run("cat edge.html"), "Ingress web/pay (kubectl-patch)", "Tampered")
 	a.run("tar xf evidence.tar; sed -i 's/\"20[0-9][0-9]-/\"2020-/' evidence/objects.json; kubectl retained verify -f evidence --key holdfast.pub && exit 1; test $? = 1")
 
-	// 5. Neither the Lease nor the endpoints have changed or added a deployment.
+	// 5. Neither the Lease nor the endpoints have changed or added a deployment. Records are written in
+	// order, so none is pending once another change has been recorded.
+	a.route("deployer", "final", "pay.example", "blog")
+	a.await("another change is recorded", func(s *views.ChangeRecordStatus) bool { return causedBy(s, "final") })
 	a.run("kubectl retained history -n edge --verify --key holdfast.pub --head " + verified[len(verified)-1])
 	for _, r := range a.records(func(s *views.ChangeRecordStatus) bool {
-		return s.Type == views.ChangeDeployed && s.Link.Sequence > last.Status.Link.Sequence
+		return s.Type == views.ChangeDeployed && s.Link.Sequence > last.Status.Link.Sequence && !causedBy(s, "final")
 	}) {
 		t.Errorf("unexpected record: %s", r.Status.Envelope.Payload)
 	}
@@ -193,7 +196,7 @@ func (a *audit) run(line string) string {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	a.t.Logf("$ %s\n%.500s%.2000s", line, &stderr, out)
+	a.t.Logf("$ %s\n%.500s%.1200s", line, &stderr, out)
 	if err != nil {
 		a.t.Errorf("%s: %v", line, err)
 	}
