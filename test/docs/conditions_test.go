@@ -32,6 +32,7 @@ var conditionParts = []conditionPart{
 	{name: "canary reasons", column: "Reason", constants: `^internal/fencing/canary.go`},
 	{name: "verification reasons", column: "Reason", constants: `^internal/checkpoint/reasons.go`, grouped: true},
 	{name: "view reasons", column: "Reason", constants: `^internal/checkpoint/`, grouped: true},
+	{name: "change log reasons", column: "Reason", constants: `^internal/(changelog|apiserver/(recorder|logstore))/`},
 	{name: "plugin reasons", column: "Reason", constants: `^internal/cli/`},
 }
 

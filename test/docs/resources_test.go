@@ -15,6 +15,7 @@ import (
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
+	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
 	"github.com/holdfast-project/holdfast/test/framework/reference"
@@ -32,8 +33,9 @@ type resourceInfo struct {
 func TestReference_Resources(t *testing.T) {
 	const page = "../../docs/reference/api.md"
 	resources := append([]resourceInfo{
-		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config"),
-		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{})),
+		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "attestation"),
+		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
+		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),
 	}, crdInfos(t)...)
 
 	var index [][]string

@@ -15,18 +15,28 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// The reasons of records. docs/tasks/manage-the-change-log.md explains them.
+// The reasons of records.
 const (
-	reasonNotReported       = "NotReported"
-	reasonContentAdded      = "ContentAdded"
-	reasonDrift             = "Drift"
-	reasonReplaced          = "Replaced"
-	reasonTemplateDeleted   = "TemplateDeleted"
-	reasonRecorderStarted   = "RecorderStarted"
+	// reasonNotReported means that a new checkpoint differs in more than its servers, and no reported change explains it.
+	reasonNotReported = "NotReported"
+	// reasonContentAdded means that the content of the current output was recorded later than its deployment.
+	reasonContentAdded = "ContentAdded"
+	// reasonDrift means that the controller reported that a pod differed from its output.
+	reasonDrift = "Drift"
+	// reasonReplaced means that no promoted checkpoint uses a damaged version of the object anymore.
+	reasonReplaced = "Replaced"
+	// reasonTemplateDeleted means that the template was deleted.
+	reasonTemplateDeleted = "TemplateDeleted"
+	// reasonRecorderStarted means that the API server restarted or failed over.
+	reasonRecorderStarted = "RecorderStarted"
+	// reasonHistoryIncomplete means that the controller's history skips a change, or was lost or rewritten.
 	reasonHistoryIncomplete = "HistoryIncomplete"
-	reasonWatchFailed       = "WatchFailed"
-	reasonWriteFailed       = "WriteFailed"
-	reasonOverloaded        = "Overloaded"
+	// reasonWatchFailed means that a watch on the stored objects failed.
+	reasonWatchFailed = "WatchFailed"
+	// reasonWriteFailed means that the log could not be written.
+	reasonWriteFailed = "WriteFailed"
+	// reasonOverloaded means that the recorder had to skip states of the fleet.
+	reasonOverloaded = "Overloaded"
 )
 
 var summaries = map[string]string{

@@ -179,8 +179,15 @@ func (d *deployments) setContent(now time.Time, r *contentRequest, content *chan
 		out = d.addUnreported(now, reasonContentAdded, out.change.Checksum)
 	}
 	out.shape = content.Shape
-	if content.Files != nil {
-		out.content = content
+	if content.Files == nil {
+		out.change.NoContent = "the output exceeds the size limit for content"
+		return
+	}
+	out.content = content
+	holding := slices.DeleteFunc(slices.Clone(d.outputs), func(other *output) bool { return other.content == nil })
+	if len(holding) > maxUnwrittenContent {
+		holding[0].content = nil
+		holding[0].change.NoContent = tooMuchContent
 	}
 }
 
@@ -240,9 +247,6 @@ func (out *output) entry() logstore.Entry {
 	switch {
 	case out.captured:
 		c.Outcome = views.OutcomeRetained
-		if out.content == nil {
-			c.NoContent = "the output exceeds the size limit for content"
-		}
 	case out.replacedAt.IsZero():
 		c.NoContent = "no checkpoint of the output could be read in time"
 	default:

@@ -19,6 +19,7 @@ import (
 const (
 	// maxUnwritten bounds the records of each chain that wait in memory, and maxUnwrittenContent those with content.
 	maxUnwritten, maxUnwrittenContent = 500, 4
+	tooMuchContent                    = "too much content was waiting to be written"
 	// retryDelay follows a failed read or write.
 	retryDelay = 3 * time.Second
 	// minGap is how long a watch or the writes must fail to cause a Gap record, unless records were dropped.
@@ -233,7 +234,7 @@ func (l *fleetLog) addEntry(e logstore.Entry) {
 			contents++
 			if contents > maxUnwrittenContent {
 				other.Content = nil
-				other.Change.NoContent = summaries[reasonWriteFailed] + " in time"
+				other.Change.NoContent = tooMuchContent
 			}
 		}
 		if changelog.ChainOf(other.Change.Type) == changelog.ChainOf(e.Change.Type) {

@@ -113,6 +113,12 @@ func TestDeployed_MatchesCheckpointsWithChanges(t *testing.T) {
 				w.Errorf("records (-before +after):\n%s", diff)
 			}
 		},
+		"many entries for one checkpoint": func(w *world) {
+			for range maxUnwrittenContent + 1 {
+				w.intend("a")
+			}
+			w.want(append([]string{"Deployed to-a"}, slices.Repeat([]string{"Deployed to-a [a]"}, maxUnwrittenContent)...)...)
+		},
 		"history lost": func(w *world) {
 			w.state.Changes = nil
 			w.deploy("b")
@@ -289,8 +295,13 @@ func TestRecorder_KilledAtEachWriteLosesNoChange(t *testing.T) {
 func TestRecorder_TwoActiveReplicasRecordEachChangeOnce(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start()
-		w.deploy("a")
-		w.deploy("b")
+		both := w.replicas
+		for i, backend := range []string{"a", "b"} {
+			w.replicas = both[i : i+1] // each replica sees one change first
+			w.deploy(backend)
+			w.replicas = both
+			w.after(time.Second)
+		}
 		w.want("Deployed to-a [a]", "Deployed to-b [b]")
 	})
 }

@@ -44,6 +44,7 @@ func NewStorage(cache *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord],
 	return &Storage{log: log, Storage: registry.NewStorage(registry.Resource[views.ChangeRecord]{
 		GroupResource: resource,
 		SingularName:  "changerecord",
+		ShortNames:    []string{"chrec"},
 		NewList: func(items []views.ChangeRecord, metadata metav1.ListMeta) runtime.Object {
 			return &views.ChangeRecordList{ListMeta: metadata, Items: items}
 		},
