@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // namedScenario is a row of the suite. Its function causes an outage, checks what must still work,
@@ -56,7 +57,7 @@ var scenarios = []namedScenario{
 	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},
 	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen},
 	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen},
-	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen},
+	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, notRendering},
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
@@ -448,7 +449,16 @@ func renderBlockedAfterCrash(s *scenario) (repair func()) {
 	s.awaitLiveEndpoints()
 	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.killControllers()
+	served := s.servedRevisions()[s.background]
 	s.addProxy()
+	// The added proxy runs the intent. The others lack it if the leader died before it could send it.
+	intended := s.servedRevisions()[s.background]
+	s.t.Logf("endpoint %d was served at the crash, and %d is intended", served, intended)
+	serving := "True"
+	if s.client.everyProxy(s.t.Context(), func(proxy *corev1.Pod) error { return s.client.check(s.t.Context(), proxy, s.background, intended) }) != nil {
+		serving = "False/ProxiesOverdue"
+	}
+	s.awaitVerdict(verdict{views.ConditionServing: serving})
 	return func() { s.switchHTTPResource("on") }
 }
 

@@ -38,7 +38,7 @@ var (
 	templateRejected = verdict{views.ConditionReady: "False", views.ConditionRendering: "True", views.ConditionServing: "True"}
 	// fleetFrozen is a fleet whose proxies run the intent, but which does not deploy changes.
 	fleetFrozen = verdict{views.ConditionReady: "False", views.ConditionRendering: "False", views.ConditionServing: "True"}
-	// notRendering is like fleetFrozen, but there may be no intent to compare the proxies with.
+	// notRendering is like fleetFrozen, but says nothing about the proxies.
 	notRendering  = verdict{views.ConditionReady: "False", views.ConditionRendering: "False"}
 	noReadyProxy  = verdict{views.ConditionReady: "False/NoReadyProxy", views.ConditionRendering: "True", views.ConditionServing: "False/NoReadyProxy"}
 	reportMissing = verdict{views.ConditionReady: "Unknown/ReportMissing", views.ConditionRendering: "Unknown", views.ConditionServing: "Unknown"}
