@@ -82,7 +82,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, repo
 			template: s.object, events: s, health: newHealth(), metrics: NewMetrics(prometheus.NewRegistry()),
 			ingresses: status.NewIngressWriter(status.IngressConfig{}), lastEvent: map[string]string{},
 		}
-		r.status = status.NewTemplateWriter(status.TemplateConfig{Client: s, Template: s.object, Cached: current})
+		r.status = status.NewTemplateWriter(status.TemplateConfig{CheckTerm: func(context.Context) error { return nil }, Client: s, Template: s.object, Cached: current})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { r.status.Run(ctx) })
@@ -115,7 +115,7 @@ func TestReporter_ReportsOnlyChanges(t *testing.T) {
 		if diff := cmp.Diff(wantEvents, s.events); diff != "" {
 			t.Errorf("events (-want +got):\n%s", diff)
 		}
-		if s.validated().Status != metav1.ConditionTrue || s.object.Status.ObservedGeneration != 3 || s.writes != 2 {
+		if s.validated().Status != metav1.ConditionTrue || s.validated().ObservedGeneration != 3 || s.writes != 2 {
 			t.Errorf("after the repair: %d writes, status %+v", s.writes, s.object.Status)
 		}
 	})

@@ -20,8 +20,8 @@ import (
 
 // Reasons of HAPTIC's Validated condition that are not failures.
 const (
-	hapticValidationSucceeded checkpoint.Reason = "ValidationSucceeded"
-	hapticInconclusive        checkpoint.Reason = "ValidationInconclusive"
+	hapticValidationSucceeded = "ValidationSucceeded"
+	hapticInconclusive        = "ValidationInconclusive"
 )
 
 // hapticFailures explains the other reasons. Unlike Holdfast's Validated condition, HAPTIC's does not report a
