@@ -161,11 +161,12 @@ func (f *slowFleet) OnReport(report fleet.Report) {
 }
 
 // The benchmark ignores the remaining notifications.
-func (f *slowFleet) OnPodsChanged([]fleet.Pod)    {}
-func (f *slowFleet) Event(string, string)         {}
-func (f *slowFleet) Health(string)                {}
-func (f *slowFleet) OnStoredOutputChecked(string) {}
-func (f *slowFleet) Close()                       {}
+func (f *slowFleet) OnPodsChanged([]fleet.Pod)     {}
+func (f *slowFleet) Event(string, string)          {}
+func (f *slowFleet) Health(string)                 {}
+func (f *slowFleet) OnStoredOutputChecked(string)  {}
+func (f *slowFleet) OnRehearsal(fencing.Rehearsal) {}
+func (f *slowFleet) Close()                        {}
 
 // Announce succeeds immediately.
 func (f *slowFleet) Announce(_ context.Context, _ client.Target, epoch uint64) (api.Floor, error) {
