@@ -27,7 +27,7 @@ const (
 	// includes the clock skew between kube-apiserver and the aggregated API server.
 	maxAttestationDelay = 5 * time.Minute
 
-	// reasonAttested means that the export omits a file, and the API server's attestation states that it was verified.
+	// reasonAttested means that the export is unchanged since the API server attested it.
 	reasonAttested checkpoint.Reason = "Attested"
 )
 

@@ -571,6 +571,8 @@ tests:
   - {eval_time: 60m, alertname: HAProxyControllerWithoutLeader, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyControllerGone, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedViewStale, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyChangeLogFailing, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyChangeLogDamaged, exp_alerts: []}
   - {eval_time: 120m, alertname: HAProxyRetainedViewCertificateExpires, exp_alerts: []}
   - {eval_time: 120m, alertname: HAProxyFleetIdentityExpires, exp_alerts: []}
   - {eval_time: 120m, alertname: HAProxyCertificateIssuerFails, exp_alerts: []}
