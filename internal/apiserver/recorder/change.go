@@ -33,6 +33,8 @@ const (
 	reasonHistoryIncomplete = "HistoryIncomplete"
 	// reasonWatchFailed means that a watch on the stored objects failed.
 	reasonWatchFailed = "WatchFailed"
+	// reasonCheckpointUnread means that a new checkpoint could not be read, so it may hold a change that has no record.
+	reasonCheckpointUnread = "CheckpointUnread"
 	// reasonWriteFailed means that the log could not be written.
 	reasonWriteFailed = "WriteFailed"
 	// reasonOverloaded means that the recorder had to skip states of the fleet.
@@ -46,6 +48,7 @@ var summaries = map[string]string{
 	reasonRecorderStarted:   "the recorder was not running",
 	reasonHistoryIncomplete: "the controller's history does not continue the log",
 	reasonWatchFailed:       "the fleet could not be watched",
+	reasonCheckpointUnread:  "a new checkpoint could not be read",
 	reasonWriteFailed:       "the log could not be written",
 	reasonOverloaded:        "the recorder could not keep up",
 }

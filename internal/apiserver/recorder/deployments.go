@@ -154,11 +154,11 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 
 // setContent answers a request. content has no files if it has the known shape, or is too large.
 func (d *deployments) setContent(now time.Time, r *contentRequest, content *changelog.Content) {
+	superseded := d.isSuperseded(now, r.checkpoint)
 	if r.checkpoint.Status.Position == views.PositionNewest {
 		d.examined = r.checkpoint
 	}
-	justReplaced := func(out *output) bool { return out.has(content.Checksum) && now.Sub(out.replacedAt) < publishLag }
-	if r.output == nil && (content.Shape == r.knownShape || slices.ContainsFunc(d.outputs, justReplaced)) {
+	if r.output == nil && (content.Shape == r.knownShape || superseded) {
 		return
 	}
 
@@ -189,6 +189,19 @@ func (d *deployments) setContent(now time.Time, r *contentRequest, content *chan
 		holding[0].content = nil
 		holding[0].change.NoContent = tooMuchContent
 	}
+}
+
+// isSuperseded reports whether a checkpoint belongs to an output before the current one. Its record would follow that
+// of the current output, and so claim that the fleet had returned to it.
+func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) bool {
+	switch {
+	case d.current == nil || d.current.has(c.Status.Checksum):
+		return false
+	case d.examined == nil && !d.current.captured:
+		// A recorder that has just started does not know all checksums of the earlier outputs.
+		return c.CreationTimestamp.Sub(d.current.change.Time.Time) < publishLag
+	}
+	return slices.ContainsFunc(d.outputs, func(out *output) bool { return out.has(c.Status.Checksum) && now.Sub(out.replacedAt) < publishLag })
 }
 
 func (d *deployments) addUnreported(now time.Time, reason, checksum string) *output {

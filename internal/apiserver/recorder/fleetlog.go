@@ -40,6 +40,7 @@ type fleetLog struct {
 	deployments deployments
 	integrity   integrity
 	health      health
+	unread      unread
 	// last is the newest observation that was decided, or nil.
 	last *inventory.Observation
 	// closed is true once the template is gone.
@@ -193,6 +194,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 			break
 		}
 		content, err := readContent(ctx, l.feed, r, func() *changelog.Content { return l.lastContent(ctx) })
+		l.unread.observe(at, r, err)
 		if err != nil {
 			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)
 			l.unreadable = r.checkpoint.Name
@@ -201,6 +203,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 		}
 		l.deployments.setContent(at, r, content)
 	}
+	l.add(l.unread.takeDue(at)...)
 	l.addDeployed(ctx, at)
 }
 

@@ -89,6 +89,44 @@ func TestDeployed_MatchesCheckpointsWithChanges(t *testing.T) {
 			w.promote("evil", 1)
 			w.want("Deployed NotReported [evil]")
 		},
+		"controller hides a return to the previous output": func(w *world) {
+			w.deploy("b")
+			w.merge("a", 0)
+			w.promote("a", 0)
+			w.want("Deployed to-b [b]", "Deployed NotReported [a]")
+		},
+		"start with the checkpoint of an earlier output": func(w *world) {
+			w.stop()
+			w.intend("b")
+			w.promote("b", 1)
+			w.merge("b", 2)
+			w.intend("c")
+			w.start()
+			w.promote("c", 0)
+			w.want("Deployed to-b", "Deployed to-c [c]", "Gap RecorderStarted")
+		},
+		"unreported checkpoint is replaced before it can be read": func(w *world) {
+			w.promote("evil", 0)
+			w.objects.Store(checksumOf("evil", 0), "modified")
+			w.after(time.Second)
+			w.promote("a", 1)
+			w.want("Gap CheckpointUnread")
+		},
+		"unreported checkpoints stay unreadable": func(w *world) {
+			for endpoint := range 3 {
+				w.promote("b", endpoint)
+				w.objects.Store(checksumOf("b", endpoint), "modified")
+				w.after(time.Minute)
+			}
+			w.want("Gap CheckpointUnread")
+		},
+		"unreported checkpoint is read at the second attempt": func(w *world) {
+			w.promote("b", 0)
+			w.objects.Store(checksumOf("b", 0), "modified")
+			w.after(time.Second)
+			w.promote("b", 0)
+			w.want("Deployed NotReported [b]")
+		},
 		"file modified before it is read": func(w *world) {
 			w.intend("b")
 			w.promote("b", 0)

@@ -1,0 +1,37 @@
+package recorder
+
+import (
+	"time"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// unread decides the Gap records for checkpoints that could not be compared with the recorded content. Such a
+// checkpoint may be the only evidence of a change. A series of failed reads gets one record.
+type unread struct {
+	// checkpoint is empty unless a record is pending.
+	checkpoint string
+	since      time.Time
+	failing    bool
+}
+
+// observe takes the result of a read.
+func (u *unread) observe(now time.Time, r *contentRequest, err error) {
+	switch {
+	case err == nil && r.checkpoint.Name == u.checkpoint:
+		*u = unread{}
+	case err == nil:
+		u.failing = false
+	case r.output == nil && !u.failing && u.checkpoint == "":
+		*u = unread{checkpoint: r.checkpoint.Name, since: now, failing: true}
+	}
+}
+
+// takeDue returns the pending record once the read has had time for a retry.
+func (u *unread) takeDue(now time.Time) []views.Change {
+	if u.checkpoint == "" || now.Sub(u.since) < minGap {
+		return nil
+	}
+	u.checkpoint = ""
+	return []views.Change{newGap(reasonCheckpointUnread, u.since, now)}
+}
