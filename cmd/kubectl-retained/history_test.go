@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 var update = flag.Bool("update", false, "rewrite golden files")
@@ -98,4 +100,41 @@ func TestConfigAt_NeverPrintsOtherContent(t *testing.T) {
 	l.expect("history -p", 0, "no diff")
 	l.records = slices.Delete(l.records, 1, 2)
 	l.expect(command, exitError, "is damaged")
+}
+
+func TestConfigAt_RefusesAnOutputThatWasReplacedDuringAGap(t *testing.T) {
+	l := newFakeLog(t)
+	l.records[7].Status.Reported.Time = metav1.NewTime(minute(42))
+	l.expect("config --at 2025-03-01T12:41:00Z", 0, "backend late")
+	l.expect("config --at 2025-03-01T12:43:00Z", exitError, "had already happened at 2025-03-01T12:42:00Z")
+	l.expect("history --since 2025-03-01T12:41:00Z --until 2025-03-01T12:43:00Z", 0, "reported time: 2025-03-01T12:42:00Z")
+
+	// Without a gap, a backdated report must not hide what the API server saw.
+	l.records[1].Status.Reported.Time = metav1.NewTime(minute(1))
+	l.expect("config --at 2025-03-01T12:05:00Z", 0, "backend shop")
+}
+
+func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
+	l := newFakeLog(t)
+	gap := l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRolledBack})
+	gap.Status.Link = changelog.NextLink(changelog.FleetOf(gap), views.ChainDeployments, l.records[7])
+	l.expect("config --at now", exitError, "is damaged")
+	l.expect("config --at 2025-03-01T12:15:00Z", 0, "backend blog")
+	l.deploy(56, "next", true)
+	l.expect("config --at now", 0, "backend next")
+}
+
+func TestHistory_VerifyFailsForARollbackSinceTheLastAudit(t *testing.T) {
+	l := newFakeLog(t)
+	before := l.head()
+	l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRolledBack, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
+	l.expect("history --verify --key KEY", 1, "head "+l.head())
+	l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
+	l.expect("history --verify --key KEY --head "+l.head(), 0, "LogRolledBack")
+}
+
+func TestConfigAt_WarnsIfNoProxyRanTheOutputYet(t *testing.T) {
+	l := newFakeLog(t)
+	l.records[3].Status.Outcome = views.OutcomeRefused
+	l.expect("config --at 2025-03-01T12:30:30Z", 0, "was Refused, and the log does not show that a proxy ran it before 2025-03-01T12:31:00Z")
 }

@@ -18,6 +18,8 @@ const (
 	noRecordsText = "No change records were found.\n"
 	// detailsIndent is the column in which the details of a record start.
 	detailsIndent = 24
+	// reportingDelay is how long a report normally takes at most. Its time has only whole seconds.
+	reportingDelay = 3 * time.Second
 )
 
 // HistoryOptions selects what PrintHistory shows.
@@ -34,7 +36,13 @@ type HistoryOptions struct {
 // and the time of an unverified record is unknown.
 func (o *HistoryOptions) includes(r *views.ChangeRecord) bool {
 	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
+	begun = begun || isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
 	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
+}
+
+// isLate reports whether the controller dates a change well before the API server saw it.
+func isLate(s *views.ChangeRecordStatus) bool {
+	return s.Reported != nil && s.Time.Sub(s.Reported.Time.Time) > reportingDelay
 }
 
 // PrintHistory prints the records of each log, newest first.
@@ -89,6 +97,9 @@ func detailsOf(s *views.ChangeRecordStatus) []string {
 		}
 	}
 	if r := s.Reported; r != nil {
+		if isLate(s) {
+			add("reported time: ", formatTime(r.Time.Time))
+		}
 		for i := range r.Causes {
 			add("cause: ", describeObject(&r.Causes[i]))
 		}
@@ -226,6 +237,13 @@ func (l *Log) verify(text *strings.Builder, keys changelog.Keys, last changelog.
 	for _, message := range checked.Unchecked {
 		wrap(text, "unknown", printable(message))
 		result = ResultUnknown
+	}
+	// The head is still printed, so that the next audit can begin after the loss.
+	for _, r := range checked.Records {
+		if link := r.Status.Link; isRollback(r) && link.Sequence > last[link.Chain].Sequence {
+			wrap(text, "damaged", printable(fmt.Sprintf("records were removed from the %s chain before %s", link.Chain, formatTime(r.Status.Time.Time))))
+			result = ResultDamaged
+		}
 	}
 	wrap(text, "head", checked.Head.String())
 	return result

@@ -96,9 +96,17 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 	case next == nil:
 	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:
 		found.Record = next // the content arrived late
+		if outcome := current.Status.Outcome; outcome == views.OutcomePending || outcome == views.OutcomeRefused {
+			found.Warnings = append(found.Warnings, fmt.Sprintf("this output was %s, and the log does not show that a proxy ran it before %s",
+				outcome, formatTime(next.Status.Time.Time)))
+		}
 	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:
-		found.Warnings = append(found.Warnings, fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s",
-			printable(next.Name), formatTime(next.Status.Reported.Time.Time)))
+		reported := next.Status.Reported.Time.Time
+		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", printable(next.Name), formatTime(reported))
+		if l.isInGap(at) {
+			return nil, fmt.Errorf("the change log of %s has a gap at %s, and %s; select a record by its name", l, formatTime(at), text)
+		}
+		found.Warnings = append(found.Warnings, text)
 	}
 	for _, r := range l.Records {
 		if gap := r.Status.Gap; gap != nil && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
@@ -108,6 +116,18 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 	return found, nil
 }
 
+func (l *Log) isInGap(at time.Time) bool {
+	return slices.ContainsFunc(l.Records, func(r *views.ChangeRecord) bool {
+		gap := r.Status.Gap
+		return gap != nil && !gap.From.After(at) && !at.After(gap.To.Time)
+	})
+}
+
+// isRollback reports whether a record states that the records before it were lost.
+func isRollback(r *views.ChangeRecord) bool {
+	return r.Status.Type == views.ChangeGap && r.Status.Reason == changelog.ReasonRolledBack
+}
+
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is
 // one. It returns an error if a record between them is missing or has failed verification.
 func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord, err error) {
@@ -115,7 +135,7 @@ func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord
 	slices.SortFunc(chain, compareLinks)
 	broken := false
 	for i, r := range chain {
-		broken = broken || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
+		broken = broken || isRollback(r) || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
 		if r.Status.Type != views.ChangeDeployed {
 			continue
 		}
