@@ -161,6 +161,10 @@ func (s *schedule) mayBeBlocked() bool {
 	if s.isUnloadable(intent.PlanID) && (templateAtFault || protected) {
 		return true
 	}
+	// Only a receipt makes a template last known good, so an invalid one has no fallback if the pods have loaded nothing.
+	if s.isUnloadable(intent.PlanID) && s.counter.Loads == 0 && !s.isValid(s.inputs, nil) {
+		return true
+	}
 	// If the intended template is unloadable, no term that recorded it had one to go back to.
 	if o := s.output(intent.PlanID); o == nil || s.strict && o.template != s.inputs || o.template.state == inputsUnloadable {
 		return true
