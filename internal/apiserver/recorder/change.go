@@ -39,6 +39,9 @@ const (
 	reasonWriteFailed = "WriteFailed"
 	// reasonOverloaded means that the recorder had to skip states of the fleet.
 	reasonOverloaded = "Overloaded"
+	// reasonTooMuchDrift means that more than 200 drifts were reported in a day. Further ones have no record, and this
+	// Gap is repeated every hour.
+	reasonTooMuchDrift = "TooMuchDrift"
 )
 
 var summaries = map[string]string{
@@ -51,6 +54,7 @@ var summaries = map[string]string{
 	reasonCheckpointUnread:  "a new checkpoint could not be read",
 	reasonWriteFailed:       "the log could not be written",
 	reasonOverloaded:        "the recorder could not keep up",
+	reasonTooMuchDrift:      "further drift is not recorded",
 }
 
 // maxTextBytes bounds each text in a record.

@@ -20,12 +20,19 @@ const (
 	maxOpenDamage = 20
 	// maxFindings is the number of drift findings to remember. It exceeds the number in a report.
 	maxFindings = 4 * fleetstatus.MaxListed
+	// findingsPeriod is the shortest time in which maxFindings are recorded. Anyone who may write the report can
+	// invent findings, and must not push other records out of the chain with them.
+	findingsPeriod = 24 * time.Hour
+	// skipNoticeInterval is the time between two Gap records about skipped findings.
+	skipNoticeInterval = time.Hour
 )
 
 // integrity decides the Tampered and Repaired records of one template.
 type integrity struct {
 	open     []*openDamage
 	findings []finding
+	// skippedAt is the time of the last Gap record about skipped findings.
+	skippedAt time.Time
 }
 
 // openDamage is a stored object that has not been repaired. Within is empty after a restart.
@@ -37,9 +44,10 @@ type openDamage struct {
 
 // finding is a drift that has a Tampered record.
 type finding struct {
-	pod      types.UID
-	found    int64
-	repaired bool
+	pod        types.UID
+	found      int64
+	recordedAt time.Time
+	repaired   bool
 }
 
 // resume takes note of a stored record. Call it in the order of the chain.
@@ -50,7 +58,7 @@ func (g *integrity) resume(c *views.Change) {
 	object := inventory.File{Kind: c.Object.Kind, Name: c.Object.Name}
 	switch isDrift := c.Reported != nil; {
 	case c.Type == views.ChangeTampered && isDrift:
-		g.addFinding(finding{pod: c.Object.UID, found: c.Reported.Time.Unix()})
+		g.addFinding(finding{pod: c.Object.UID, found: c.Reported.Time.Unix(), recordedAt: c.Time.Time})
 	case c.Type == views.ChangeRepaired && isDrift:
 		for i := range g.findings {
 			if g.findings[i].pod == c.Object.UID {
@@ -151,8 +159,15 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 		}
 		found := reportedTime(drift.Found).Unix()
 		i := slices.IndexFunc(g.findings, func(f finding) bool { return f.pod == pod.UID && f.found == found })
+		if i < 0 && len(g.findings) == maxFindings && now.Sub(g.findings[0].recordedAt) < findingsPeriod {
+			if now.Sub(g.skippedAt) >= skipNoticeInterval {
+				g.skippedAt = now
+				changes = append(changes, newGap(reasonTooMuchDrift, now, now))
+			}
+			continue
+		}
 		if i < 0 {
-			g.addFinding(finding{pod: pod.UID, found: found})
+			g.addFinding(finding{pod: pod.UID, found: found, recordedAt: now})
 			i = len(g.findings) - 1
 			record(views.ChangeTampered, drift.Found, fmt.Sprintf("pod %s differed from its output (%s)", pod.Name, cmp.Or(drift.Reason, "unknown")))
 		}
