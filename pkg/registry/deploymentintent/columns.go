@@ -31,7 +31,7 @@ var columns = []metav1.TableColumnDefinition{
 }
 
 // unknown is the cell of a count that is not known.
-const unknown = "<unknown>"
+const unknown = "Unknown"
 
 // cells returns a table row in the order of columns.
 func cells(v *views.DeploymentIntent, age string) []any {

@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -68,11 +69,10 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		for _, user := range []string{admin, viewer} {
 			output, code := runPlugin(t, user, "status", "-o", "json")
 			page, pageCode := runPlugin(t, user, "report", "-o", "-")
-			var got struct {
-				Templates []struct{ ReplacementPodsStart, Reason string }
-			}
+			var got struct{ DeploymentIntents []views.DeploymentIntent }
 			err := json.Unmarshal([]byte(output), &got)
-			if err != nil || len(got.Templates) != 1 || got.Templates[0].ReplacementPodsStart+got.Templates[0].Reason != want {
+			if err != nil || len(got.DeploymentIntents) != 1 ||
+				inventory.FindCondition(got.DeploymentIntents[0].Status.Conditions, views.ConditionRecoverable).Reason != want {
 				t.Errorf("status as %s exited with %d, %v: %s; want %s", filepath.Base(user), code, err, output, want)
 			}
 			shown := regexp.MustCompile(`<h4>.*</h4>|<summary>.*</summary>`).FindAllString(page, -1)
@@ -87,7 +87,7 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		checkSameAsAdmin(viewer, "list", "-o", "yaml")
 		checkSameAsAdmin(viewer, "history")
 	}
-	checkViewerOutput("Yes")
+	checkViewerOutput("Recoverable")
 	checkSameAsAdmin(reader, "config", o.Checksum()[:8])
 	checkSameAsAdmin(reader, "config", o.Checksum()[:8], "--path", hostsMap)
 	checkSameAsAdmin(reader, "history", "-p")
@@ -123,7 +123,7 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		_, err := tryKube(ctx, "wait", "-n", edge, "--for=condition=Recoverable=False", "--timeout=1s", "dintent/"+template)
 		return err
 	})
-	checkViewerOutput("NoNotVerified")
+	checkViewerOutput("NotVerified")
 	checkVerifyAsAuditor(1, "ChecksumMismatch")
 }
 
