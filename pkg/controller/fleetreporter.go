@@ -24,6 +24,8 @@ const (
 	verdictInterval = 5 * time.Second
 	// minVerdictInterval bounds the write rate while a verdict or a held-back input keeps changing.
 	minVerdictInterval = time.Second
+	// settleDelay precedes each evaluation, so that a state that ends at once causes no write.
+	settleDelay = 100 * time.Millisecond
 )
 
 // fleetReporter writes the report of one term, and the template's conditions that follow from it. It has its own
@@ -90,8 +92,9 @@ func (r *fleetReporter) run(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
 		}
-		sleep(ctx, minVerdictInterval, nil)
+		sleep(ctx, minVerdictInterval-settleDelay, nil)
 		sleep(ctx, wait-minVerdictInterval, r.changed)
+		sleep(ctx, settleDelay, nil)
 	}
 }
 
