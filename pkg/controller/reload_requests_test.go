@@ -10,10 +10,10 @@ import (
 )
 
 // The requests for one template change, excluding Lease renewals, grow with the number of pods
-// but not of files. The limit includes replacing the input Secret and its two term checks, and the
-// canary's intent write, status write and event.
+// but not of files. The limit includes replacing the input Secret and its two term checks, the
+// canary's intent write, status write and event, and the term check for writing Ready.
 func TestRequests_ReloadScalesWithPods(t *testing.T) {
-	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6
+	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6 + 2
 	spec := func(v int) v1alpha1.HAProxyTemplateConfigSpec {
 		s := version(v)
 		s.Files = nil
