@@ -657,3 +657,14 @@ func TestMachine_RetryIsNotAWaitingChange(t *testing.T) {
 		t.Error("the change behind the retry is not waiting")
 	}
 }
+
+func TestMachine_SearchOnPodKeepsNewObjectThatOthersNeed(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1", "z/route:needs=z/settings", "z/settings:1")
+	h.settle()
+	h.restart()
+	h.set("a/route:unloadable", "z/settings:2")
+	h.wait(5 * time.Minute)
+	h.set("b/route:2")
+	h.wait(5 * time.Minute)
+	h.wantServed("b/route:2", "z/route:needs=z/settings", "z/settings:2")
+}

@@ -368,7 +368,9 @@ func (r *round) observeWithoutNewest(failure *build.Failure, served *routing.Tab
 	newest := r.queue[0]
 	r.queue = r.queue[1:]
 	output := r.candidate.job.output
-	if failure == nil || output == nil || routing.Lost(served, output.Table).IsEmpty() {
+	// All objects together have passed the check, so an attempt that fails it lacks an object that others need.
+	needed := output == nil && r.failure.Reason == ReasonLoadFailed && failure.Outcome() == build.Invalid
+	if !needed && (failure == nil || output == nil || routing.Lost(served, output.Table).IsEmpty()) {
 		r.held[newest.key] = nil
 		r.search.pending = append(r.search.pending, newest)
 	}
