@@ -50,7 +50,8 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			runDocumented(t, dir, examples.Replace(c.Line))
 		}
 	}
-	removes := func(c docs.Command) bool { return strings.Contains(c.Line, " delete ") }
+	purges := docs.UnderHeading("change-log.md", "Purge content")
+	removes := func(c docs.Command) bool { return strings.Contains(c.Line, " delete ") && !purges(c) }
 	full := docs.UnderHeading("install.md", "Install with kustomize")
 	began := time.Now()
 	run(documentedCommands(t, full))
