@@ -264,7 +264,6 @@ func (l *loop) shareState(status core.Status) {
 	s := &l.state
 	s.Status = status
 	s.generation = l.revisions.template.Generation
-	s.templateIsIntended = l.machine != nil && l.machine.Template() == l.revisions.newest.hash
 	s.recorded = l.intent.source.output
 	s.watchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
 	isRecorded := status.Output != nil && l.intent.isCurrent(status.Output)

@@ -16,8 +16,6 @@ type loopState struct {
 	core.Status
 	// generation is the template's generation that Status is about.
 	generation int64
-	// templateIsIntended means that this leader or a predecessor has accepted that generation.
-	templateIsIntended bool
 	// recorded is the output that the intent names, which may be the predecessor's. deployed is the last output that
 	// this term has recorded, or nil.
 	recorded checkpoint.OutputID
@@ -54,7 +52,7 @@ func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
 
 // templateFailure returns why the newest template has no output, or nil.
 func (s *loopState) templateFailure() *build.Failure {
-	if s.TemplateFailure == nil && !s.templateIsIntended && !s.BlockedIsOutdated {
+	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated {
 		return s.Blocked
 	}
 	return s.TemplateFailure

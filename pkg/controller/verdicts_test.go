@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -266,5 +267,15 @@ func TestReport_PodThatIsReadyAgainIsUpdatedAtOnce(t *testing.T) {
 		connect(corev1.ConditionTrue, agents)
 		pass(time.Second)
 		s.expectServed("10.0.0.2")
+	})
+}
+
+func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		s.restart(func() {
+			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unknown keyword"})
+		})
+		s.expectCondition(v1alpha1.ConditionStalled, "True GateRefused")
 	})
 }
