@@ -289,6 +289,9 @@ func checkWrittenObjects(t *testing.T) {
 	}
 	var written []string
 	for _, item := range list.Items {
+		if item.Kind == "Secret" && item.Namespace == changeLogNamespace {
+			continue // the change log
+		}
 		if slices.ContainsFunc(item.ManagedFields, func(e metav1.ManagedFieldsEntry) bool { return e.Manager == "holdfast-apiserver" }) {
 			written = append(written, item.Kind+" "+item.Namespace+"/"+item.Name)
 		}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -96,6 +97,7 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 // viewStatuses returns the conditions and verdicts of all views, keyed by kind and name.
 func viewStatuses(t *testing.T, raw []byte) map[string]string {
 	t.Helper()
+	type condition struct{ Type, Status, Reason, Message string }
 	var list struct {
 		Items []struct {
 			Kind     string
@@ -103,7 +105,7 @@ func viewStatuses(t *testing.T, raw []byte) map[string]string {
 			Status   struct {
 				Evidence, LoadedBy string
 				Blobs              []string
-				Conditions         []struct{ Type, Status, Reason, Message string }
+				Conditions         []condition
 				StoredFiles        []struct{ Path, Verdict, Reason, Checksum string }
 			}
 		}
@@ -113,6 +115,8 @@ func viewStatuses(t *testing.T, raw []byte) map[string]string {
 	}
 	found := map[string]string{}
 	for _, item := range list.Items {
+		// An export says nothing about pods, whereas the API server sees that the cluster has none.
+		item.Status.Conditions = slices.DeleteFunc(item.Status.Conditions, func(c condition) bool { return c.Type == "Ready" || c.Type == "Serving" })
 		found[item.Kind+"/"+item.Metadata.Name] = fmt.Sprintf("%+v", item.Status)
 	}
 	return found
