@@ -154,9 +154,10 @@ func (s *schedule) mayBeBlocked() bool {
 	if s.stored.isLost() {
 		return true
 	}
-	// A rejected first output of a term stays the intent. It may have had a new template in strict mode,
-	// which is then at fault, or the gate may protect what it would have to leave out.
-	templateAtFault := s.strict && (s.counter.Loads > 0 || len(s.templates) > 1)
+	// A rejected first output of a term stays the intent. A new template is blamed for it if the leader cannot try the
+	// previous one (see docs/reference/limits.md). Otherwise the gate may protect what the leader would have to leave out.
+	noFallback := s.strict || s.stored.lostInTerm
+	templateAtFault := noFallback && (s.counter.Loads > 0 || len(s.templates) > 1)
 	protected := s.counter.Loads > 0 && s.stored.lostInTerm
 	if s.isUnloadable(intent.PlanID) && (templateAtFault || protected) {
 		return true
