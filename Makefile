@@ -96,15 +96,17 @@ nightly-measure: # The agent's latency and memory, and the Go benchmarks.
 deps: # Debian packages that the tests need.
 	@hack/install-deps.sh
 
-# The HAProxy version in the images. The unit tests use it, and all other tests use the installed one.
-HAPROXY ?= 3.2
-SHIPPED_HAPROXY = $(CURDIR)/_output/haproxy/$(HAPROXY)/haproxy
+# The HAProxy version of the images, the demo and the tests. With "installed", the demo and the tests use the one on PATH.
+HAPROXY ?= 3.4
+
+.PHONY: haproxy
+haproxy: # HAProxy, from the packages that the images contain.
+	@$(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
 
 .PHONY: test-unit
-test-unit: ## Run the tests that need no cluster, with the HAProxy that the images contain.
-	@hack/haproxy.sh $(HAPROXY) $(SHIPPED_HAPROXY)
+test-unit: haproxy ## Run the tests that need no cluster, with the HAProxy that the images contain.
 	@echo "test: unit tests (the first build takes several minutes)"
-	HOLDFAST_TEST_HAPROXY=$(SHIPPED_HAPROXY) $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
+	$(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
 
 # Packages that start goroutines. The race detector would only slow down the others.
 CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
@@ -115,7 +117,7 @@ CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
 .PHONY: test-race
-test-race: ## Run the unit tests of concurrent packages with the race detector.
+test-race: haproxy ## Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server
@@ -137,7 +139,7 @@ sim: ## Simulate controllers under faults: make sim SCHEDULES=100000 SEED=1. Fai
 FOR ?= 90s
 
 .PHONY: tenants
-tenants: ## Check with HAProxy that hostile tenants cannot affect another tenant: make tenants FOR=1h SEED=1.
+tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect another tenant: make tenants FOR=1h SEED=1.
 	@echo "tenants: generating hostile tenants for $(FOR) from seed $(SEED)"
 	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
 
@@ -228,7 +230,7 @@ haproxy-matrix: ## Run the agent's tests against several HAProxy versions: make 
 	@hack/haproxy-matrix.sh '$(HAPROXY_VERSIONS)' -run '$(RUN)'
 
 .PHONY: build
-build: ## Build all binaries into bin/.
+build: haproxy ## Build all binaries into bin/.
 	@mkdir -p $(BIN)
 	@JOBS=$(JOBS) hack/build.sh $(BIN) '$(LDFLAGS)'
 
@@ -353,8 +355,8 @@ APPLICATIONS ?= 300,3000
 WINDOW ?= 1m
 
 .PHONY: bench-peers
-bench-peers: build ## Compare Holdfast with a minimal HAProxy and the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.4].
-	@HAPROXY=$(HAPROXY) hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
+bench-peers: build ## Compare Holdfast with a minimal HAProxy and the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.2].
+	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
 
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 

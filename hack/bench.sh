@@ -61,19 +61,15 @@ go build -o "$work/bench" ./test/bench
 say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
 	set -- -only routes
-	# Only HAProxy 3.4 adds backends at run time. Install it with: hack/haproxy.sh experimental
-	# bin/haproxy
+	# Only HAProxy 3.4 adds backends at run time.
 	[[ ! -x $bin/haproxy || $("$bin/haproxy" -v) != *" 3.4"* ]] || set -- -only routes,apps
 	quietly hack/demo.sh up
 elif [[ ${1:-} == peers ]]; then
 	set -- -only peers "${@:2}"
-	# The pods and the minimal HAProxy use the version that the images contain. Pods cannot see /tmp.
-	programs=$PWD/_output/bench-peers/${HAPROXY:-3.2}
-	hack/haproxy.sh "${HAPROXY:-3.2}" "$programs/haproxy"
-	cp "$bin"/holdfast-* "$programs"
-	PATH=$programs:$PATH
+	# The minimal HAProxy uses the same version as the pods.
+	PATH=$bin:$PATH
 	say "$(haproxy -v | sed -n '1s/ - .*//p'), Traefik $(traefik version | sed -n 's/^Version: *//p'), $(nproc) cores"
-	start "$programs" test/bench/peers-manifests
+	start "$bin" test/bench/peers-manifests
 else
 	start "$bin" test/bench/manifests
 	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null

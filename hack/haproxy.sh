@@ -3,13 +3,14 @@
 #
 #	hack/haproxy.sh 3.0|3.2|3.4 FILE
 #
-# hack/release/haproxy-VERSION.lock pins the packages. Their libraries go to FILE.root. If FILE is
-# bin/haproxy, the development cluster uses that version until you delete the file.
+# hack/release/haproxy-VERSION.lock pins the packages. Their libraries go to FILE.root. The directory
+# "containers" beside FILE gets a copy for the pods of the development cluster.
 set -euo pipefail
 
 file=$(realpath -m "${2:?usage: hack/haproxy.sh VERSION FILE}")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly file version=$1 lock=hack/release/haproxy-$1.lock root=$file.root cache=_output/debs
+readonly copy=${file%/*}/containers/${file##*/}
 
 fail() {
 	echo "haproxy: $*" >&2
@@ -17,12 +18,11 @@ fail() {
 }
 
 [[ -f $lock ]] || fail "HAProxy $version is not supported; use 3.0, 3.2 or 3.4"
-if [[ -x $file ]] && cmp -s "$lock" "$root/lock"; then
+if [[ -x $file && -x $copy ]] && cmp -s "$lock" "$root/lock"; then
 	exit 0
 fi
-for tool in curl dpkg patchelf; do
-	command -v $tool >/dev/null || fail "$tool is not installed; run hack/install-deps.sh"
-done
+command -v dpkg >/dev/null || fail "dpkg is not installed; install it, or run make with HAPROXY=installed to use the haproxy on PATH"
+hack/install-deps.sh demo
 arch=$(dpkg --print-architecture)
 grep -q "^$arch " "$lock" || fail "$lock has no packages for $arch"
 
@@ -31,8 +31,8 @@ matches() { [[ -f $1 ]] && sha256sum --check --status <<<"$2  $1"; }
 # unpack downloads, verifies and extracts the packages. It returns 1 if the mirror lacks one.
 unpack() {
 	local sum path deb status mirror=''
-	rm -rf "$file" "$root"
-	mkdir -p "$root" "$cache"
+	rm -rf "$file" "$copy" "$root"
+	mkdir -p "${copy%/*}" "$root" "$cache"
 	while read -r _ _ _ sum path; do
 		deb=$cache/${path##*/}
 		if ! matches "$deb" "$sum"; then
@@ -52,8 +52,14 @@ unpack || {
 	unpack || fail "the mirror lacks a package that its index lists"
 }
 
-# Point the binary at its own loader and libraries.
-libraries=$(echo "$root"/usr/lib/*-linux-gnu)
-patchelf --force-rpath --set-rpath "$libraries" --set-interpreter "$libraries"/ld-linux-*.so.* "$root/usr/sbin/haproxy"
-mv "$root/usr/sbin/haproxy" "$file"
+# link OUTPUT ROOT writes a binary that finds its loader and libraries below ROOT.
+link() {
+	local loader
+	loader=$(cd "$root" && echo usr/lib/*-linux-gnu/ld-linux-*.so.*)
+	cp "$root/usr/sbin/haproxy" "$1"
+	patchelf --force-rpath --set-rpath "$2/${loader%/*}" --set-interpreter "$2/$loader" "$1"
+}
+link "$file" "$root"
+# Pods cannot read a checkout that is in /tmp or in a home directory, but they mount its binaries here.
+link "$copy" "/opt/holdfast/bin/${root##*/}"
 cp "$lock" "$root/lock"

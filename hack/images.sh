@@ -13,7 +13,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the images} haproxy=${HAPROXY:-3.2}
+readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the images} haproxy=${HAPROXY:-3.4}
 read -ra archs <<<"${ARCHS:-amd64 arm64}"
 hack/check-push.sh
 export CGO_ENABLED=0

@@ -6,14 +6,14 @@ set -euo pipefail
 readonly only=${1:-}
 
 # command:package
-needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl)
-[[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq patchelf:patchelf)
+needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
+[[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
 missing=()
 for pair in "${needed[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || [[ -x /usr/sbin/${pair%%:*} ]] || missing+=("${pair##*:}")
 done
 # hack/haproxy-lock.sh verifies Debian's archive with these keys, which Ubuntu does not install.
-if [[ $only != demo && ! -f /usr/share/keyrings/debian-archive-keyring.gpg ]] && command -v apt-get >/dev/null 2>&1; then
+if [[ ! -f /usr/share/keyrings/debian-archive-keyring.gpg ]] && command -v apt-get >/dev/null 2>&1; then
 	missing+=(debian-archive-keyring)
 fi
 if ! command -v go >/dev/null 2>&1; then

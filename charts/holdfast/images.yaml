@@ -2,7 +2,7 @@
 # values.yaml, because "helm upgrade --reuse-values" keeps the defaults of the previous chart.
 registry: ""
 images:
-  haproxy: {repository: haproxy, tag: "3.2"}
+  haproxy: {repository: haproxy, tag: "3.4"}
   agent: {repository: holdfast-agent}
   controller: {repository: holdfast-controller}
   apiserver: {repository: holdfast-apiserver}

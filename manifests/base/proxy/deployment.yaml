@@ -98,7 +98,7 @@ spec:
           mountPath: /var/lib/holdfast
       containers:
       - name: haproxy
-        image: haproxy:3.2
+        image: haproxy:3.4
         # The controller validates with -dr too, so a host name that does not resolve is accepted
         # in both places. A custom image must set STOPSIGNAL SIGUSR1: on SIGTERM HAProxy cuts all
         # requests.

@@ -9,14 +9,18 @@ import (
 	"cmp"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"runtime"
 	"testing"
 )
 
-// HAProxy returns the path of the HAProxy binary. Set HOLDFAST_TEST_HAPROXY to
-// test with a binary other than the one on PATH.
+// HAProxy returns the path of the HAProxy binary. That is HOLDFAST_TEST_HAPROXY if it is set, otherwise
+// the shipped version that "make haproxy" puts into bin, and otherwise the one on PATH.
 func HAProxy(t testing.TB) string {
 	t.Helper()
-	return Program(t, cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), "haproxy"))
+	_, source, _, _ := runtime.Caller(0)
+	shipped, _ := exec.LookPath(filepath.Join(filepath.Dir(source), "../../../bin/haproxy")) // empty if it is missing
+	return Program(t, cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), shipped, "haproxy"))
 }
 
 // Program returns the path of the named program.

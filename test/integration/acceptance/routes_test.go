@@ -27,6 +27,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 // routeCount is the number of routes that TestManyRoutes creates. The test is skipped by default,
@@ -340,7 +341,7 @@ func (r *routingScenario) measureManualReload() {
 func (r *routingScenario) measureManualCheck() {
 	configuration := filepath.Join(r.agentDir(r.proxy), "current", "haproxy.cfg")
 	for range 5 {
-		check := exec.CommandContext(r.t.Context(), "haproxy", "-c", "-dr", "-f", configuration)
+		check := exec.CommandContext(r.t.Context(), requires.HAProxy(r.t), "-c", "-dr", "-f", configuration)
 		check.Env = append(os.Environ(), "POD_IP="+r.proxy.Status.PodIP)
 		began := time.Now()
 		if out, err := check.CombinedOutput(); err != nil {

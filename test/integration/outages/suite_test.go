@@ -107,7 +107,7 @@ func (s *suite) fixtures(t *testing.T) string {
 	text, err := os.ReadFile("testdata/fixtures.yaml")
 	must(t, err)
 	image := kubectl(t, "", "-n", fleetNamespace, "get", "deployment", proxyDeployment, "-o", "jsonpath={.spec.template.spec.containers[0].image}")
-	manifests := strings.Replace(string(text), "image: haproxy:3.2", "image: "+image, 1)
+	manifests := strings.Replace(string(text), "image: haproxy:3.4", "image: "+image, 1)
 	if *nodeScript != "" {
 		manifests = strings.Replace(manifests, "  containers:", "  nodeName: "+s.nodes(t, controlPlaneLabel)[0].Name+"\n  containers:", 1)
 	}

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	containerPath = entry.BinTarget + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	// The subdirectory "containers" is for programs that work only at that path, because they name their loader by it.
+	containerPath = entry.BinTarget + "/containers:" + entry.BinTarget + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	// nonRootID is the UID and GID of a container that sets runAsNonRoot without runAsUser.
 	// Normally the image supplies the user, but this node has no images.
 	nonRootID = 65532

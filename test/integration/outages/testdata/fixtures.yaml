@@ -56,7 +56,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
   - name: backend
-    image: haproxy:3.2
+    image: haproxy:3.4
     command: [haproxy, -db, -f, /etc/backend/haproxy.cfg]
     env:
     - name: POD_IP
