@@ -57,9 +57,9 @@ func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.inv
 func (a *annotations) protects() bool { return a.closes() || a.hasAccessRules() }
 
 // changesAccess reports whether a revision adds or changes an access rule, compared with an
-// earlier one. An unsupported annotation counts as an access rule.
+// earlier one. An unsupported annotation counts as an access rule. Neither revision may be resolved.
 func (a *annotations) changesAccess(earlier *annotations) bool {
-	return a.closes() || a.hasAccessRules() && (!slices.Equal(a.allow, earlier.allow) || !slices.Equal(a.deny, earlier.deny))
+	return a.closes() || slices.ContainsFunc(a.features, func(f usedFeature) bool { return f.protects() && !f.equalIn(&earlier.settings) })
 }
 
 // problems returns the problems with the annotations of the object source, to be reported on the object subject. It

@@ -216,8 +216,7 @@ func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
 	for i := range maxNetworks {
 		networks = append(networks, fmt.Sprintf("2001:db8::%x", i))
 	}
-	paths := strings.Repeat(" x.example/", maxNamespaceNetworks/maxNetworks)
-	in := inputOf(t, "1 a/a"+paths+"; 2 a/b x.example/b; 3 b/a y.example/")
+	in := inputOf(t, strings.Repeat("1 a/a x.example/; ", maxNamespaceNetworks/maxNetworks)+"2 a/b x.example/b; 3 b/a y.example/")
 	for _, i := range in.Ingresses {
 		i.Annotations = annotationsOf("allowlist-source-range=" + strings.Join(networks, ","))
 	}

@@ -91,61 +91,8 @@ func keys(prefix, names string) (out []string) {
 }
 
 // annotationTable classifies the annotations of other ingress controllers. docs/reference/annotations.md is
-// generated from it.
+// generated from it. register appends the implemented annotations.
 var annotationTable = []annotationGroup{
-	{
-		support: implemented, keys: keys(ingressNginx, "allowlist-source-range whitelist-source-range"), parse: parseAllowList, restrictsAccess: true,
-		description: "IP addresses and CIDRs, separated by commas. All other clients get 403. If both keys are set, they must list the same networks.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "denylist-source-range"), parse: parseDenyList, restrictsAccess: true,
-		description: "IP addresses and CIDRs, separated by commas. These clients get 403, even if the allow list includes them.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "backend-protocol"), parse: parseProtocol,
-		description: "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. It overrides the `appProtocol` of the Service. The certificates of pods are not verified.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "ssl-redirect"), parse: parseSSLRedirect,
-		description: "`true` redirects HTTP to HTTPS for the hosts in `spec.tls`, even if `redirectToHTTPS` is false. `false` serves the paths of this Ingress over HTTP too.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "force-ssl-redirect"), parse: parseForceRedirect,
-		description: "`true` redirects even without `spec.tls`. If a load balancer terminates TLS, it must be in `trustedProxies` and set `X-Forwarded-Proto`, or the redirect loops.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "proxy-read-timeout"), parse: parseReadTimeout,
-		description: "How long a pod may stay silent, in seconds or as a duration such as `5m`. Values above 24 hours count as 24 hours. Values above one hour also apply to WebSockets.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "proxy-send-timeout"), parse: parseSendTimeout,
-		description: "HAProxy has one timeout for both directions. It is the longer of this value and the read timeout, which defaults to 60 seconds.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "affinity"), parse: parseAffinity,
-		description: "`cookie` sends a client to the same pod for as long as that pod is an endpoint. All proxies accept the cookie.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "session-cookie-name"), parse: parseCookieName,
-		description: "Up to 64 letters, digits and `_.-`. The default is `INGRESSCOOKIE`.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "session-cookie-path"), parse: parseCookiePath,
-		description: "Up to 256 letters, digits and `/_.~-`. The default is the path of the route, or `/` if that has other characters.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "session-cookie-max-age session-cookie-expires"), parse: parseCookieMaxAge,
-		description: "The lifetime of the cookie in seconds. `session-cookie-max-age` takes precedence. By default, the cookie ends with the browser session.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "session-cookie-secure"), parse: parseCookieSecure,
-		description: "`true` sets the cookie's `Secure` attribute.",
-	},
-	{
-		support: implemented, keys: keys(ingressNginx, "session-cookie-samesite"), parse: parseCookieSameSite,
-		description: "`Strict`, `Lax` or `None`. `None` also sets `Secure`.",
-	},
-
 	{
 		support: ignorable, description: "Buffers and size limits. HAProxy streams bodies of any size.",
 		keys: slices.Concat(
@@ -267,7 +214,9 @@ var annotationTable = []annotationGroup{
 const corsOptions = "cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials cors-expose-headers cors-max-age"
 
 // annotationsByKey indexes annotationTable.
-var annotationsByKey = func() map[string]*annotationGroup {
+var annotationsByKey = indexAnnotations()
+
+func indexAnnotations() map[string]*annotationGroup {
 	index := map[string]*annotationGroup{}
 	for i := range annotationTable {
 		for _, key := range annotationTable[i].keys {
@@ -275,7 +224,7 @@ var annotationsByKey = func() map[string]*annotationGroup {
 		}
 	}
 	return index
-}()
+}
 
 func isOneOf(values ...string) func(string, *networkingv1.Ingress) bool {
 	return func(value string, _ *networkingv1.Ingress) bool {

@@ -22,7 +22,7 @@ import (
 // resolveBackend returns the backend for a Service in the namespace of subject, and reports any problems on subject. A
 // backend whose Service is missing has no servers, so its requests fail instead of reaching another backend. The name
 // is empty for a reference that can never be valid.
-func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend, s *settings) Backend {
+func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend, r *routeConfig) Backend {
 	if b.Service == nil {
 		d.report(subject, ReasonBackendUnsupported, "resource backends are not supported; use a Service")
 		return Backend{}
@@ -31,12 +31,12 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 		d.report(subject, ReasonBackendUnsupported, "invalid Service name %s or port %s", quoteTruncated(b.Service.Name), quoteTruncated(portName(b)))
 		return Backend{}
 	}
-	backend := Backend{Service: Object{"Service", subject.Namespace, b.Service.Name}, restricted: s.hasAccessRules(), subject: subject}
+	backend := Backend{Service: Object{"Service", subject.Namespace, b.Service.Name}, subject: subject}
 	if d.serviceCloses(subject, backend.Service) {
 		return Backend{Name: Forbidden}
 	}
 	service := d.services[backend.Service]
-	uid := ""
+	protocol := r.protocol
 	switch {
 	case service == nil:
 		d.report(subject, ReasonServiceNotFound, "%s does not exist", backend.Service)
@@ -49,27 +49,24 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 			break
 		}
 		backend.undeclared = len(service.Spec.Ports) == 0
-		uid = string(service.UID)
-		backend.ServerOptions = protocolOptions[cmp.Or(s.protocol, protocolOf(backend.port))]
+		protocol = cmp.Or(protocol, protocolOf(backend.port))
 	}
-	name := subject.Namespace + "_" + b.Service.Name + "_" + portName(b)
-	// Derive the cookie key from the Service's UID. Clients do not know the UID, so they cannot compute the address of
-	// a pod from its cookie.
-	backend.Options = s.backendOptions(d.options.trustedProxies, func() string { return digest(name, uid) })
-	if len(backend.Options) > 0 || s.protocol != "" {
-		// Routes share a backend only if their settings are equal.
-		name += "_" + digest(append([]string{s.protocol}, backend.Options...)...)
+	// HAProxy cannot change the profile or the protocol of a running backend, so they are part of its name.
+	backend.Name = shorten(subject.Namespace + "_" + b.Service.Name + "_" + portName(b))
+	backend.Profile = r.profile
+	backend.ServerOptions = protocolOptions[protocol]
+	if r.profile != "" {
+		backend.Name += "." + r.profile
 	}
-	backend.Name = shorten(name)
-	if s.allowHTTP {
-		backend.Name += plainSuffix
+	if len(backend.ServerOptions) > 0 {
+		backend.Name += "." + strings.ToLower(protocol)
+	}
+	if slices.Contains(backend.ServerOptions, "ssl") {
+		backend.Profile = strings.TrimPrefix(r.profile+"-"+tlsProfile, "-")
+		backend.Options = []string{"timeout connect 5s"}
 	}
 	return backend
 }
-
-// plainSuffix ends the names of the backends that the Ingress library does not redirect to HTTPS.
-// No other name contains a dot.
-const plainSuffix = ".plain"
 
 func digest(lines ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
@@ -97,9 +94,8 @@ func (d *decision) updateServers() {
 	}
 	for i := range d.result.Backends {
 		b := &d.result.Backends[i]
-		list := b.serverList()
-		if endpoints := byService[b.Service]; b.port != nil && (*list == nil || !slices.Equal(b.endpoints, endpoints)) {
-			*list = servers(endpoints, b.port, b.undeclared)
+		if endpoints := byService[b.Service]; b.port != nil && (b.Servers == nil || !slices.Equal(b.endpoints, endpoints)) {
+			b.Servers = servers(endpoints, b.port, b.undeclared)
 			b.endpoints = endpoints
 		}
 	}

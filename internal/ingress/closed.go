@@ -23,15 +23,11 @@ const Forbidden = routing.ClosedBackend
 // output too large again. The limit is therefore below the space that a full fleet keeps in reserve.
 const maxRejectedBytes = 32 << 10
 
-// maxNamespaceNetworks bounds the source lists of one namespace. A list is repeated in the backend
-// of each path, so a small Ingress could otherwise produce a huge configuration.
-const maxNamespaceNetworks = 50000
-
 // addForbidden adds the Forbidden backend unless it exists, and returns its name.
 func (d *decision) addForbidden() string {
 	if !d.backends[Forbidden] {
 		d.backends[Forbidden] = true
-		d.result.Backends = append(d.result.Backends, Backend{Name: Forbidden, Options: []string{
+		d.result.Backends = append(d.result.Backends, Backend{Name: Forbidden, Profile: closedProfile, Options: []string{
 			`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
 		}})
 	}
@@ -41,21 +37,19 @@ func (d *decision) addForbidden() string {
 // applyAnnotations parses the annotations of a served Ingress, and decides whether it is closed.
 func (d *decision) applyAnnotations(c *ingressInfo) {
 	c.parsed = parseAnnotations(c.Annotations, c.Ingress)
-	if c.parsed.hasAccessRules() && d.options.trustedProxiesErr != nil {
-		c.parsed.invalid = append(c.parsed.invalid, "source lists need the client's address, and the template's trustedProxies is invalid: "+d.options.trustedProxiesErr.Error())
-	}
-	if networks := len(c.parsed.allow) + len(c.parsed.deny); c.parsed.hasAccessRules() && !c.parsed.closes() {
-		if total := d.networks[c.Namespace] + networks*len(backendsOf(c.Ingress)); total > maxNamespaceNetworks {
-			c.parsed.invalid = append(c.parsed.invalid, fmt.Sprintf("the source lists of this namespace have more than %d entries, counted once for each path", maxNamespaceNetworks))
-		} else {
-			d.networks[c.Namespace] = total
+	c.hasTLS = tlsMatcher(c.Ingress)
+	for _, f := range c.parsed.features {
+		if c.parsed.closes() {
+			break
+		}
+		if err := f.resolve(d, c); err != nil {
+			c.parsed.invalid = append(c.parsed.invalid, err.Error())
 		}
 	}
 	d.reportAll(c.parsed.problems(c.object(), c.object()))
 	c.closed = c.parsed.closes()
-	c.hasTLS = tlsMatcher(c.Ingress)
 	if rejected := d.rejectedIngresses[c.object()]; rejected != nil {
-		if newest := parseAnnotations(rejected.Annotations, rejected); newest.changesAccess(&c.parsed) {
+		if newest := parseAnnotations(rejected.Annotations, rejected); newest.changesAccess(new(parseAnnotations(c.Annotations, c.Ingress))) {
 			c.closed = true
 			d.report(c.object(), ReasonAccessRuleRejected, "requests get 403 because the newest revision is quarantined and adds or changes an access rule; see the InputQuarantined event")
 		}
@@ -104,7 +98,7 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 	}
 	closePath := func(host, path string, exact bool) {
 		if rejected {
-			d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden)
+			d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden) + len(i.Namespace) + len(i.Name)
 			if d.rejectedBytes[i.Namespace] > maxRejectedBytes {
 				d.report(subject, ReasonAccessRuleRejected, "the quarantined Ingresses of this namespace have too many paths to close them all")
 				return
@@ -238,7 +232,7 @@ func (d *decision) closeShadowed(routes []Route) []Route {
 		}
 		for _, s := range d.shadows[namespaceHost{route.Ingress.Namespace, host}] {
 			if s.ingress != route.Ingress && strings.HasPrefix(path, s.prefix) && len(path) <= s.length {
-				routes[i].Backend = d.addForbidden()
+				routes[i] = Route{Match: route.Match, Backend: d.addForbidden(), Ingress: route.Ingress}
 				d.report(route.Ingress, ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
 					host, quoteTruncated(path), s.ingress)
 				break
@@ -248,78 +242,45 @@ func (d *decision) closeShadowed(routes []Route) []Route {
 	return routes
 }
 
-// denyPathsMatching starts the rule that ambiguousPathRule returns.
-const denyPathsMatching = "http-request deny deny_status 400 if { path -m reg -i "
-
-// ambiguousPaths match the paths that common servers read differently than the router does. The
-// examples are routed to an open Ingress, and could reach a protected /admin.
-var ambiguousPaths = []string{
-	`(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)`, // /admin/;/../x, if dot segments are not resolved
-	`\\`,          // /admin\x, in WHATWG URL parsers
-	`^//`,         // //x/admin, in URL parsers that read x as a host
-	`;[^/]*%2f`,   // /;%2Fx/admin, in servlet containers, which remove parameters before they decode
-	`%[0-9a-f]?%`, // /;%%32Fx/admin, which hides an escape from the patterns above
-}
-
-// respelledSegment matches a path segment that routing changes: one with a parameter, an escaped
-// slash or an escaped unreserved character, and one that is empty or a dot.
-const respelledSegment = `/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](/|$))`
-
-// ambiguousPathRule returns a rule that rejects ambiguousPaths, and paths in which one of the first
-// literalSegments segments is a respelledSegment.
-func ambiguousPathRule(literalSegments int) string {
-	pattern := strings.Join(ambiguousPaths, "|")
-	if literalSegments > 0 {
-		pattern += fmt.Sprintf(`|^(/[^/]*){0,%d}%s`, literalSegments-1, respelledSegment)
-	}
-	return denyPathsMatching + "'" + pattern + "' }"
-}
-
-// guardProtectedServices adds an ambiguousPathRule to all backends of the Services that have a
-// protected route.
+// guardProtectedServices marks all routes to the Services that have a protected route. The Ingress library rejects
+// their requests if servers could read the path differently than the router does.
 func (d *decision) guardProtectedServices() {
 	if len(d.protectedServices) == 0 {
 		return
 	}
-	literalSegments := d.exceptionDepths()
-	for i := range d.result.Backends {
-		b := &d.result.Backends[i]
-		if !d.protectedServices[b.Service] {
-			continue
+	guard := func(route *Route, path string) {
+		route.guarded = d.protectedServices[route.service]
+		if route.guarded {
+			route.literalSegments = d.exceptionDepth(route.Ingress, path)
 		}
-		if rule := ambiguousPathRule(literalSegments[b.Name]); !slices.Contains(b.Options, rule) {
-			others := slices.DeleteFunc(slices.Clone(b.Options), func(o string) bool { return strings.HasPrefix(o, denyPathsMatching) })
-			b.Options = append(others, rule)
-		}
+	}
+	r := d.result
+	r.Exact = slices.Clone(r.Exact)
+	r.Prefixes = slices.Clone(r.Prefixes)
+	for i := range r.Exact {
+		guard(&r.Exact[i], r.Exact[i].Match)
+	}
+	for i := range r.Prefixes {
+		guard(&r.Prefixes[i], strings.TrimSuffix(r.Prefixes[i].Match, "/"))
+	}
+	for _, host := range d.hosts {
+		guard(&host.route, "")
 	}
 }
 
-// maxLiteralSegments bounds the repetition in an ambiguousPathRule, which PCRE compiles by copying.
-const maxLiteralSegments = 32
-
-// exceptionDepths returns, by backend, the most segments of any route that is an exception to
-// another Ingress's protected prefix, such as an open /healthz below a protected /. These segments
-// must be spelled literally. Otherwise an application that does not recognize /healthz;x would
-// pass it to its protected handler for /.
-func (d *decision) exceptionDepths() map[string]int {
-	depths := map[string]int{}
-	visit := func(route Route, path string) {
-		for at := range len(path) {
-			if path[at] != '/' {
-				continue
-			}
-			if owner, ok := d.protectedPrefixes[path[:at+1]]; ok && owner != route.Ingress {
-				depths[route.Backend] = max(depths[route.Backend], min(strings.Count(path, "/"), maxLiteralSegments))
-			}
+// exceptionDepth returns the number of segments of a route that is an exception to another Ingress's protected prefix,
+// such as an open /healthz below a protected /, and otherwise 0. These segments must be spelled literally. Otherwise an
+// application that does not recognize /healthz;x would pass it to its protected handler for /.
+func (d *decision) exceptionDepth(ingress Object, match string) int {
+	for at := range len(match) {
+		if match[at] != '/' {
+			continue
+		}
+		if owner, ok := d.protectedPrefixes[match[:at+1]]; ok && owner != ingress {
+			return strings.Count(match, "/")
 		}
 	}
-	for _, route := range d.result.Exact {
-		visit(route, route.Match)
-	}
-	for _, route := range d.result.Prefixes {
-		visit(route, strings.TrimSuffix(route.Match, "/"))
-	}
-	return depths
+	return 0
 }
 
 // usableHost returns the canonical host of a rule, if the host is served and the namespace may

@@ -58,6 +58,8 @@ type decision struct {
 	backends   map[string]bool
 	services   map[Object]*corev1.Service
 	problems   map[Problem]bool
+	// rowKeys has the settings and the network lists that are in the result.
+	rowKeys map[string]bool
 
 	serviceAnnotations map[*corev1.Service]annotations
 	rejectedIngresses  map[Object]*networkingv1.Ingress
@@ -103,7 +105,8 @@ func (c *ingressInfo) object() Object { return Object{"Ingress", c.Namespace, c.
 func newDecision(in *Input, options *Options) *decision {
 	size := len(in.Ingresses)
 	d := &decision{
-		in: in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
+		rowKeys: map[string]bool{},
+		in:      in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
 		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
 		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size)}, createdAt: in.Now,
@@ -128,8 +131,11 @@ func newDecision(in *Input, options *Options) *decision {
 		d.addHost(host)
 	}
 	if to := options.DefaultBackend; to.Service != "" {
-		d.hosts[AnyHost].Backend = d.addBackend(d.resolveBackend(Object{"Service", to.Namespace, to.Service}, to.backend(), &settings{}))
+		service := Object{"Service", to.Namespace, to.Service}
+		config := &routeConfig{d: d, host: AnyHost, path: "/", id: to.Namespace + "/_default"}
+		d.hosts[AnyHost].setRoute(d.addTarget(AnyHost, &target{d.resolveBackend(service, to.backend(), config), config}))
 	}
+	d.addNetworks(networkList{value: "proxy", networks: options.trustedProxies})
 	d.result.Addresses = d.addresses()
 	return d
 }
@@ -241,14 +247,14 @@ func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngr
 		return
 	}
 	key, routes := d.routeKey(host+path, exact)
-	backend := d.routeBackend(c, host, path, &p.Backend)
+	to := d.resolveTarget(&routeConfig{ingress: c, host: host, path: path, key: key}, &p.Backend)
 	if first, ok := d.routes[key]; ok {
-		if first.Backend != backend.Name || first.Backend == Forbidden && first.Ingress != c.object() {
+		if to.conflictsWith(&first) {
 			d.report(c.object(), ReasonPathTaken, "host %s, path %s: already used by %s", host, quoteTruncated(p.Path), first.Ingress)
 		}
 		return
 	}
-	if route := (Route{Match: host + path, Backend: d.addBackend(backend), Ingress: c.object()}); route.Backend != "" {
+	if route := d.addTarget(host+path, to); route.Backend != "" {
 		d.routes[key] = route
 		*routes = append(*routes, route)
 	}
@@ -270,17 +276,24 @@ func (d *decision) routeKey(match string, exact bool) (string, *[]Route) {
 	return "prefix " + match, &d.result.Prefixes
 }
 
-// routeBackend returns the backend for one path of an Ingress.
-func (d *decision) routeBackend(c *ingressInfo, host, path string, b *networkingv1.IngressBackend) Backend {
-	if c.closed {
-		d.resolveBackend(c.object(), b, &settings{}) // only to report its problems
-		return Backend{Name: Forbidden}
+// resolveTarget applies the features of an Ingress to one of its routes, and resolves the backend.
+func (d *decision) resolveTarget(r *routeConfig, b *networkingv1.IngressBackend) *target {
+	c := r.ingress
+	r.d = d
+	r.id = settingsID(c.object())
+	if !c.closed {
+		for _, f := range c.parsed.features {
+			f.apply(r)
+		}
 	}
-	backend := d.resolveBackend(c.object(), b, c.parsed.forRoute(path, c.hasTLS(host)))
-	if backend.Name == "" && c.parsed.protects() {
-		return Backend{Name: Forbidden}
+	backend := d.resolveBackend(c.object(), b, r)
+	if r.err != nil {
+		d.report(c.object(), ReasonAnnotationInvalid, "requests get 403 because %v", r.err)
 	}
-	return backend
+	if c.closed || r.err != nil || backend.Name == "" && c.parsed.protects() {
+		backend = Backend{Name: Forbidden}
+	}
+	return &target{backend, r}
 }
 
 // setDefaultBackend makes the Ingress's default backend serve the requests for host that match no
@@ -291,10 +304,10 @@ func (d *decision) setDefaultBackend(c *ingressInfo, host string) {
 	}
 	at := d.hosts[host]
 	isOwn := host == AnyHost || d.owners.ownerOf(host) == c.Namespace
-	backend := d.routeBackend(c, host, "/", c.Spec.DefaultBackend)
+	to := d.resolveTarget(&routeConfig{ingress: c, host: host, path: "/", key: host}, c.Spec.DefaultBackend)
 	if isOwn && at.Backend == "" {
-		at.Backend = d.addBackend(backend)
-	} else if !isOwn || at.Backend != backend.Name {
+		at.setRoute(d.addTarget(host, to))
+	} else if !isOwn || to.conflictsWith(&at.route) {
 		d.report(c.object(), ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", host)
 	}
 }

@@ -38,6 +38,8 @@ type Result struct {
 	// Secure are the hosts whose owner asks for TLS, whether or not they have a usable certificate.
 	Secure []string
 	Report
+	// settings and sources are the rows of the maps with these names.
+	settings, sources []plan.MapEntry
 }
 
 // Report is the information that the controller publishes as Ingress events and status.
@@ -68,7 +70,15 @@ type Report struct {
 
 // Host is a host name or a single-label wildcard. Backend serves the requests that match none of
 // its paths, and may be empty.
-type Host struct{ Name, Backend string }
+type Host struct {
+	Name, Backend string
+	route         Route
+}
+
+func (h *Host) setRoute(route Route) {
+	h.Backend = route.Backend
+	h.route = route
+}
 
 // NoRoute is the backend for hosts without a default backend. The template must define it.
 const NoRoute = "no_route"
@@ -82,19 +92,26 @@ type Route struct {
 	Match, Backend string
 	// Ingress is the Ingress that declares the route.
 	Ingress Object
+	service Object
+	// settings has the fields of the route's row with the ID, the flags and the path's ID. It may be empty.
+	settings string
+	// guarded and literalSegments are set by guardProtectedServices.
+	guarded         bool
+	literalSegments int
 }
 
-// String returns the route as a map entry.
+// String returns the route as a map entry that has only the backend.
 func (r Route) String() string { return r.Match + " " + r.Backend }
 
-// Backend is an HAProxy backend for one port of a Service and one set of annotations, or Forbidden.
+// Backend is an HAProxy backend for one port of a Service with one profile and protocol, or Forbidden.
 type Backend struct {
 	Name    string
 	Service Object
-	// Options are the lines of the backend section that implement annotations.
+	// Profile is the defaults section of the Ingress library that the backend inherits from, if it needs one.
+	Profile string
+	// Options replace the profiles "closed" and "tls" in a template that has no profiles.
 	Options []string
-	// Servers is empty if Options has access rules. The servers are then in RestrictedServers, so
-	// that a template that does not know about Options cannot serve them unprotected.
+	// RestrictedServers is always empty. Templates for earlier releases read it.
 	Servers, RestrictedServers []plan.Server
 	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
 	ServerOptions []string
@@ -102,7 +119,6 @@ type Backend struct {
 	// Service does not declare the port. endpoints are the slices from which Servers was computed.
 	port       *corev1.ServicePort
 	undeclared bool
-	restricted bool
 	endpoints  []*discoveryv1.EndpointSlice
 	// subject is the object on which the backend's problems are reported.
 	subject Object
@@ -212,8 +228,10 @@ func compareProblems(a, b Problem) int {
 // Origins returns the objects that produced a part of an output. word is the key of a map entry,
 // the name of a certificate file, or the name of a backend.
 func (r *Result) Origins(word string) (out []Object) {
-	for _, route := range slices.Concat(r.Exact, r.Prefixes) {
-		if route.Match == word {
+	id, _, _ := strings.Cut(word, "|")
+	for route := range r.allRoutes {
+		hasRow := route.settings != "" && strings.HasPrefix(id+"/", settingsID(route.Ingress)+"/")
+		if (route.Match == word || hasRow) && route.Ingress.Name != "" && !slices.Contains(out, route.Ingress) {
 			out = append(out, route.Ingress)
 		}
 	}

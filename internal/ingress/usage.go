@@ -8,8 +8,6 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-
-	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 const (
@@ -81,7 +79,7 @@ func countRoutes(i *networkingv1.Ingress, a *annotations) (count int) {
 		}
 	}
 	count = max(count, 1)
-	return count + count*((len(a.allow)+len(a.deny))/routeNetworks)
+	return count + count*(sourceListsFeature.of(&a.settings).size()/routeNetworks)
 }
 
 // Matches returns the map keys by which requests reach the backends of an Ingress: Route.Match for
@@ -167,8 +165,8 @@ func (d *decision) withinLimits(maxServers int) *Result {
 	}
 	exceeded := false
 	for i := range r.Backends {
-		if b := &r.Backends[i]; len(*b.serverList()) > 0 {
-			n := r.Usage.addServers(b.Service.Namespace, len(*b.serverList()))
+		if b := &r.Backends[i]; len(b.Servers) > 0 {
+			n := r.Usage.addServers(b.Service.Namespace, len(b.Servers))
 			limit := d.options.limitsOf(b.Service.Namespace).Endpoints
 			exceeded = exceeded || limit > 0 && n > limit
 		}
@@ -196,7 +194,7 @@ func (d *decision) omitServers(r *Result, maxServers int) {
 	byNamespace := map[string][]*Backend{}
 	backends := 0
 	for i := range r.Backends {
-		if b := &r.Backends[i]; len(*b.serverList()) > 0 {
+		if b := &r.Backends[i]; len(b.Servers) > 0 {
 			byNamespace[b.Service.Namespace] = append(byNamespace[b.Service.Namespace], b)
 			backends++
 		}
@@ -226,11 +224,11 @@ func (d *decision) omitServers(r *Result, maxServers int) {
 		}
 		wanted := make([]int, len(byNamespace[namespace]))
 		for at, b := range byNamespace[namespace] {
-			wanted[at] = len(*b.serverList()) - 1
+			wanted[at] = len(b.Servers) - 1
 		}
 		for at, share := range fairShares(wanted, granted[i]) {
 			if b, omitted := byNamespace[namespace][at], wanted[at]-share; omitted > 0 {
-				*b.serverList() = slices.Clip((*b.serverList())[:share+1])
+				b.Servers = slices.Clip(b.Servers[:share+1])
 				r.Usage.addServers(namespace, -omitted)
 				r.Usage.OmittedServers += omitted
 				r.Problems = append(r.Problems, Problem{
@@ -263,12 +261,4 @@ func fairShares(demands []int, total int) []int {
 		}
 	}
 	return shares
-}
-
-// serverList returns the field that holds the backend's servers.
-func (b *Backend) serverList() *[]plan.Server {
-	if b.restricted {
-		return &b.RestrictedServers
-	}
-	return &b.Servers
 }

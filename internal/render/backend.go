@@ -20,10 +20,10 @@ type backendSection struct {
 	record plan.Backend
 	lines  checkpoint.BackendText
 	text   string
-	// service, options and serverOptions are set for backends from package ingress. They tell whether
-	// the section can be reused in the next render.
-	service                ingress.Object
-	options, serverOptions []string
+	// from is the defaults section that the first line names, if any.
+	from string
+	// service is set for backends from package ingress, whose sections can be reused in the next render.
+	service ingress.Object
 }
 
 var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
@@ -32,7 +32,7 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
 // function. Both the text and the plan record are generated from the same data, so they cannot
 // disagree.
 func newBackend(data map[string]any) (*backendSection, error) {
-	f := newDictReader(data, "name", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers")
+	f := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers")
 	e := &backendSection{
 		record: plan.Backend{
 			Name:          f.name("name"),
@@ -42,6 +42,9 @@ func newBackend(data map[string]any) (*backendSection, error) {
 			DefaultServer: parseKeywords(f.lines("defaultServer")),
 		},
 		lines: checkpoint.BackendText{Body: f.lines("options"), Comments: f.lines("comments")},
+	}
+	if f.text("profile") != "" {
+		e.from = f.name("profile")
 	}
 	var servers []any
 	if planServers, ok := data["servers"].([]plan.Server); ok {
@@ -77,31 +80,30 @@ func newBackend(data map[string]any) (*backendSection, error) {
 // server names is enough, because a name encodes address and port.
 func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
 	servers := b.Servers
-	if len(b.RestrictedServers) > 0 {
-		servers = b.RestrictedServers
+	from := ""
+	options := b.Options
+	if r.hasRouteSettings() {
+		from = b.Profile
+		options = nil
 	}
-	if e := r.lastBackends[b.Name]; e != nil && e.service == b.Service && slices.Equal(e.serverOptions, b.ServerOptions) && slices.Equal(e.options, b.Options) &&
+	if e := r.lastBackends[b.Name]; e != nil && e.service == b.Service && slices.Equal(e.lines.Body, options) &&
 		slices.EqualFunc(e.record.Servers, servers, func(a, b plan.Server) bool { return a.Name == b.Name }) {
 		return e
 	}
 	e := &backendSection{
-		service: b.Service, options: b.Options, serverOptions: b.ServerOptions,
+		service: b.Service, from: from,
 		record: plan.Backend{Name: b.Name, Servers: servers, DefaultServer: parseKeywords(b.ServerOptions)},
-		lines:  checkpoint.BackendText{Body: b.Options},
+		lines:  checkpoint.BackendText{Body: options},
 	}
 	if b.Name != ingress.Forbidden {
 		e.lines.Comments = []string{b.Service.String()}
-	}
-	if slices.Contains(b.ServerOptions, "ssl") {
-		// The connect timeout includes the TLS handshake, which can be slow.
-		e.lines.Body = append(slices.Clip(b.Options), "timeout connect 5s")
 	}
 	e.generateText()
 	return e
 }
 
 // withProfile returns the section with a complete plan record, which includes the digests and the
-// backend's profile (the named defaults section above it). It does not modify e, which the previous
+// backend's profile (the defaults section that it inherits from). It does not modify e, which the previous
 // render may share.
 func (e *backendSection) withProfile(profile string) (*backendSection, error) {
 	if e.record.RecordDigest != "" && e.record.Profile == profile {
@@ -123,7 +125,11 @@ func (e *backendSection) generateText() {
 	r := &e.record
 	r.Shape, r.ShapeReason = r.ComputeShape()
 	var b strings.Builder
-	b.WriteString("backend " + r.Name + "\n")
+	b.WriteString("backend " + r.Name)
+	if e.from != "" {
+		b.WriteString(" from " + e.from)
+	}
+	b.WriteString("\n")
 	for _, line := range e.lines.Comments {
 		b.WriteString("    # " + line + "\n")
 	}

@@ -160,7 +160,7 @@ func topLevelValues(t *v1alpha1.HAProxyTemplateConfig) (map[string]any, error) {
 	if values == nil { // extraContext was null
 		values = map[string]any{}
 	}
-	values[reservedValue] = map[string]any{"name": t.Name, "namespace": t.Namespace}
+	values[reservedValue] = map[string]any{"name": t.Name, "namespace": t.Namespace, "uid": string(t.UID)}
 	return values, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routing"
 )
 
 // ingressValue is the key in extraContext that holds the options of the "ingress" function.
@@ -66,6 +67,33 @@ func (r *renderState) ingresses() (*ingress.Result, error) {
 		r.routes, err = r.decideRoutes(r.snapshot, r.options)
 	}
 	return r.routes, err
+}
+
+// hasRouteSettings reports whether the template implements annotations as the Ingress library does.
+func (r *Renderer) hasRouteSettings() bool {
+	_, declared := r.files[routing.SettingsMap]
+	return declared
+}
+
+// validateRouteSettings rejects a template that would serve a route without the rules for its annotations. That can
+// happen because a template is not upgraded with the controller.
+func (r *renderState) validateRouteSettings() error {
+	if r.routes == nil {
+		return nil
+	}
+	if !r.hasRouteSettings() {
+		if object, needed := r.routes.NeedsRules(); needed {
+			return templateInvalid(configTemplate, "%s needs the rules for annotations, which this template lacks; update it from the current Ingress library", object)
+		}
+		return nil
+	}
+	for i := range r.routes.Backends {
+		b := &r.routes.Backends[i]
+		if section := r.backends[b.Name]; b.Profile != "" && (section == nil || section.record.Profile != b.Profile) {
+			return templateInvalid(configTemplate, "a backend of the ingress function is not printed with its profile; pass its Name and Profile to the backend function")
+		}
+	}
+	return nil
 }
 
 // CertificatesOf returns the value of Options.Certificates for an output whose Report is not known, such as a

@@ -85,8 +85,7 @@ func exchange(t *testing.T, connection net.Conn, lines ...string) reply {
 	return reply{response.StatusCode, response.Header, string(body)}
 }
 
-// All Ingresses share one Service. A template is not upgraded with the controller, so the
-// protection must not depend on its frontend.
+// All Ingresses share one Service.
 func TestIngressLibrary_ProtectedPathsDenyEverySpelling(t *testing.T) {
 	objects := startApp(t, respondOK) + annotatedYAML("/auth", "auth-type: basic") + annotatedYAML("/typo", "allowlist-source-range: 127.0.0.2/33") +
 		annotatedYAML("/allow", "whitelist-source-range: '127.0.0.2, ::/0'") + annotatedYAML("/deny", "denylist-source-range: 127.0.0.1") +
@@ -153,24 +152,37 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 	}
 }
 
-// The author of a custom template may not know about annotations.
+// A template is not upgraded with the controller, and its author may not know about annotations.
 func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
-	objects := startApp(t, respondOK) + annotatedYAML("/auth", "auth-type: basic") + annotatedYAML("/allow", "allowlist-source-range: 127.0.0.2")
-	for backends, denied := range map[string]int{
-		"{{ backend (ingress).Backends }}": http.StatusForbidden,
-		"{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"servers\" .Servers) }}\n{{ end }}": http.StatusServiceUnavailable,
-	} {
-		address := serveOnTCP(t, objects, func(template *v1alpha1.HAProxyTemplateConfig) {
+	objects := startApp(t, respondOK) + strings.Replace(annotatedYAML("/closed", "denylist-source-range: x"), "name: web", "name: other", 1)
+	const fromParts = "{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"servers\" (or .Servers .RestrictedServers)) }}\n{{ end }}"
+	mustFail := func(edit func(*v1alpha1.HAProxyTemplateConfig), annotation, want string) {
+		t.Helper()
+		template := loadTemplate(t, ingressTemplate)
+		edit(template)
+		_, err := renderOnce(t, template, readObjects(t, []byte(objects+annotatedYAML("/admin", annotation)), template))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", annotation, err, want)
+		}
+	}
+	for backends, denied := range map[string]int{"{{ backend (ingress).Backends }}": http.StatusForbidden, fromParts: http.StatusServiceUnavailable} {
+		edit := func(template *v1alpha1.HAProxyTemplateConfig) {
+			template.Spec.Maps = map[string]v1alpha1.Template{"prefix.map": {Template: `{{ (ingress).Prefixes | join "\n" }}` + "\n"}}
 			template.Spec.HAProxyConfig.Template = "global\n default-path config\ndefaults\n mode http\nfrontend web\n bind \"0.0.0.0:8080\"\n" +
 				" http-request set-var(txn.to) base,concat(/),map_beg({{ mapPath \"prefix.map\" }})\n use_backend %[var(txn.to)]\n" +
 				"frontend ready\n bind \"0.0.0.0:8404\" v6only\n" + backends + "\n"
-		})
-		for path, want := range map[string]int{"/": http.StatusOK, "/auth": denied, "/allow": denied} {
-			if got := getFrom(t, "127.0.0.1", address, path, "X-Forwarded-For: 127.0.0.2").status; got != want {
+		}
+		address := serveOnTCP(t, objects, edit)
+		for path, want := range map[string]int{"/": http.StatusOK, "/closed": denied} {
+			if got := getFrom(t, "127.0.0.1", address, path).status; got != want {
 				t.Errorf("%s with %s: status = %d, want %d", path, backends, got, want)
 			}
 		}
+		mustFail(edit, "allowlist-source-range: 127.0.0.2", "update it from the current Ingress library")
 	}
+	mustFail(func(template *v1alpha1.HAProxyTemplateConfig) {
+		template.Spec.HAProxyConfig.Template = strings.Replace(template.Spec.HAProxyConfig.Template, "{{ backend (ingress).Backends }}", fromParts, 1)
+	}, "allowlist-source-range: 127.0.0.2", "not printed with its profile")
 }
 
 func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {

@@ -33,7 +33,7 @@ type ingressProxy struct {
 // startIngress starts a proxy in which each backend responds with its own name.
 func startIngress(t *testing.T, out *checkpoint.Output) ingressProxy {
 	t.Helper()
-	return startProxy(t, out, regexp.MustCompile(`(?m)^backend (\S+)$`).ReplaceAllString(string(out.Configuration),
+	return startProxy(t, out, regexp.MustCompile(`(?m)^backend (\S+).*$`).ReplaceAllString(string(out.Configuration),
 		"$0\n    http-request return status 200 content-type text/plain string \"$1\""))
 }
 

@@ -162,9 +162,9 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 		}
 		before := render("192.0.2.1")
 		after := render("192.0.2.2")
-		// Each of the two routes has its own backend, which gains one server and loses one.
-		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 4 {
-			t.Errorf("%s: DiffOperations() = %+v, %t, want 4 operations", protocol, ops, ok)
+		// Each backend gains one server and loses one.
+		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 2*len(after.Plan.Backends) {
+			t.Errorf("%s: DiffOperations() = %+v, %t, want 2 operations for each backend", protocol, ops, ok)
 		}
 		if _, _, err := deltaBetween(before, after); err != nil {
 			t.Errorf("%s: the change has no server delta: %v", protocol, err)

@@ -80,6 +80,9 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if err != nil {
 		return nil, err
 	}
+	if err := state.validateRouteSettings(); err != nil {
+		return nil, err
+	}
 	if total := len(configuration) + files.bytes; total > api.MaxApplyBytes {
 		return nil, tooLarge("the output has %d bytes, the limit is %d", total, api.MaxApplyBytes)
 	}

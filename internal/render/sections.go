@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -173,7 +174,7 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		if err := t.addText(text[from:begin], after); err != nil {
 			return nil, err
 		}
-		b, err := b.withProfile(t.profile)
+		b, err := b.withProfile(cmp.Or(b.from, t.profile))
 		if err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -13,7 +14,14 @@ import (
 // ClosedBackend is the backend with which the Ingress library responds 403 on protected paths.
 const ClosedBackend = "closed_route"
 
-// Route is a map row whose value is one of the plan's backends.
+// SettingsMap and SourcesMap hold the settings of the Ingress library's routes. Tenants choose their values, so a row
+// is not a route even if it names a backend.
+const (
+	SettingsMap = "maps/settings.map"
+	SourcesMap  = "maps/sources.map"
+)
+
+// Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
 type Route struct{ Map, Key, Backend string }
 
 // Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
@@ -75,7 +83,7 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	for path, m := range p.Maps {
 		routes := previous.maps[path]
 		if routes == nil || !sameBackends || !sameEntries(routes.entries, m.Entries) {
-			routes = t.newRouteMap(m.Entries)
+			routes = t.newRouteMap(path, m.Entries)
 		}
 		t.maps[path] = routes
 		t.counts.Routes += len(routes.backends)
@@ -108,12 +116,13 @@ func sameEntries(a, b []plan.MapEntry) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-func (t *Table) newRouteMap(entries []plan.MapEntry) *routeMap {
+func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}}
 	// HAProxy uses the first of several rows with the same key.
 	for _, entry := range slices.Backward(entries) {
-		if t.hasBackend(entry.Value) {
-			m.backends[entry.Key] = entry.Value
+		isSetting := (path == SettingsMap || path == SourcesMap) && strings.Contains(entry.Key, "|")
+		if backend, _, _ := strings.Cut(entry.Value, "|"); !isSetting && t.hasBackend(backend) {
+			m.backends[entry.Key] = backend
 		}
 	}
 	m.keys = sync.OnceValue(func() sets.Set[string] {

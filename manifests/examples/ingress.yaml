@@ -70,18 +70,165 @@ spec:
     requestRules:
       template: |
         {{- "" -}}
+    # The remaining snippets implement annotations. Their rules are fixed, and read each route's flags and
+    # settings from maps, so that an edit needs no reload. See docs/design/route-settings.md.
+    has:
+      template: |-
+        { var(txn.flags) -m sub ,{{ . }}, }
+    setting:
+      template: |-
+        var(txn.id),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+    pathSetting:
+      template: |-
+        var(txn.pathid),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+    # The rules of all profiles for routes with annotations, in order.
+    features:
+      template: |
+        http-request set-var(txn.id) var(txn.route),field(5,|)
+        http-request set-var(txn.flags) var(txn.route),field(6,|)
+        http-request set-var(txn.pathid) var(txn.route),field(7,|)
+        http-request deny unless { var(txn.flags) -m beg , }
+        {{ include "clientAddress" . }}
+        {{ include "clientCertificates" . }}
+        {{ include "sourceLists" . }}
+        {{ include "rateLimits" . }}
+        {{ include "redirects" . }}
+        {{ include "cors" . }}
+        {{ include "bodySize" . }}
+        {{ include "authentication" . }}
+        {{ include "headers" . }}
+        {{ include "rewrite" . }}
+        {{ include "externalName" . }}
+        {{ include "timeouts" . }}
+    # Sets txn.client to the peer's address or, behind trusted proxies, to the last address in
+    # X-Forwarded-For that is not a trusted proxy. The request is denied if there is no such address.
+    clientAddress:
+      template: |
+        {{- $needed := include "has" "client" }}
+        http-request set-var(txn.client) src if {{ $needed }}
+        {{ include "clientBits" $needed }}
+        {{- if .trustedProxies }}
+        acl client_is_proxy var(txn.bits),map_beg({{ mapPath "sources.map" }}) -m found
+        # HAProxy does not split a header at quoted commas, so a quote could hide the address that a proxy appends.
+        http-request deny if {{ $needed }} { req.fhdr(X-Forwarded-For) -m sub '"' }
+        {{- range list 1 2 3 4 }}
+        http-request deny if client_is_proxy { req.hdr(X-Forwarded-For,-{{ . }}) -m found } !{ req.hdr_ip(X-Forwarded-For,-{{ . }}) -m found }
+        # If the header has no such entry, the variable keeps its value.
+        http-request set-var(txn.client) req.hdr_ip(X-Forwarded-For,-{{ . }}) if client_is_proxy
+        {{ include "clientBits" "client_is_proxy" }}
+        {{- end }}
+        http-request deny if client_is_proxy { req.hdr(X-Forwarded-For,-5) -m found }
+        {{- end }}
+        http-request deny if {{ $needed }} !{ var(txn.bits) -m found }
+    # Sets txn.bits to the family and the bits of txn.client, if a condition holds. An IPv4-mapped address
+    # counts as IPv4. The variable must hold an address and not text; ipmask would turn 6to4 into IPv4.
+    clientBits:
+      template: |
+        {{- $family := "regsub(^,6:),regsub('^6:(0{80}1{16})?(?!.{33})',4:)" }}
+        .if version_atleast(3.4)
+        http-request set-var(txn.bits) "var(txn.client),base2,{{ $family }}" if {{ . }}
+        .else
+        http-request set-var(txn.bits) "var(txn.client),hex,regsub(0,0000,g)
+        {{- range untilStep 1 16 1 }},regsub({{ printf "%X,%04b" . . }},g){{ end }},{{ $family }}" if {{ . }}
+        .endif
+    # Sets txn.listed to the value of the longest network in a list that contains the client, or to "none".
+    matchClient:
+      template: |
+        http-request set-var(txn.listed) var(txn.id),concat(|{{ .list }}|,txn.bits),map_beg({{ mapPath "sources.map" }},none) if {{ include "has" .flag }}
+    # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
+    # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
+    ambiguousPath:
+      template: |
+        acl guarded var(txn.route),field(8,|),set-var(txn.depth) -m reg .
+        # /admin/;/../x, if dot segments are not resolved
+        acl ambiguous_path path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)'
+        # /admin\x in WHATWG URL parsers, and //x/admin in parsers that read x as a host
+        acl ambiguous_path path -m reg '\\|^//'
+        # /;%2Fx/admin in servlet containers, and /;%%32Fx/admin, which hides the escape
+        acl ambiguous_path path -m reg -i ';[^/]*%2f|%[0-9a-f]?%'
+        # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
+        acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
+    # auth-tls-*
+    clientCertificates:
+      template: |
+        {{- "" -}}
+    # allowlist-source-range and denylist-source-range
+    sourceLists:
+      template: |
+        {{- range list "allow" "deny" }}
+        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
+        http-request deny if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }
+        {{- end }}
+        # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
+        http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
+    # limit-*
+    rateLimits:
+      template: |
+        {{- "" -}}
+    # Redirects other than those to HTTPS.
+    redirects:
+      template: |
+        {{- "" -}}
+    # enable-cors and cors-*
+    cors:
+      template: |
+        {{- "" -}}
+    # proxy-body-size
+    bodySize:
+      template: |
+        {{- "" -}}
+    # External and basic authentication.
+    authentication:
+      template: |
+        {{- "" -}}
+    # Snippets that set or hide headers.
+    headers:
+      template: |
+        {{- "" -}}
+    # rewrite-target, x-forwarded-prefix and upstream-vhost
+    rewrite:
+      template: |
+        {{- "" -}}
+    # Services of type ExternalName.
+    externalName:
+      template: |
+        {{- "" -}}
+    # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
+    timeouts:
+      template: |
+        http-request set-timeout server {{ include "setting" "timeout" }} if {{ include "has" "timeout" }}
+        http-request set-timeout tunnel {{ include "setting" "timeout" }} if {{ include "has" "tunnel-timeout" }}
+    # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
+    affinity:
+      template: |
+        cookie holdfast-affinity insert indirect nocache dynamic
+        # Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
+        dynamic-cookie-key {{ sha256sum .template.uid }}
+        http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
+        http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
+        http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
+        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
+        http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
+        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes)]'
   maps:
     # Maps each host or wildcard to the backend for requests that match none of its paths.
     hosts.map:
       template: |
-        {{ (ingress).Hosts | join "\n" }}
+        {{ (ingress).Map "hosts" }}
     # These two map host and path to a backend. Prefixes end with a slash.
     exact.map:
       template: |
-        {{ (ingress).Exact | join "\n" }}
+        {{ (ingress).Map "exact" }}
     prefix.map:
       template: |
-        {{ (ingress).Prefixes | join "\n" }}
+        {{ (ingress).Map "prefix" }}
+    # The values of annotations, and the networks of source lists.
+    settings.map:
+      template: |
+        {{ (ingress).Map "settings" }}
+    sources.map:
+      template: |
+        {{ (ingress).Map "sources" }}
     # Hosts that ask for TLS.
     tls.map:
       template: |
@@ -147,6 +294,9 @@ spec:
           # WebSockets may idle for an hour, but only briefly once the client has closed its side.
           timeout tunnel 1h
           timeout client-fin 10s
+
+      # HAProxy warns if sections inherit from the same defaults both by name and by position.
+      defaults frontends from services
 
       # Kubelet probes. Connections are closed quickly, so that other clients cannot block them.
       frontend status
@@ -226,8 +376,8 @@ spec:
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
           # The application still receives the original path. These rules have no effect unless
-          # the path or query contains "%", ";", "//" or "/.", so most requests can skip them.
-          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;]|/[/.]' }
+          # the path or query contains "%", ";", "\", "//" or "/.", so most requests can skip them.
+          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;\\]|/[/.]' }
           acl unusual_path var(txn.pathq) -m found
           # Do not add a condition to these two. Some HAProxy releases then silently skip them.
           http-request normalize-uri percent-decode-unreserved
@@ -245,10 +395,19 @@ spec:
           http-request set-var(txn.site) var(txn.host)
           http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
           http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
-          # Select the backend: an exact path, then the longest prefix, then the host's default.
-          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
-          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.backend) -m found }
-          http-request set-var(txn.backend) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.backend) -m found }
+          # Select the route: an exact path, then the longest prefix, then the host's default.
+          http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
+          http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.route) -m found }
+          http-request set-var(txn.route) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.route) -m found }
+          http-request set-var(txn.backend) var(txn.route),field(1,|)
+          {{- include "ambiguousPath" . | trim | nindent 4 }}
+          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
+          http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
+      .if version_atleast(3.0)
+          http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
+      .endif
+          acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
       {{- if .redirectToHTTPS }}
           # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
           http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
@@ -261,10 +420,9 @@ spec:
           acl acme_route var(txn.site),concat(,txn.path,/),map_str({{ mapPath "prefix.map" }}) -m found
           acl acme_route var(txn.site),concat(/.well-known/acme-challenge/),map_str({{ mapPath "prefix.map" }}) -m found
           http-request unset-var(txn.secure) if METH_GET acme_request acme_route
-          # The backends of Ingresses with ssl-redirect: "false" have this suffix.
-          http-request unset-var(txn.secure) if { var(txn.backend) -m end .plain }
-          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } { req.fhdr(X-Forwarded-Proto),field(1,\,) http }
+          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } plain_http !{ var(txn.route) -m sub ,allow-http, }
       {{- end }}
+          http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
           # send many.
           http-request track-sc1 str(all) table requests
@@ -279,6 +437,30 @@ spec:
           http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
           # Disable keep-alive when connections run short.
           http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
+
+      # The profiles of the routes' backends. HAProxy 3.4 adds such backends without a reload.
+      {{- range $kind := list "features" "affinity" }}
+      {{- $rules := include "features" $ }}
+      {{- if ne $kind "features" }}{{ $rules = print $rules (include $kind $) }}{{ end }}
+      {{- range list "" "-tls" }}
+      defaults {{ $kind }}{{ . }} from services
+          {{- if . }}
+          timeout connect 5s
+          {{- end }}
+          {{- range splitList "\n" $rules }}{{ if and (trim .) (not (hasPrefix "#" (trim .))) }}
+          {{ trim . }}
+          {{- end }}{{ end }}
+      {{ end }}
+      {{- end }}
+      defaults tls from services
+          # The connect timeout includes the TLS handshake, which can be slow.
+          timeout connect 5s
+
+      defaults closed from services
+          http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"
+
+      # This profile comes last, because it applies to all later sections that name none.
+      defaults plain from services
 
       {{ backend (ingress).Backends }}
 

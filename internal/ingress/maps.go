@@ -1,0 +1,94 @@
+package ingress
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// Map returns the content of a map file of the Ingress library. docs/design/route-settings.md describes the rows.
+func (r *Result) Map(name string) (string, error) {
+	var out strings.Builder
+	switch name {
+	case "hosts":
+		for i := range r.Hosts {
+			if h := &r.Hosts[i]; h.Backend == "" {
+				writeRow(&out, h.Name, NoRoute)
+			} else {
+				writeRow(&out, h.Name, h.route.value())
+			}
+		}
+	case "exact":
+		writeRoutes(&out, r.Exact)
+	case "prefix":
+		writeRoutes(&out, r.Prefixes)
+	case "settings":
+		writeRows(&out, r.settings)
+	case "sources":
+		writeRows(&out, r.sources)
+	default:
+		return "", fmt.Errorf("unknown map %q", name)
+	}
+	return strings.TrimSuffix(out.String(), "\n"), nil
+}
+
+func writeRoutes(out *strings.Builder, routes []Route) {
+	for i := range routes {
+		writeRow(out, routes[i].Match, routes[i].value())
+	}
+}
+
+func writeRows(out *strings.Builder, rows []plan.MapEntry) {
+	for _, row := range rows {
+		writeRow(out, row.Key, row.Value)
+	}
+}
+
+func writeRow(out *strings.Builder, key, value string) {
+	out.WriteString(key)
+	out.WriteByte(' ')
+	out.WriteString(value)
+	out.WriteByte('\n')
+}
+
+// value returns the value of the route's row.
+func (r Route) value() string {
+	value := r.Backend + "|" + cmp.Or(r.Ingress.Namespace, r.service.Namespace) + "|" + r.Ingress.Name + "|" + r.service.Name
+	switch {
+	case r.guarded:
+		return value + "|" + cmp.Or(r.settings, "||") + "|" + strconv.Itoa(r.literalSegments)
+	case r.settings != "":
+		return value + "|" + strings.TrimSuffix(r.settings, "|")
+	}
+	return value
+}
+
+// NeedsRules returns an Ingress that is served correctly only by a template that has the maps and rules of the
+// Ingress library.
+func (r *Result) NeedsRules() (Object, bool) {
+	for route := range r.allRoutes {
+		if route.settings != "" || route.guarded {
+			return route.Ingress, true
+		}
+	}
+	return Object{}, false
+}
+
+// allRoutes yields the paths and the default backends.
+func (r *Result) allRoutes(yield func(*Route) bool) {
+	for _, routes := range [][]Route{r.Exact, r.Prefixes} {
+		for i := range routes {
+			if !yield(&routes[i]) {
+				return
+			}
+		}
+	}
+	for i := range r.Hosts {
+		if r.Hosts[i].Backend != "" && !yield(&r.Hosts[i].route) {
+			return
+		}
+	}
+}
