@@ -1,7 +1,10 @@
 package checkpoint
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"path"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -156,9 +159,9 @@ func (d Descriptor) hashInput(content []byte) []byte {
 	return content
 }
 
-// identityChecksum returns the checksum used in child names and set IDs: sealPrefix and the seal
+// IdentityChecksum returns the checksum used in child names and set IDs: sealPrefix and the seal
 // (HMAC) for a secret file, and the file checksum for any other file.
-func (d Descriptor) identityChecksum(fileChecksum string) string {
+func (d Descriptor) IdentityChecksum(fileChecksum string) string {
 	if d.Family.IsSealed() {
 		return sealPrefix + d.Seal
 	}
@@ -167,6 +170,17 @@ func (d Descriptor) identityChecksum(fileChecksum string) string {
 
 // sealPrefix distinguishes a seal from a file checksum in fields that can hold either.
 const sealPrefix = "hmac-sha256:"
+
+// saltedPrefix starts the result of SaltedSeal.
+const saltedPrefix = "salted-"
+
+// SaltedSeal returns the seal of a file whose content includes a secret salt. Unlike HAPTIC's seals, it needs no
+// key, so everyone who may read the content can verify it.
+func SaltedSeal(content []byte) string {
+	return fmt.Sprintf("%s%x", saltedPrefix, sha256.Sum256(content))
+}
+
+func isSalted(seal string) bool { return strings.HasPrefix(seal, saltedPrefix) }
 
 // identity returns the file name or path that precedes the content in the content checksum.
 func (d Descriptor) identity() string {

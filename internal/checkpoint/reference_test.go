@@ -86,7 +86,7 @@ func refSealWith(key, content string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-func (f refFile) identityChecksum() string {
+func (f refFile) IdentityChecksum() string {
 	if f.family < 7 {
 		return refChecksum(f.content)
 	}
@@ -106,7 +106,7 @@ func (f refFile) contentSuffix() string {
 	if f.family == 4 || f.family == 6 {
 		ca = "true"
 	}
-	return "-content-" + refHex(f.kind()+"\x00"+f.path+"\x00"+f.identityChecksum()+"\x00"+ca)
+	return "-content-" + refHex(f.kind()+"\x00"+f.path+"\x00"+f.IdentityChecksum()+"\x00"+ca)
 }
 
 const refConfiguration = "global\n  log stdout\n\ndefaults\n  mode http\n\nbackend be\n  # a comment\n  server s1 10.0.0.1:80\n"
@@ -180,7 +180,7 @@ func refSetID(files []refFile, lists int) string {
 			item = fmt.Sprintf(`{"Path":%q,"Seal":%q}`, f.path, f.seal())
 		}
 		items[list] = append(items[list], item)
-		sums[list] += f.identityChecksum()
+		sums[list] += f.IdentityChecksum()
 	}
 	var fields []string
 	checksums := ""

@@ -119,7 +119,7 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 	for _, list := range []Family{Map, Certificate, CA, General, CRTList, SecretFile, SensitiveMap} {
 		for _, i := range order {
 			if d := &descriptors[i]; d.Family == list || d.Family == GeneralCA && list == General {
-				s.checksums = append(s.checksums, d.identityChecksum(checksums[i])...)
+				s.checksums = append(s.checksums, d.IdentityChecksum(checksums[i])...)
 			}
 		}
 	}

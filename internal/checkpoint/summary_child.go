@@ -58,6 +58,9 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	default:
 		found.mismatch(ReasonChecksumMismatch, "checksum", s.Checksum, computed)
 	}
+	if isSalted(s.Seal) && s.Seal != SaltedSeal(content) {
+		found.damaged(ReasonSealMismatch, "the content does not match its seal")
+	}
 	if s.Family == Map {
 		summary.entries = entriesDigest(plan.MapLines(unsafeString(content)))
 	}

@@ -50,7 +50,7 @@ func (v *verifier) run() Verdict {
 	v.checkArtifacts()
 	v.checkAggregates()
 	v.checkBlobs()
-	if slices.ContainsFunc(summary.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() }) {
+	if slices.ContainsFunc(summary.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }) {
 		v.trailingFindings.note(ReasonSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
 	}
 	v.checkIdentity()

@@ -25,6 +25,9 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 	for i := range r.Output.Artifacts {
 		if a := &r.Output.Artifacts[i]; slices.Contains(r.unread, a.Path) {
 			a.Content = standIns[a.Family]
+			if a.Family == checkpoint.SecretFile && !a.ReloadOnChange {
+				a.Content = []byte{} // HAProxy does not read the file
+			}
 			if a.Content == nil {
 				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, printable(a.Path))
 			}

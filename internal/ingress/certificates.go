@@ -103,37 +103,39 @@ const (
 	defaultFile = defaultStem + ".pem"
 )
 
-// Secret is a parsed TLS Secret. Parsing is expensive, so callers should cache the result until
+// Secret is a parsed Secret. Parsing is expensive, so callers should cache the result until
 // the Secret changes.
 type Secret struct {
 	Object
 	// id is a digest of the namespace, name and UID, so it changes if the Secret is recreated.
 	id   string
 	pair *KeyPair
-	// pairOfAnyType is also set if the Secret has the wrong type, which the fallback certificate may have.
-	pairOfAnyType *KeyPair
+	// data has all keys except for the key pair. It is nil if the Secret is omitted.
+	data map[string][]byte
 	// invalidReason explains why pair is nil.
 	invalidReason string
 }
 
-// ParseSecret parses a TLS Secret. If the Secret is invalid, Decide reports a Problem on each
+// ParseSecret parses a Secret of any type. If the Secret is invalid, Decide reports a Problem on each
 // Ingress that references it.
 func ParseSecret(s *corev1.Secret) *Secret {
-	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}, id: digest(s.Namespace, s.Name, string(s.UID))}
-	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
-	if err == nil {
-		pair.setSecretID(out.id)
-		out.pairOfAnyType = pair
+	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}, id: digest(s.Namespace, s.Name, string(s.UID)), data: map[string][]byte{}}
+	for key, value := range s.Data {
+		if key != corev1.TLSCertKey && key != corev1.TLSPrivateKeyKey {
+			out.data[key] = value
+		}
 	}
-	switch {
-	case s.Type != corev1.SecretTypeTLS:
-		out.invalidReason = fmt.Sprintf("is of type %q, expected %q", s.Type, corev1.SecretTypeTLS)
-	case err != nil:
+	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
+	if err != nil {
 		// Do not include err, which may quote the Secret's content.
 		out.invalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
-	default:
-		out.pair = pair
+		if s.Type != corev1.SecretTypeTLS {
+			out.invalidReason = fmt.Sprintf("is of type %s and %s", quoteTruncated(string(s.Type)), out.invalidReason)
+		}
+		return out
 	}
+	pair.setSecretID(out.id)
+	out.pair = pair
 	return out
 }
 
@@ -200,7 +202,7 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 		}
 	}
 	if generated := secrets[d.options.FallbackCertificate]; fallback.pair == nil && generated != nil {
-		fallback = candidate{secret: generated, pair: generated.pairOfAnyType, isDefault: true}
+		fallback = candidate{secret: generated, pair: generated.pair, isDefault: true}
 	}
 	d.result.Secure = sets.List(secure)
 	d.result.HasDefaultCertificate = fallback.pair != nil
@@ -386,7 +388,7 @@ func (c candidate) fileStem() string {
 	if c.isDefault {
 		return defaultStem
 	}
-	return shorten(c.secret.Namespace + "_" + c.secret.Name)
+	return c.secret.fileStem()
 }
 
 // suffixedFiles returns the certificates that cannot have their Secret's plain file name. A kept certificate stays

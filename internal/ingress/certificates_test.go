@@ -124,7 +124,7 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 		certificate, key []byte
 		want             string
 	}{
-		{"wrong type", corev1.SecretTypeOpaque, certificate, key, `Secret a/s is of type "Opaque", expected "kubernetes.io/tls"`},
+		{"other type without a key", corev1.SecretTypeOpaque, certificate, nil, `Secret a/s is of type "Opaque" and does not contain a valid certificate in tls.crt and a matching key in tls.key`},
 		{"wrong key", corev1.SecretTypeTLS, certificate, otherKey, wrong},
 		{"no key", corev1.SecretTypeTLS, certificate, nil, wrong},
 		{"no PEM", corev1.SecretTypeTLS, []byte("certificate"), key, wrong},

@@ -22,8 +22,8 @@ const (
 //
 // If only endpoints or Secrets changed, or Ingresses were created, it updates its previous decision
 // incrementally. That is correct because a full computation also adds Ingresses oldest first, and
-// because only the choice of certificates depends on Secrets. Objects are compared by pointer, so a
-// caller must replace a changed object rather than modify it.
+// because only the choice of certificates depends on the Secrets that no annotation names. Objects are
+// compared by pointer, so a caller must replace a changed object rather than modify it.
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options Options
@@ -102,7 +102,7 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	if d == nil || in.Now.Sub(d.createdAt) >= maxDecisionAge || !sameElements(d.in.Classes, in.Classes) ||
 		!sameElements(d.in.Omitted, in.Omitted) || !sameElements(d.in.Services, in.Services) ||
 		!sameElements(d.in.RejectedIngresses, in.RejectedIngresses) || !sameElements(d.in.RejectedServices, in.RejectedServices) ||
-		!sameElements(d.in.Namespaces, in.Namespaces) {
+		!sameElements(d.in.Namespaces, in.Namespaces) || d.references.areOutdatedBy(d.in, in) {
 		return nil, false
 	}
 	var removed sets.Set[*networkingv1.Ingress]
@@ -129,6 +129,7 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	next := *d.result
 	next.Backends = slices.Clone(next.Backends)
 	d.in = in
+	d.references.existing = nil
 	d.result = &next
 	created = d.selectIngresses(added, nil)
 	return created, len(created) == 0 || len(d.ingresses) == 0 || byAge(d.ingresses[len(d.ingresses)-1], created[0]) < 0

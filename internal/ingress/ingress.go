@@ -49,7 +49,8 @@ type decision struct {
 	result    *Result
 	createdAt time.Time
 	// ingresses are all Ingresses of the served class seen so far, oldest first.
-	ingresses []*ingressInfo
+	ingresses  []*ingressInfo
+	references *secretReferences
 
 	hosts map[string]*Host
 	// byWildcard maps a wildcard to the sorted exact hosts that match it and have an owner.
@@ -114,6 +115,7 @@ func newDecision(in *Input, options *Options) *decision {
 		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, routeCounts: map[string]int{}, heldHostBytes: map[string]int{},
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
+	d.references = newSecretReferences()
 	for _, i := range in.RejectedIngresses {
 		d.rejectedIngresses[Object{"Ingress", i.Namespace, i.Name}] = i
 	}
@@ -170,18 +172,22 @@ func SameClass(a, b *networkingv1.Ingress) bool {
 	return a.Annotations[classAnnotation] == b.Annotations[classAnnotation] && ptr.Equal(a.Spec.IngressClassName, b.Spec.IngressClassName)
 }
 
-// matchesClass reports whether an Ingress has the served class. The deprecated annotation takes
+func (d *decision) matchesClass(i *networkingv1.Ingress) bool {
+	return HasClass(i, d.options.Class, d.in.Classes)
+}
+
+// HasClass reports whether an Ingress has the served class. The deprecated annotation takes
 // precedence over spec.ingressClassName, as the Ingress API recommends. An Ingress without a class
 // matches if the served class is the cluster's default.
-func (d *decision) matchesClass(i *networkingv1.Ingress) bool {
+func HasClass(i *networkingv1.Ingress, served string, classes []*networkingv1.IngressClass) bool {
 	if class, ok := i.Annotations[classAnnotation]; ok {
-		return class == d.options.Class
+		return class == served
 	}
 	if i.Spec.IngressClassName != nil {
-		return *i.Spec.IngressClassName == d.options.Class
+		return *i.Spec.IngressClassName == served
 	}
-	return slices.ContainsFunc(d.in.Classes, func(c *networkingv1.IngressClass) bool {
-		return c.Name == d.options.Class && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+	return slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool {
+		return c.Name == served && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
 	})
 }
 
@@ -324,6 +330,7 @@ func (d *decision) report(subject Object, reason Reason, format string, args ...
 
 func (d *decision) sortResult() {
 	r := d.result
+	r.SecretFiles = maps.Clone(d.references.files)
 	r.Hosts = make([]Host, 0, len(d.hosts))
 	for _, host := range slices.Sorted(maps.Keys(d.hosts)) {
 		r.Hosts = append(r.Hosts, *d.hosts[host])

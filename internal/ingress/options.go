@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -30,6 +31,9 @@ type Options struct {
 	// is unset or unusable. It may be missing or empty. No client trusts it, so it resolves no
 	// Problem.
 	FallbackCertificate Object `json:"fallbackCertificate"`
+	// SharedClientCAs are the Secrets, as "namespace/name", that Ingresses of all namespaces may use to verify
+	// client certificates.
+	SharedClientCAs []string `json:"sharedClientCAs"`
 	// PublishService is the Service through which clients reach the proxies. Its addresses are
 	// written to the status of all served Ingresses.
 	PublishService Object `json:"publishService"`
@@ -81,6 +85,12 @@ func (o *Options) Complete() error {
 			return fmt.Errorf("sharedHosts: %q: expected a valid host", given)
 		}
 		o.SharedHosts[i] = host
+	}
+	for _, given := range o.SharedClientCAs {
+		namespace, name, _ := strings.Cut(given, "/")
+		if len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(name)) > 0 {
+			return fmt.Errorf("sharedClientCAs: %q: expected namespace/name", given)
+		}
 	}
 	for _, given := range o.PublishAddresses {
 		if address := addressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {

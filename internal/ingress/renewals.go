@@ -45,7 +45,7 @@ func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[strin
 // has kept the served certificate, or the controller has replaced a rejected revision with an earlier one.
 func (c candidate) isOutdated(rejected map[Object]*Secret) bool {
 	if newest := rejected[c.secret.Object]; newest != nil {
-		return newest.pairOfAnyType == nil || !bytes.Equal(newest.pairOfAnyType.PEM, c.pair.PEM)
+		return newest.pair == nil || !bytes.Equal(newest.pair.PEM, c.pair.PEM)
 	}
 	return c.kept != nil
 }

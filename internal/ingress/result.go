@@ -37,6 +37,8 @@ type Result struct {
 	HasDefaultCertificate bool
 	// Secure are the hosts whose owner asks for TLS, whether or not they have a usable certificate.
 	Secure []string
+	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
+	SecretFiles map[string][]byte `json:"-"`
 	Report
 	// settings and sources are the rows of the maps with these names.
 	settings, sources []plan.MapEntry
@@ -181,7 +183,7 @@ const (
 	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
 	// or has no such TCP port.
 	ReasonServiceNotFound Reason = "ServiceNotFound"
-	// ReasonSecretNotFound means that a TLS Secret does not exist or has another type. It also
+	// ReasonSecretNotFound means that a TLS Secret does not exist. It also
 	// reports an empty secretName if there is no usable default certificate.
 	ReasonSecretNotFound Reason = "SecretNotFound"
 	// ReasonCertificateInvalid means that a Secret has no valid key pair or was rejected, or that its

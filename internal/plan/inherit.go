@@ -45,8 +45,8 @@ func inheritsFiles(accepted, next []File, text []byte) bool {
 			return false
 		case after.Kind == FileConfig:
 			return true
-		case before.Digest == after.Digest && before.Size == after.Size && after.Digest != "":
-			return true // secret files have no digest and always count as changed
+		case before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size && after.Digest+after.Seal != "":
+			return true
 		}
 		return after.Kind == FileMap && isTextMap(text, after.Path)
 	})

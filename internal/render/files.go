@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -17,6 +18,8 @@ type auxiliaryFiles struct {
 	// declared has the contents of the template's own files, and certificates has those that the
 	// "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
+	// secrets has the secret files of the "ingress" function.
+	secrets map[string][]byte
 	// bytes is the total size of the contents.
 	bytes int
 	// artifacts and records describe the files in canonical order.
@@ -49,14 +52,22 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		}
 		declared[path] = content
 	}
-	if last.declared != nil && maps.EqualFunc(declared, last.declared, bytes.Equal) && maps.EqualFunc(r.addedCerts, last.certificates, bytes.Equal) {
+	var secrets map[string][]byte
+	if r.routes != nil {
+		secrets = r.routes.SecretFiles
+	}
+	if files := 1 + len(declared) + len(r.addedCerts) + len(secrets); files > api.MaxFiles {
+		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)
+	}
+	if last.declared != nil && maps.EqualFunc(declared, last.declared, bytes.Equal) && maps.EqualFunc(r.addedCerts, last.certificates, bytes.Equal) &&
+		maps.EqualFunc(secrets, last.secrets, bytes.Equal) {
 		return last, nil
 	}
-	return r.describeFiles(declared, r.addedCerts), nil
+	return r.describeFiles(declared, r.addedCerts, secrets), nil
 }
 
 // describeFiles computes the artifacts and the plan records of the files.
-func (r *Renderer) describeFiles(declared, certificates map[string][]byte) *auxiliaryFiles {
+func (r *Renderer) describeFiles(declared, certificates, secrets map[string][]byte) *auxiliaryFiles {
 	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
 	for path, content := range declared {
 		output.Artifacts = append(output.Artifacts, newArtifact(path, r.files[path], content))
@@ -65,17 +76,21 @@ func (r *Renderer) describeFiles(declared, certificates map[string][]byte) *auxi
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
 		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, certificates[path]))
 	}
+	for path, content := range secrets {
+		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.SecretFile, content))
+	}
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
-		declared: declared, certificates: certificates, artifacts: output.Artifacts,
+		declared: declared, certificates: certificates, secrets: secrets, artifacts: output.Artifacts,
 		records: make([]plan.File, 0, len(output.Artifacts)), maps: map[string]plan.Map{},
 	}
 	for _, a := range files.artifacts {
 		files.bytes += len(a.Content)
-		files.records = append(files.records, plan.File{
-			Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange,
-			Digest: plan.Digest(a.Content), Size: int64(len(a.Content)),
-		})
+		record := plan.File{Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange, Size: int64(len(a.Content)), Seal: a.Seal}
+		if a.Seal == "" {
+			record.Digest = plan.Digest(a.Content)
+		}
+		files.records = append(files.records, record)
 		if a.Family == checkpoint.Map {
 			// Whether entry order matters depends on how the configuration uses the map. That is
 			// unknown here, so assume that it does.
@@ -94,6 +109,9 @@ func newArtifact(file string, family checkpoint.Family, content []byte) checkpoi
 	}
 	if family == checkpoint.Map {
 		d.Name = file
+	}
+	if family.IsSealed() {
+		d.Seal = checkpoint.SaltedSeal(content)
 	}
 	return checkpoint.Artifact{Descriptor: d, Content: content}
 }

@@ -52,6 +52,8 @@ type Inputs struct {
 	// watches is sorted by name and replaced as a whole. A name occurs twice while two template
 	// revisions define it differently.
 	watches []*watch
+	// accepted are the revisions that stand in for quarantined Ingresses.
+	accepted []*unstructured.Unstructured
 }
 
 // NewInputs returns Inputs that watch nothing until Update is called. All watches stop when ctx is
@@ -112,8 +114,19 @@ func (i *Inputs) Relist() {
 func (i *Inputs) start(name string, resource v1alpha1.WatchedResource) *watch {
 	ctx, cancel := context.WithCancel(i.ctx)
 	w := &watch{name: name, resource: *resource.DeepCopy(), config: i.config, cancel: cancel, failures: map[string]watchFailure{}}
-	i.wg.Go(func() { w.run(ctx) })
+	if selectsReferences(resource) {
+		w.references = newReferenceWatch(ctx, &i.wg, w)
+	} else {
+		i.wg.Go(func() { w.run(ctx) })
+	}
 	return w
+}
+
+// SetAccepted sets the revisions that stand in for quarantined objects. The Secrets that they name stay watched.
+func (i *Inputs) SetAccepted(objects []*unstructured.Unstructured) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
 }
 
 // Snapshot returns the cached objects of the given resources, which must have been passed to
@@ -121,21 +134,36 @@ func (i *Inputs) start(name string, resource v1alpha1.WatchedResource) *watch {
 // partial input could render a valid configuration that lacks routes.
 func (i *Inputs) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource) (Snapshot, error) {
 	out := Snapshot{}
-	watches := i.sorted()
+	i.mu.Lock()
+	watches := i.watches
+	accepted := i.accepted
+	i.mu.Unlock()
+	var dependent []*watch
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
-		resource := resources[name]
-		kind := Kind{}
-		err := ErrNotSynced
-		if w := findWatch(watches, name, resource); w != nil {
-			kind.Objects, err = w.objects(ctx)
+		w := findWatch(watches, name, resources[name])
+		if w == nil {
+			return nil, inputUnavailable(name, resources[name], ErrNotSynced)
 		}
+		if w.references != nil {
+			dependent = append(dependent, w)
+			continue
+		}
+		objects, err := w.objects(ctx)
 		if err != nil {
-			return nil, &Error{Reason: ReasonInputUnavailable, Err: fmt.Errorf("watched resource %q (%s %s): %w",
-				name, resource.APIVersion, resource.Resources, err)}
+			return nil, inputUnavailable(name, w.resource, err)
 		}
-		out[name] = kind
+		out[name] = Kind{Objects: objects}
+	}
+	for _, w := range dependent {
+		if err := w.references.addTo(out, accepted); err != nil {
+			return nil, inputUnavailable(w.name, w.resource, err)
+		}
 	}
 	return out, nil
+}
+
+func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error) error {
+	return &Error{Reason: ReasonInputUnavailable, Err: fmt.Errorf("watched resource %q (%s %s): %w", name, resource.APIVersion, resource.Resources, err)}
 }
 
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a

@@ -58,11 +58,12 @@ func newInputs(t *testing.T, objects ...runtime.Object) *inputsFixture {
 	f := &inputsFixture{
 		discovery: &fakeDiscovery{resources: map[string][]metav1.APIResource{}},
 		client: dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
-			{Version: "v1", Resource: "configmaps"}:               "ConfigMapList",
-			{Group: "x.io", Version: "v1", Resource: "routes"}:    "RouteList",
-			{Version: "v1", Resource: "nodes"}:                    "NodeList",
-			{Version: "v1", Resource: "secrets"}:                  "SecretList",
-			{Group: "x.io", Version: "v1", Resource: "forbidden"}: "ForbiddenList",
+			{Version: "v1", Resource: "configmaps"}:                            "ConfigMapList",
+			{Group: "x.io", Version: "v1", Resource: "routes"}:                 "RouteList",
+			{Version: "v1", Resource: "nodes"}:                                 "NodeList",
+			{Version: "v1", Resource: "secrets"}:                               "SecretList",
+			{Group: "networking.k8s.io", Version: "v1", Resource: "ingresses"}: "IngressList",
+			{Group: "x.io", Version: "v1", Resource: "forbidden"}:              "ForbiddenList",
 		}, objects...),
 	}
 	f.discovery.set("v1", metav1.APIResource{Name: "configmaps", Namespaced: true, Verbs: anyVerb},

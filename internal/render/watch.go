@@ -40,6 +40,8 @@ type watch struct {
 	resource v1alpha1.WatchedResource
 	config   InputsConfig
 	cancel   context.CancelFunc
+	// references replaces the informers if the resource selects the Secrets that Ingresses name.
+	references *referenceWatch
 
 	mu        sync.Mutex
 	informers []cache.SharedIndexInformer

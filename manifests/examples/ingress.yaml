@@ -21,6 +21,8 @@ spec:
     certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
     # The issuer's Secrets have no type, so the line above does not select this one.
     fallback: {apiVersion: v1, resources: secrets, fieldSelector: "metadata.name=holdfast-fallback-certificate,type!=kubernetes.io/tls"}
+    # Other Secrets are watched one by one, and only while a served Ingress names them.
+    referenced: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"}
   # A change to this template is rejected if it breaks one of these probes on the first pod. If you
   # move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
   rollout:

@@ -47,6 +47,7 @@ func (l *loop) restore(ctx context.Context) bool {
 		spec = l.revisions.add(state.Spec, intent.Inputs.Template).spec
 		l.revisions.inputs.setLastGood(ctx, spec)
 	}
+	l.revisions.inputs.setQuarantined(state.Quarantined)
 	l.machine = core.New(core.Stored{
 		Template: intent.Inputs.Template, ResourceVersions: state.ResourceVersions, Quarantined: state.Quarantined,
 		HTTPResources: l.revisions.inputs.restoreDocuments(&l.revisions.template.Spec, spec, state.HTTPResources),
@@ -192,6 +193,7 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	}
 	l.revisions.follow(ctx, l.machine)
 	spec := l.revisions.intendedSpec()
+	l.revisions.inputs.setQuarantined(e.Inputs.Quarantined)
 	l.revisions.inputs.documents.Accept(render.Snapshot{render.DocumentResource: {Objects: e.Inputs.HTTPResources}}.Documents())
 	inputs, problems := l.store.Save(renderCtx, store.State{
 		Spec:             spec,

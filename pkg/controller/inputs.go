@@ -65,12 +65,21 @@ func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplate
 // update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
 func (in *inputs) update(ctx context.Context) {
 	err := errors.Join(
-		in.watches.Update(in.newest.WatchedResources, in.lastGood.WatchedResources),
+		in.watches.Update(render.WatchesOf(&in.newest), render.WatchesOf(&in.lastGood)),
 		in.documents.Update(in.newest.HTTPResources, in.lastGood.HTTPResources))
 	if err != nil {
 		// The leader reports the same error when it compiles the template.
 		klog.FromContext(ctx).V(2).Info("Ignoring invalid inputs of the template", "err", err)
 	}
+}
+
+// setQuarantined keeps the Secrets watched that the accepted revisions of quarantined Ingresses name.
+func (in *inputs) setQuarantined(entries []core.Entry) {
+	accepted := make([]*core.Object, len(entries))
+	for i := range entries {
+		accepted[i] = entries[i].Accepted
+	}
+	in.watches.SetAccepted(accepted)
 }
 
 // revision is one compiled revision of the template.
@@ -113,7 +122,7 @@ func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 }
 
 func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
-	objects, err := in.watches.Snapshot(ctx, spec.WatchedResources)
+	objects, err := in.watches.Snapshot(ctx, render.WatchesOf(spec))
 	if err != nil {
 		return nil, err
 	}

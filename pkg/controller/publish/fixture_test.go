@@ -77,6 +77,9 @@ func newOutput(t testing.TB, configuration string, files map[string]string) *che
 		if d.Family != checkpoint.Map {
 			d.Name = path.Base(file)
 		}
+		if d.Family.IsSealed() {
+			d.Seal = checkpoint.SaltedSeal([]byte(content))
+		}
 		o.Artifacts = append(o.Artifacts, checkpoint.Artifact{Descriptor: d, Content: []byte(content)})
 	}
 	o.SortArtifacts()
@@ -94,9 +97,11 @@ func newOutput(t testing.TB, configuration string, files map[string]string) *che
 		if a.Family == checkpoint.Map {
 			p.Maps[a.Path] = plan.Map{Path: a.Path, Entries: plan.MapEntries(a.Content)}
 		}
-		p.Files = append(p.Files, plan.File{
-			Path: a.RuntimePath, Kind: a.Family.FileKind(), Digest: plan.Digest(a.Content), Size: int64(len(a.Content)),
-		})
+		file := plan.File{Path: a.RuntimePath, Kind: a.Family.FileKind(), Size: int64(len(a.Content)), Seal: a.Seal}
+		if a.Seal == "" {
+			file.Digest = plan.Digest(a.Content)
+		}
+		p.Files = append(p.Files, file)
 	}
 	id, err := p.ComputeID()
 	if err != nil {
@@ -115,6 +120,8 @@ func familyOf(file string) checkpoint.Family {
 		return checkpoint.Certificate
 	case "ca":
 		return checkpoint.CA
+	case "secrets":
+		return checkpoint.SecretFile
 	case "lists":
 		return checkpoint.CRTList
 	default:

@@ -84,7 +84,7 @@ func buildChild(f *encodedFile, meta metav1.ObjectMeta, claim string) metav1.Obj
 		return &v1alpha1.HAProxyCRTListFile{ObjectMeta: meta, Spec: v1alpha1.HAProxyCRTListFileSpec{
 			ListName: base, Path: f.Path, Entries: f.text, Empty: empty, Checksum: f.checksum, Compressed: f.compressed,
 		}}
-	case checkpoint.Certificate, checkpoint.CA:
+	case checkpoint.Certificate, checkpoint.CA, checkpoint.SecretFile:
 		return buildSecret(f, meta)
 	default:
 		return &v1alpha1.HAProxyGeneralFile{ObjectMeta: meta, Spec: v1alpha1.HAProxyGeneralFileSpec{
@@ -94,25 +94,28 @@ func buildChild(f *encodedFile, meta metav1.ObjectMeta, claim string) metav1.Obj
 	}
 }
 
+// secretRoles has the type label and the content key of each family that is stored in Secrets.
+var secretRoles = map[checkpoint.Family]struct{ label, key string }{
+	checkpoint.Certificate: {v1alpha1.SecretTypeCertificate, v1alpha1.SecretKeyCertificate},
+	checkpoint.CA:          {v1alpha1.SecretTypeCA, v1alpha1.SecretKeyCA},
+	checkpoint.SecretFile:  {v1alpha1.SecretTypeFile, v1alpha1.SecretKeyFile},
+}
+
 func buildSecret(f *encodedFile, meta metav1.ObjectMeta) *corev1.Secret {
-	role := v1alpha1.SecretTypeCertificate
-	if f.Family == checkpoint.CA {
-		role = v1alpha1.SecretTypeCA
-	}
-	meta.Labels = labels.Merge(labels.Set{v1alpha1.LabelType: role}, meta.Labels)
+	meta.Labels = labels.Merge(labels.Set{v1alpha1.LabelType: secretRoles[f.Family].label}, meta.Labels)
 	meta.Annotations[v1alpha1.AnnotationAuxiliaryPath] = f.Path
-	meta.Annotations[v1alpha1.AnnotationChecksum] = f.checksum
+	meta.Annotations[v1alpha1.AnnotationChecksum] = f.IdentityChecksum(f.checksum)
 	meta.Annotations[v1alpha1.AnnotationCompressed] = strconv.FormatBool(f.compressed)
 	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: secretData(f, []byte(f.text))}
 }
 
 // secretData returns the data of the Secret that stores f, with the given form of its content.
 func secretData(f *encodedFile, content []byte) map[string][]byte {
-	key := v1alpha1.SecretKeyCertificate
-	if f.Family == checkpoint.CA {
-		key = v1alpha1.SecretKeyCA
+	data := map[string][]byte{secretRoles[f.Family].key: content, v1alpha1.SecretKeyPath: []byte(f.Path)}
+	if f.Family.IsSealed() {
+		data[v1alpha1.SecretKeyChecksum] = []byte(f.checksum)
 	}
-	return map[string][]byte{key: content, v1alpha1.SecretKeyPath: []byte(f.Path)}
+	return data
 }
 
 // references returns the status references to the output's files. The name function returns the

@@ -15,6 +15,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -110,5 +112,29 @@ func TestSecretVersions_RequireUIDAndResourceVersion(t *testing.T) {
 		if _, unchanged := v.withContent(&kindClient{}, items, map[string]*encodedFile{"s": {}}); unchanged != tc.want {
 			t.Errorf("%+v: unchanged = %t, want %t", tc.listed, unchanged, tc.want)
 		}
+	}
+}
+
+func TestSecrets_SecretFileIsStoredInSecretsAndVerified(t *testing.T) {
+	api := newAPI(t)
+	output := newOutput(t, "global\n", map[string]string{"secrets/users": "#salt\nalice:hash\n"})
+	must(t, newPublisher(api, &fakeFence{}).checkpointNow(t, output))
+	if diff := cmp.Diff([]string{output.Checksum()}, verifiedPointers(t, api)); diff != "" {
+		t.Errorf("checkpoints (-want +got):\n%s", diff)
+	}
+	var forged []*checkpoint.StoredChild
+	for _, child := range api.children() {
+		if child.Kind != v1alpha1.KindSecret {
+			t.Errorf("%s is stored in a %s", child.Path, child.Kind)
+		}
+		changed := *child
+		changed.Text = "#salt\nalice:evil\n"
+		changed.Checksum = checkpoint.FileChecksum([]byte(changed.Text))
+		forged = append(forged, &changed)
+	}
+	stored, err := newPublisher(api, &fakeFence{}).listCheckpoints(quietContext())
+	must(t, err)
+	if verdict, _ := checkpoint.Verify(api.web, convert.Checkpoint(stored[0]), forged, nil); verdict.Reason != checkpoint.ReasonSealMismatch {
+		t.Errorf("verdict on a forged file = %s %s, want SealMismatch", verdict.State, verdict.Reason)
 	}
 }

@@ -1,0 +1,340 @@
+package render
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	fieldselector "k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+const (
+	// referencedName in the fieldSelector of watched Secrets stands for each name that a served Ingress refers to.
+	referencedName = "metadata.name=$referenced"
+	// firstReadWait is how long a snapshot waits for the watches that it starts. That is usually enough, so a new
+	// Ingress gets no event about a missing Secret.
+	firstReadWait = 100 * time.Millisecond
+	// referenceTimeout is how long the edit of an Ingress waits for the first read of a Secret that it names.
+	referenceTimeout = 5 * time.Second
+	// referenceLinger is how long a Secret stays in snapshots after its last reference is gone. Its removal counts
+	// as a deletion, which would be deployed before the edit of the Ingress, and close the route until then.
+	referenceLinger = 5 * time.Minute
+)
+
+// WatchesOf returns the watchedResources of a template in the form that Inputs needs: a selector for referenced
+// Secrets ends with the served class and the shared CA Secrets.
+func WatchesOf(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
+	resources := maps.Clone(spec.WatchedResources)
+	for name, r := range resources {
+		if selectsReferences(r) {
+			r.FieldSelector += optionSelectors(spec)
+			resources[name] = r
+		}
+	}
+	return resources
+}
+
+// WatchesOf appends these selectors. They are never sent to the API server.
+const (
+	classSelector  = ",$class="
+	sharedSelector = ",$shared="
+)
+
+func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
+	// Compile reports these errors.
+	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
+	options, _ := ingressOptions(values)
+	return classSelector + strings.Join(append([]string{fieldselector.EscapeValue(options.Class)}, options.SharedClientCAs...), sharedSelector)
+}
+
+func selectsReferences(r v1alpha1.WatchedResource) bool {
+	return r.APIVersion == "v1" && r.Resources == "secrets" && slices.Contains(strings.Split(r.FieldSelector, ","), referencedName)
+}
+
+// referenceWatch watches the Secrets that Ingresses name, each with an informer of its own, as the kubelet does for
+// the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their failures
+// never make the resource stale, because tenants choose the names.
+type referenceWatch struct {
+	parent *watch
+	ctx    context.Context
+	wg     *sync.WaitGroup
+	// selector is the fieldSelector that contains referencedName.
+	selector, class string
+	// shared are Options.SharedClientCAs, which are always watched.
+	shared []string
+
+	mu      sync.Mutex
+	secrets map[cache.ObjectName]*secretWatch
+	// sources are the objects from which referrers were computed.
+	sources   []*unstructured.Unstructured
+	referrers map[*unstructured.Unstructured]*referrer
+	// waiting are the Ingresses that name a Secret that has not been read yet.
+	waiting []*referrer
+	// previous is the last snapshot, or nil before the first one.
+	previous Snapshot
+}
+
+// referrer is one revision of an Ingress.
+type referrer struct {
+	object *unstructured.Unstructured
+	// header has only the metadata and the class.
+	header         *networkingv1.Ingress
+	annotated, tls []string
+}
+
+// secretWatch is the watch of one Secret.
+type secretWatch struct {
+	*watch
+	startedAt time.Time
+	// initial is true if the first snapshot needs the Secret, which the previous leader may have served.
+	initial bool
+	// unusedSince is zero while an Ingress names the Secret.
+	unusedSince time.Time
+}
+
+func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *referenceWatch {
+	selector, rest, _ := strings.Cut(parent.resource.FieldSelector, classSelector)
+	options := strings.Split(rest, sharedSelector)
+	class, _ := fieldselector.UnescapeValue(options[0]) // WatchesOf has escaped it
+	return &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, class: class, shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
+}
+
+// addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
+// ErrNotSynced until the Secrets of its first call are read. Later, only the Ingress that names an unread Secret waits.
+func (r *referenceWatch) addTo(s Snapshot, accepted []*unstructured.Unstructured) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+
+	// 1. Watch the Secrets that are named now.
+	sources := slices.Concat(s.objectsOfKinds("Ingress", "IngressClass", "Secret"), accepted)
+	if r.previous == nil || !slices.Equal(sources, r.sources) {
+		r.sources = sources
+		r.reconcile(now)
+	}
+	r.stopUnused(now)
+
+	// 2. Hold back the Ingresses that wait. This precedes step 3, so that no Ingress appears before its Secret.
+	r.waiting = slices.DeleteFunc(r.waiting, func(i *referrer) bool { return !r.mustWait(i, now) })
+	r.holdBack(s)
+	r.previous = maps.Clone(s)
+
+	// 3. Add the Secrets in a stable order.
+	var kind Kind
+	for _, name := range slices.SortedFunc(maps.Keys(r.secrets), compareNames) {
+		w := r.secrets[name]
+		if w.initial && w.isPending() {
+			return fmt.Errorf("%s: %w", name, ErrNotSynced)
+		}
+		w.initial = false
+		if o, found, _ := w.informers[0].GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
+			kind.Objects = append(kind.Objects, o.(*unstructured.Unstructured))
+		}
+	}
+	s[r.parent.name] = kind
+	return nil
+}
+
+func compareNames(a, b cache.ObjectName) int {
+	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
+}
+
+// objectsOfKinds returns the objects of some kinds, in the same order for equal snapshots.
+func (s Snapshot) objectsOfKinds(kinds ...string) (out []*unstructured.Unstructured) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if objects := s[name].Objects; len(objects) > 0 && slices.Contains(kinds, objects[0].GetKind()) {
+			out = append(out, objects...)
+		}
+	}
+	return out
+}
+
+// reconcile starts the watches that r.sources need, and marks the others as unused.
+func (r *referenceWatch) reconcile(now time.Time) {
+	served, present := r.readSources()
+	wanted := wantedSecrets(served, present)
+	for _, shared := range r.shared {
+		if name, err := cache.ParseObjectName(shared); err == nil && !present.Has(name) {
+			wanted.Insert(name)
+		}
+	}
+	for name, w := range r.secrets {
+		switch {
+		case present.Has(name):
+			r.stop(name)
+		case wanted.Has(name):
+			w.unusedSince = time.Time{}
+		case w.unusedSince.IsZero():
+			w.unusedSince = now
+			time.AfterFunc(referenceLinger, r.parent.config.Changed)
+		}
+	}
+	var started []cache.DoneChecker
+	for name := range wanted {
+		if r.secrets[name] == nil {
+			r.secrets[name] = &secretWatch{watch: r.start(name), startedAt: now, initial: r.previous == nil}
+			started = append(started, r.secrets[name].informers[0].HasSyncedChecker())
+		}
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, firstReadWait)
+	defer cancel()
+	cache.WaitFor(ctx, "", started...)
+	r.waiting = served
+}
+
+// readSources returns the Ingresses whose references are followed, and the Secrets that other watches provide.
+func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cache.ObjectName]) {
+	present = sets.New[cache.ObjectName]()
+	referrers := make(map[*unstructured.Unstructured]*referrer, len(r.referrers))
+	var classes []*networkingv1.IngressClass
+	for _, o := range r.sources {
+		if known := r.referrers[o]; known != nil {
+			referrers[o] = known
+			continue
+		}
+		if o.GetKind() == "Secret" {
+			present.Insert(cache.MetaObjectToName(o))
+			continue
+		}
+		typed, _ := toTyped(o) // the render reports a malformed object
+		switch typed := typed.(type) {
+		case *networkingv1.IngressClass:
+			classes = append(classes, typed)
+		case *networkingv1.Ingress:
+			annotated, tls := ingress.SecretNames(typed)
+			typed.Spec = networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}
+			referrers[o] = &referrer{object: o, header: typed, annotated: annotated, tls: tls}
+		}
+	}
+	r.referrers = referrers
+	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
+	for _, i := range referrers {
+		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
+		if inScope && len(i.annotated)+len(i.tls) > 0 && ingress.HasClass(i.header, r.class, classes) {
+			served = append(served, i)
+		}
+	}
+	return served, present
+}
+
+// wantedSecrets returns up to ingress.MaxReferencedSecrets names per namespace. Annotations go before spec.tls, and
+// older Ingresses before newer ones.
+func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
+	slices.SortFunc(served, func(a, b *referrer) int {
+		return cmp.Or(a.header.CreationTimestamp.Compare(b.header.CreationTimestamp.Time),
+			strings.Compare(a.header.Name, b.header.Name), cmp.Compare(a.header.ResourceVersion, b.header.ResourceVersion))
+	})
+	wanted := sets.New[cache.ObjectName]()
+	counts := map[string]int{}
+	add := func(namespace string, names []string) {
+		for _, name := range names {
+			key := cache.NewObjectName(namespace, name)
+			if counts[namespace] < ingress.MaxReferencedSecrets && !present.Has(key) && !wanted.Has(key) {
+				wanted.Insert(key)
+				counts[namespace]++
+			}
+		}
+	}
+	for _, i := range served {
+		add(i.header.Namespace, i.annotated)
+	}
+	for _, i := range served {
+		add(i.header.Namespace, i.tls)
+	}
+	return wanted
+}
+
+func (r *referenceWatch) start(name cache.ObjectName) *watch {
+	ctx, cancel := context.WithCancel(r.ctx)
+	w := &watch{name: r.parent.name, resource: r.parent.resource, config: r.parent.config, cancel: cancel, failures: map[string]watchFailure{}}
+	w.resource.FieldSelector = strings.ReplaceAll(r.selector, referencedName, "metadata.name="+name.Name)
+	informer := w.informer(name.Namespace)
+	w.informers = []cache.SharedIndexInformer{informer}
+	r.wg.Go(func() { informer.RunWithContext(ctx) })
+	r.wg.Go(func() {
+		timeout := time.AfterFunc(referenceTimeout, w.config.Changed)
+		defer timeout.Stop()
+		select {
+		case <-informer.HasSyncedChecker().Done():
+			w.config.Changed()
+		case <-ctx.Done():
+		}
+	})
+	return w
+}
+
+func (r *referenceWatch) stop(name cache.ObjectName) {
+	r.secrets[name].cancel()
+	delete(r.secrets, name)
+}
+
+// stopUnused stops the unused watches, except for the newest ones of each namespace that may still linger.
+func (r *referenceWatch) stopUnused(now time.Time) {
+	var unused []cache.ObjectName
+	for name, w := range r.secrets {
+		if !w.unusedSince.IsZero() {
+			unused = append(unused, name)
+		}
+	}
+	slices.SortFunc(unused, func(a, b cache.ObjectName) int {
+		return cmp.Or(r.secrets[b].unusedSince.Compare(r.secrets[a].unusedSince), compareNames(a, b))
+	})
+	counts := map[string]int{}
+	for _, name := range unused {
+		counts[name.Namespace]++
+		if counts[name.Namespace] > ingress.MaxReferencedSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
+			r.stop(name)
+		}
+	}
+}
+
+// isPending reports whether it is still unknown if the Secret exists. One that may not be read counts as absent.
+func (w *secretWatch) isPending() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.informers[0].HasSynced() && !isPermanentError(w.worstError())
+}
+
+func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
+	isUnread := func(name string) bool {
+		w := r.secrets[cache.NewObjectName(i.header.Namespace, name)]
+		return w != nil && !w.initial && now.Sub(w.startedAt) < referenceTimeout && w.isPending()
+	}
+	return slices.ContainsFunc(i.annotated, isUnread) || slices.ContainsFunc(i.tls, isUnread)
+}
+
+// holdBack replaces each waiting Ingress with its revision in the previous snapshot. A new Ingress is not held back,
+// because it must claim its hosts and close its protected paths.
+func (r *referenceWatch) holdBack(s Snapshot) {
+	if len(r.waiting) == 0 {
+		return
+	}
+	earlier := map[types.UID]*unstructured.Unstructured{}
+	for _, o := range r.previous.objectsOfKinds("Ingress") {
+		earlier[o.GetUID()] = o
+	}
+	replacements := map[*unstructured.Unstructured]*unstructured.Unstructured{}
+	for _, i := range r.waiting {
+		replacements[i.object] = earlier[i.header.UID]
+	}
+	for name, kind := range s {
+		objects := slices.Clone(kind.Objects)
+		for at, o := range objects {
+			objects[at] = cmp.Or(replacements[o], o)
+		}
+		s[name] = Kind{Objects: objects}
+	}
+}
