@@ -100,7 +100,7 @@ func ClosingProblems(in *Input, class string) []Problem {
 	var selected []*ingressInfo
 	for _, i := range in.Ingresses {
 		if class == "" || d.matchesClass(i) {
-			selected = append(selected, &ingressInfo{Ingress: i})
+			selected = append(selected, &ingressInfo{Ingress: i, accepted: i})
 		}
 	}
 	slices.SortFunc(selected, byAge)

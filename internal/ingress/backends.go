@@ -143,6 +143,10 @@ func findPort(service *corev1.Service, want networkingv1.ServiceBackendPort) *co
 func formatTCPPorts(service *corev1.Service) string {
 	var out []string
 	for _, p := range service.Spec.Ports {
+		if len(out) == maxListedKeys {
+			out = append(out, "…")
+			break
+		}
 		if isTCP(p.Protocol) {
 			out = append(out, strings.TrimPrefix(fmt.Sprintf("%s=%d", p.Name, p.Port), "="))
 		}
@@ -222,13 +226,29 @@ func servers(endpoints []*discoveryv1.EndpointSlice, port *corev1.ServicePort, u
 	return out
 }
 
-// awsMetadataIPv6 is a cloud metadata service that is not link-local.
-var awsMetadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
+// metadataNetworks contain the metadata and host services of cloud providers that are not link-local.
+var metadataNetworks = []netip.Prefix{
+	netip.MustParsePrefix("100.100.100.200/32"),     // Alibaba Cloud
+	netip.MustParsePrefix("168.63.129.16/32"),       // Azure WireServer
+	netip.MustParsePrefix("192.0.0.192/32"),         // Oracle Cloud Classic
+	netip.MustParsePrefix("fd00:42::42/128"),        // Scaleway
+	netip.MustParsePrefix("fd00:c1::a9fe:a9fe/128"), // Oracle Cloud
+	netip.MustParsePrefix("fd00:ec2::/64"),          // AWS, including EKS Pod Identity
+	netip.MustParsePrefix("fd00:a9fe:a9fe::1/128"),  // Akamai
+	netip.MustParsePrefix("fd20:ce::254/128"),       // Google Cloud
+}
+
+// nat64Network embeds an IPv4 address in its last four bytes (RFC 6052).
+var nat64Network = netip.MustParsePrefix("64:ff9b::/96")
 
 // mayBeServer rejects the addresses of metadata services and disguised addresses of the proxy's
 // own pod. An IPv6 zone is local to a node, and can contain arbitrary text.
 func mayBeServer(address netip.Addr) bool {
-	if address.Zone() != "" || address == awsMetadataIPv6 {
+	if nat64Network.Contains(address) {
+		embedded := netip.AddrFrom4([4]byte(address.AsSlice()[12:]))
+		return !embedded.IsLoopback() && mayBeServer(embedded)
+	}
+	if address.Zone() != "" || slices.ContainsFunc(metadataNetworks, func(n netip.Prefix) bool { return n.Contains(address.Unmap()) }) {
 		return false
 	}
 	return address.Unmap().IsGlobalUnicast() || address.IsLoopback() && !address.Is4In6()

@@ -39,6 +39,7 @@ func TestDecide_BackendServers(t *testing.T) {
 		{"FQDN endpoints are ignored", "{ports: [{port: 80}]}", []string{`{addressType: FQDN, ports: [{port: 80}], endpoints: [{addresses: [a.example]}]}`}, number(80), ""},
 		{"IP addresses in FQDN slices are ignored", "{ports: [{port: 80}]}", []string{`{addressType: FQDN, ports: [{port: 80}], endpoints: [{addresses: [127.0.0.1]}, {addresses: [169.254.169.254]}]}`}, number(80), ""},
 		{"metadata services and disguised local addresses are ignored", "{ports: [{port: 80}]}", []string{`{ports: [{port: 80}], endpoints: [{addresses: [169.254.169.254]}, {addresses: ["fd00:ec2::254"]},
+ {addresses: [100.100.100.200]}, {addresses: ["::ffff:168.63.129.16"]}, {addresses: [192.0.0.192]}, {addresses: ["fd20:ce::254"]}, {addresses: ["fd00:ec2::23"]}, {addresses: ["64:ff9b::169.254.169.254"]},
  {addresses: ["::ffff:127.0.0.1"]}, {addresses: ["::ffff:169.254.169.254"]}, {addresses: [0.0.0.0]}, {addresses: ["::"]}, {addresses: ["fe80::1"]}, {addresses: [224.0.0.1]}]}`}, number(80), ""},
 		{"any port of a headless Service without ports", "{clusterIP: None}", []string{`{ports: [], endpoints: [{addresses: [10.0.0.1]}]}`}, number(9000), "10.0.0.1:9000"},
 		{"pods without the named port are ignored", "{ports: [{name: http, port: 80, targetPort: http}]}", []string{`{ports: [], endpoints: [{addresses: [10.0.0.1]}]}`}, number(80), ""},

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
@@ -49,6 +48,10 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	if len(names) == 0 {
 		names = []string{leaf.Subject.CommonName} // hand-made certificates often have only a common name
 	}
+	for i, name := range names {
+		names[i] = strings.ToLower(name)
+	}
+	slices.Sort(names)
 	return &KeyPair{
 		PEM: encoded, names: names, selfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject), notBefore: leaf.NotBefore, notAfter: leaf.NotAfter,
 	}, nil
@@ -77,10 +80,11 @@ func reencodePEM(text string, keep func(kind string) bool) string {
 
 // covers reports whether the certificate is valid for host.
 func (k *KeyPair) covers(host string) bool {
-	return slices.ContainsFunc(k.names, func(name string) bool {
-		name = strings.ToLower(name)
-		return name == host || name == wildcardOf(host)
-	})
+	_, found := slices.BinarySearch(k.names, host)
+	if !found {
+		_, found = slices.BinarySearch(k.names, wildcardOf(host))
+	}
+	return found
 }
 
 func (k *KeyPair) isValidAt(now time.Time) bool {
@@ -114,12 +118,14 @@ type Secret struct {
 	data map[string][]byte
 	// invalidReason explains why pair is nil.
 	invalidReason string
+	// bytes is the size of the Secret's data.
+	bytes int
 }
 
 // ParseSecret parses a Secret of any type. If the Secret is invalid, Decide reports a Problem on each
 // Ingress that references it.
 func ParseSecret(s *corev1.Secret) *Secret {
-	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}, id: digest(s.Namespace, s.Name, string(s.UID)), data: map[string][]byte{}}
+	out := &Secret{Object: Object{"Secret", s.Namespace, s.Name}, id: digest(s.Namespace, s.Name, string(s.UID)), data: map[string][]byte{}, bytes: dataBytes(s.Data)}
 	for key, value := range s.Data {
 		if key != corev1.TLSCertKey && key != corev1.TLSPrivateKeyKey {
 			out.data[key] = value
@@ -253,21 +259,7 @@ func (d *decision) checkSecret(name, subject Object, prefix string, secrets map[
 // hosts matching its wildcards, provided that the Ingress's namespace owns them. An entry without
 // hosts applies to all hosts of the Ingress.
 func (d *decision) tlsHosts(c *ingressInfo, i int) (out []string) {
-	named := c.Spec.TLS[i].Hosts
-	if len(named) == 0 {
-		named = c.hosts
-	}
-	for _, given := range named {
-		host, err := canonicalHost(given)
-		if err != nil {
-			d.report(c.object(), ReasonHostInvalid, "spec.tls[%d].hosts: %v", i, err)
-		}
-		if host == "" {
-			if given == "" && slices.ContainsFunc(c.Spec.Rules, func(r networkingv1.IngressRule) bool { return r.Host == "" }) {
-				d.report(c.object(), ReasonHostMissing, "spec.tls[%d] has no host; a rule without a host can use only the default certificate", i)
-			}
-			continue
-		}
+	for _, host := range c.tlsNames[i] {
 		switch owner := d.owners.ownerOf(host); {
 		case owner == c.Namespace, owner == "" && d.options.allowsHostless(c.Namespace):
 			out = append(out, host)
@@ -278,11 +270,7 @@ func (d *decision) tlsHosts(c *ingressInfo, i int) (out []string) {
 		case owner != "":
 			d.reportHostTaken(c, host, owner)
 		}
-		for _, below := range d.byWildcard[host] {
-			if d.owners.ownerOf(below) == c.Namespace {
-				out = append(out, below)
-			}
-		}
+		out = append(out, d.owners.below[namespaceHost{c.Namespace, host}]...)
 	}
 	return out
 }
@@ -308,13 +296,13 @@ func (c *Certificate) addFilter(words string) {
 }
 
 // sniFilter returns host, followed by a negative filter for each matching host that another
-// namespace owns. HAProxy applies negative filters only within one line, so the result cannot be
-// split even if it exceeds maxFilterBytes.
+// namespace owns. HAProxy applies negative filters only within one line, so the newest hosts are left out
+// beyond maxFilterBytes. Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *decision) sniFilter(host string) string {
 	var out strings.Builder
 	out.WriteString(host)
 	for _, below := range d.byWildcard[host] {
-		if d.owners.ownerOf(below) != d.owners.ownerOf(host) {
+		if d.owners.ownerOf(below) != d.owners.ownerOf(host) && out.Len()+len(" !")+len(below) <= maxFilterBytes {
 			out.WriteString(" !" + below)
 		}
 	}
@@ -344,17 +332,7 @@ func (d *decision) groupByCertificate(chosen map[string]candidate, fallback cand
 		add(fallback, "", defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {
-		secret := chosen[host].secret
-		filter := d.sniFilter(host)
-		if len(filter) > maxFilterBytes {
-			subject := secret.Object
-			if c := d.owners.oldest[host]; c != nil && c.Namespace == secret.Namespace {
-				subject = c.object()
-			}
-			d.report(subject, ReasonCertificateInvalid, "host %s has no certificate: too many matching hosts belong to other namespaces for HAProxy to exclude them", host)
-			continue
-		}
-		add(chosen[host], host, filter)
+		add(chosen[host], host, d.sniFilter(host))
 	}
 
 	suffixed := suffixedFiles(order, fallback)

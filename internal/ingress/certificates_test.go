@@ -71,7 +71,7 @@ func TestDecide_CertificateSelection(t *testing.T) {
 		{name: "a certificate without DNS names matches by common name", ingresses: "1 a/one x/ tls:s:x",
 			secrets: []*Secret{secretOf(t, "a/s", 2027)}, want: "x/ a_web_80; certificate a_s.pem for x"},
 		{name: "a wildcard certificate excludes other namespaces' hosts", ingresses: "1 b/one b.x.example; 2 a/two *.x.example a.x.example tls:s:*.x.example",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}, want: "certificate a_s.pem for *.x.example !b.x.example a.x.example"},
+			secrets: []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}, want: "certificate a_s.pem for *.x.example !b.x.example a.x.example; HostTaken a/two"},
 		{name: "a TLS entry without hosts applies to all rules", ingresses: "1 a/one x.example tls:s",
 			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
 		{name: "a TLS host without a rule gets no certificate", ingresses: "1 a/one x.example tls:s:x.example,y.example",
@@ -219,7 +219,7 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 		hosts, rows, served int
 	}{
 		{"some hosts of another namespace", "b", 300, 1, 1},
-		{"too many exclusions leave the wildcard without a certificate", "b", 1000, 0, 0},
+		{"many hosts of another namespace cannot take the certificate away", "b", 1000, 1, 1},
 		{"the owner's hosts can span several lines", "a", 1000, 2, 1001},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -236,7 +236,7 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 				rows = append(rows, c.Filters...)
 				served = served + len(c.Hosts)
 			}
-			if len(rows) != tc.rows || served != tc.served || (served == 0) != (len(out.Problems) > 0) {
+			if len(rows) != tc.rows || served != tc.served || (tc.other == "b") != (len(out.Problems) > 0) {
 				t.Errorf("got %d lines for %d hosts, want %d for %d; problems: %v", len(rows), served, tc.rows, tc.served, out.Problems)
 			}
 			for _, p := range out.Problems {

@@ -36,7 +36,7 @@ func (d *decision) addForbidden() string {
 
 // applyAnnotations parses the annotations of a served Ingress, and decides whether it is closed.
 func (d *decision) applyAnnotations(c *ingressInfo) {
-	c.parsed = parseAnnotations(c.Annotations, c.Ingress)
+	c.parsed = parseAnnotations(c.Annotations, c.accepted)
 	c.hasTLS = tlsMatcher(c.Ingress)
 	for _, f := range c.parsed.features {
 		if c.parsed.closes() {

@@ -59,6 +59,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 				d.closeBypasses(c)
 			}
 		}
+		d.closeRemoved(created)
 		d.result.Exact = d.closeShadowed(d.result.Exact)
 		d.result.Prefixes = d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
@@ -67,9 +68,13 @@ func (dec *Decider) Decide(in *Input) *Result {
 		// 4. Choose certificates for the hosts that now have an owner. A newer Ingress can resolve
 		//    a certificate problem, so those are not carried over to the next call.
 		routeProblems := maps.Clone(d.problems)
+		routeProblemCounts := maps.Clone(d.problemCounts)
 		d.assignCertificates(d.served())
+		d.reportWildcardExceptions()
+		d.countUsage()
 		d.sortResult()
 		d.problems = routeProblems
+		d.problemCounts = routeProblemCounts
 	}
 	// 5. Update the servers. No other step depends on them.
 	d.updateServers()
@@ -113,16 +118,17 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 		removed = was.Difference(is)
 		added = is.Difference(was).UnsortedList()
 	}
-	if len(added) > maxChanged {
+	if len(added) > maxChanged || len(added) > 0 && d.hasRemovals {
 		return nil, false
 	}
 	for _, c := range d.ingresses {
-		if removed.Has(c.Ingress) { // for example, after a status update
+		if removed.Has(c.accepted) { // for example, after a status update
 			at := slices.IndexFunc(added, c.sameRouting)
-			if at < 0 {
+			if at < 0 || c.Ingress != c.accepted {
 				return nil, false
 			}
 			c.Ingress = added[at]
+			c.accepted = added[at]
 			added = slices.Delete(added, at, at+1)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
@@ -76,7 +77,7 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 	one := in.Ingresses[at].DeepCopy()
 	in.Ingresses[at] = one
 	one.ResourceVersion = fmt.Sprint(step)
-	switch random.IntN(9) {
+	switch random.IntN(11) {
 	case 0:
 		one.Spec = created.Spec
 	case 1:
@@ -89,6 +90,10 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 		in.Services = in.Services[min(1, len(in.Services)):]
 	case 5:
 		in.Secrets = secrets[random.IntN(2) : 1+random.IntN(2)]
+	case 8, 9:
+		rejected := one.DeepCopy()
+		rejected.Spec.Rules = append(rejected.Spec.Rules[:random.IntN(len(one.Spec.Rules)+1)], networkingv1.IngressRule{Host: host()})
+		in.RejectedIngresses = []*networkingv1.Ingress{rejected}
 	case 6, 7:
 		in.EndpointSlices = []*discoveryv1.EndpointSlice{{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Labels: map[string]string{discoveryv1.LabelServiceName: "web"}},

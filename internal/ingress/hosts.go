@@ -1,7 +1,9 @@
 package ingress
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,11 +36,13 @@ func wildcardOf(host string) string {
 }
 
 // hostOwners maps hosts to namespaces. A host belongs to the namespace of the oldest Ingress that
-// has a rule for it or for its wildcard, unless Options.HostOwners overrides that.
+// has a rule for it, or to the owner of its wildcard if there is none. Options.HostOwners overrides both.
 type hostOwners struct {
 	pinned map[string]string
 	// oldest is the oldest Ingress with a rule for each host.
 	oldest map[string]*ingressInfo
+	// below has the exact hosts that a namespace owns below a wildcard.
+	below map[namespaceHost][]string
 }
 
 // ownerOf returns the namespace that owns host, or "" if there is none.
@@ -49,11 +53,7 @@ func (o *hostOwners) ownerOf(host string) string {
 			return namespace
 		}
 	}
-	own := o.oldest[host]
-	above := o.oldest[wildcard]
-	if own == nil || above != nil && above.rank < own.rank {
-		own = above
-	}
+	own := cmp.Or(o.oldest[host], o.oldest[wildcard])
 	if own == nil {
 		return ""
 	}
@@ -62,16 +62,17 @@ func (o *hostOwners) ownerOf(host string) string {
 
 // claimHosts registers the hosts of new Ingresses, which must be sorted oldest first and be newer
 // than all known ones. A host is added to the result once its owner has a rule for it, or any
-// namespace if it is shared. The first Ingress to name a host is not always its owner, because an
-// older wildcard takes precedence.
+// namespace if it is shared.
 func (d *decision) claimHosts(created []*ingressInfo) {
 	for _, c := range created {
-		c.rank = len(d.ingresses)
 		d.ingresses = append(d.ingresses, c)
 		if c.terminating {
 			continue
 		}
 		for i := range c.Spec.Rules {
+			if c.omitted && i == maxHeldRules {
+				break
+			}
 			host, err := canonicalHost(c.Spec.Rules[i].Host)
 			if err != nil && !c.omitted {
 				d.report(c.object(), ReasonHostInvalid, "spec.rules[%d].host: %v", i, err)
@@ -88,10 +89,26 @@ func (d *decision) claimHosts(created []*ingressInfo) {
 			}
 		}
 	}
-	for _, hosts := range d.byWildcard {
-		slices.Sort(hosts)
+}
+
+// reportWildcardExceptions tells the owner of a wildcard that other namespaces have taken hosts below it, unless the
+// operator has arranged that.
+func (d *decision) reportWildcardExceptions() {
+	for _, wildcard := range slices.Sorted(maps.Keys(d.byWildcard)) {
+		c := d.owners.oldest[wildcard]
+		if c == nil || !c.isServed() || d.owners.pinned[wildcard] != "" {
+			continue
+		}
+		for _, host := range slices.Backward(d.byWildcard[wildcard]) {
+			if owner := d.owners.ownerOf(host); owner != c.Namespace && d.owners.pinned[host] == "" && !d.options.isShared(host) {
+				d.report(c.object(), ReasonHostTaken, "host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners", wildcard, host, owner)
+			}
+		}
 	}
 }
+
+// maxHeldRules bounds the rules with which an omitted Ingress claims hosts. It may have been refused for its size.
+const maxHeldRules = 1000
 
 // These limits bound the total length of the host names that only omitted Ingresses use. Such Ingresses may have
 // been refused because the fleet is full, and must not fill it further. A host beyond the limits keeps its owner, but
@@ -121,5 +138,7 @@ func (d *decision) addHost(host string) {
 	d.hosts[host] = &Host{Name: host}
 	if wildcard := wildcardOf(host); wildcard != host {
 		d.byWildcard[wildcard] = append(d.byWildcard[wildcard], host)
+		key := namespaceHost{d.owners.ownerOf(host), wildcard}
+		d.owners.below[key] = append(d.owners.below[key], host)
 	}
 }

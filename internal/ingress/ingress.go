@@ -23,8 +23,8 @@ type Input struct {
 	// access to are closed.
 	Omitted []*networkingv1.Ingress
 	// RejectedIngresses and RejectedServices are the newest revisions of quarantined objects. The last accepted
-	// revisions of these objects are in Ingresses and Services. A rejected revision can close routes, but never serves
-	// one.
+	// revisions of these objects are in Ingresses and Services. A rejected revision can close and remove routes, but
+	// never serves one.
 	RejectedIngresses []*networkingv1.Ingress
 	RejectedServices  []*corev1.Service
 	// Namespaces may omit all namespaces except those that are being deleted.
@@ -53,7 +53,7 @@ type decision struct {
 	references *secretReferences
 
 	hosts map[string]*Host
-	// byWildcard maps a wildcard to the sorted exact hosts that match it and have an owner.
+	// byWildcard maps a wildcard to the exact hosts that match it and have an owner: the pinned ones, and then the oldest first.
 	byWildcard map[string][]string
 	routes     map[string]Route
 	backends   map[string]bool
@@ -74,8 +74,10 @@ type decision struct {
 	protectedPrefixes map[string]Object
 	// terminating has the names of the namespaces that are being deleted.
 	terminating map[string]bool
-	// routeCounts is the sum of CountRoutes over the served Ingresses, by namespace.
-	routeCounts map[string]int
+	// hasRemovals is true if a quarantined revision removes a path. A new Ingress can change what closeRemoved does then.
+	hasRemovals bool
+	// problemCounts count toward maxProblems. The keys have only an object and a reason.
+	problemCounts map[Problem]int
 	// heldHostBytes counts toward maxNamespaceHeldHostBytes, and allHeldHostBytes toward maxHeldHostBytes.
 	heldHostBytes    map[string]int
 	allHeldHostBytes int
@@ -96,8 +98,12 @@ type ingressInfo struct {
 	hasTLS func(host string) bool
 	// hasHost is true if the Ingress is served for at least one host.
 	hasHost bool
-	// rank is the index in decision.ingresses. Lower means older.
-	rank int
+	// accepted is the revision in the input. Ingress lacks the parts of it that a quarantined revision removes.
+	accepted *networkingv1.Ingress
+	// tlsNames has the canonical names of each entry of spec.tls.
+	tlsNames   [][]string
+	cost       cost
+	challenges []Challenge
 }
 
 func (c *ingressInfo) object() Object { return Object{"Ingress", c.Namespace, c.Name} }
@@ -110,9 +116,9 @@ func newDecision(in *Input, options *Options) *decision {
 		in:      in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
 		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
-		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size)}, createdAt: in.Now,
+		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size), below: map[namespaceHost][]string{}}, createdAt: in.Now,
 		serviceAnnotations: map[*corev1.Service]annotations{}, rejectedBytes: map[string]int{}, networks: map[string]int{}, terminating: map[string]bool{},
-		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, routeCounts: map[string]int{}, heldHostBytes: map[string]int{},
+		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, problemCounts: map[Problem]int{}, heldHostBytes: map[string]int{},
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
 	d.references = newSecretReferences()
@@ -129,7 +135,7 @@ func newDecision(in *Input, options *Options) *decision {
 		d.services[Object{"Service", s.Namespace, s.Name}] = s
 	}
 	d.addHost(AnyHost)
-	for host := range options.HostOwners {
+	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
 		d.addHost(host)
 	}
 	if to := options.DefaultBackend; to.Service != "" {
@@ -146,7 +152,9 @@ func newDecision(in *Input, options *Options) *decision {
 func (d *decision) selectIngresses(accepted, omitted []*networkingv1.Ingress) (out []*ingressInfo) {
 	for at, i := range slices.Concat(accepted, omitted) {
 		if d.matchesClass(i) {
-			out = append(out, &ingressInfo{Ingress: i, omitted: at >= len(accepted), terminating: d.terminating[i.Namespace]})
+			c := &ingressInfo{Ingress: i, accepted: i, omitted: at >= len(accepted), terminating: d.terminating[i.Namespace]}
+			d.applyRemovals(c)
+			out = append(out, c)
 		}
 	}
 	slices.SortFunc(out, byAge)
@@ -194,7 +202,10 @@ func HasClass(i *networkingv1.Ingress, served string, classes []*networkingv1.In
 // addRoutes adds the paths and the default backend of one Ingress.
 func (d *decision) addRoutes(c *ingressInfo) {
 	d.applyAnnotations(c)
-	d.routeCounts[c.Namespace] += countRoutes(c.Ingress, &c.parsed)
+	d.parseTLSNames(c)
+	// Removed parts still count, because undoing a quarantined edit brings them back without an admission.
+	c.cost = costOf(c.accepted)
+	_, c.challenges = SplitChallenges(c.accepted)
 	for i := range c.Spec.Rules {
 		rule := &c.Spec.Rules[i]
 		host := c.hosts[i]
@@ -239,7 +250,7 @@ func (d *decision) mayServe(c *ingressInfo, host string) bool {
 
 func (d *decision) reportHostTaken(c *ingressInfo, host, owner string) {
 	message := fmt.Sprintf("host %s belongs to namespace %s, so this Ingress is ignored for that host", host, owner)
-	d.problems[Problem{Object: c.object(), Reason: ReasonHostTaken, Message: message, Host: host}] = true
+	d.addProblem(Problem{Object: c.object(), Reason: ReasonHostTaken, Message: message, Host: host})
 }
 
 func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngressPath) {
@@ -320,12 +331,24 @@ func (d *decision) setDefaultBackend(c *ingressInfo, host string) {
 
 func (d *decision) reportAll(problems []Problem) {
 	for _, p := range problems {
-		d.problems[p] = true
+		d.addProblem(p)
 	}
 }
 
 func (d *decision) report(subject Object, reason Reason, format string, args ...any) {
-	d.problems[Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)}] = true
+	if d.problemCounts[Problem{Object: subject, Reason: reason}] < maxProblems {
+		d.addProblem(Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)})
+	}
+}
+
+// maxProblems bounds the problems of one object that have the same reason. Each becomes an event.
+const maxProblems = 16
+
+func (d *decision) addProblem(p Problem) {
+	if kind := (Problem{Object: p.Object, Reason: p.Reason}); !d.problems[p] && d.problemCounts[kind] < maxProblems {
+		d.problems[p] = true
+		d.problemCounts[kind]++
+	}
 }
 
 func (d *decision) sortResult() {

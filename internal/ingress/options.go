@@ -41,7 +41,7 @@ type Options struct {
 	// PublishService.
 	PublishAddresses []string `json:"publishAddresses"`
 	// NamespaceLimits bounds what each namespace may use. The entry "*" applies to the namespaces
-	// that have no entry of their own.
+	// that have no entry of their own, and replaces the default limits.
 	NamespaceLimits map[string]Limits `json:"namespaceLimits"`
 
 	trustedProxies    []netip.Prefix
@@ -112,7 +112,10 @@ func (o *Options) limitsOf(namespace string) Limits {
 	if limits, ok := o.NamespaceLimits[namespace]; ok {
 		return limits
 	}
-	return o.NamespaceLimits["*"]
+	if limits, ok := o.NamespaceLimits["*"]; ok {
+		return limits
+	}
+	return defaultLimits
 }
 
 func (o *Options) isShared(host string) bool {

@@ -10,17 +10,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-const (
-	// Every routeBytes bytes of a host and path, and every routeNetworks entries of a source list, count as one extra
-	// route. Otherwise a limit on routes would not limit the size of the output.
-	routeBytes    = 256
-	routeNetworks = 32
-)
+// defaultLimits apply unless Options.NamespaceLimits has an entry for the namespace or for "*".
+var defaultLimits = Limits{Routes: 1000, Endpoints: 10000}
 
 // Limits bound what one namespace may use. Zero means no limit.
 type Limits struct {
-	// Routes bounds the sum of CountRoutes. Decide reports this limit but does not enforce it, because only the caller
-	// knows which routes are already being served.
+	// Routes bounds the sum of CountRoutes and CountSecretRoutes. Decide reports this limit but does not enforce it,
+	// because only the caller knows which routes are already being served.
 	Routes int `json:"routes"`
 	// Endpoints bounds the servers of the namespace's backends. Each backend keeps at least one.
 	Endpoints int `json:"endpoints"`
@@ -33,23 +29,28 @@ type Usage struct {
 	OmittedServers int
 	// AtMaxServers is true if endpoints were omitted because of Decider.MaxServers.
 	AtMaxServers bool
-	Namespaces   map[string]NamespaceUsage
+	// Bytes estimates the stored size. Unlike Routes, it excludes Ingresses that are served on none of their hosts.
+	Bytes      int
+	Namespaces map[string]NamespaceUsage
+	// SecretRoutes has the result of CountSecretRoutes for each referenced Secret, unless it is zero.
+	SecretRoutes map[Object]int
+	// Renewals are the challenges for hosts that their namespace owns, and also names apart from challenges.
+	Renewals sets.Set[Challenge]
 }
 
 // NamespaceUsage is the part of a Usage that belongs to one namespace.
 type NamespaceUsage struct {
-	Routes, Servers int
+	Routes, Servers, Bytes, Challenges int
 	// RouteLimit is Limits.Routes of the namespace.
 	RouteLimit int
 }
 
-// serversPerRoute is about how many servers take as much stored space as a route.
-const serversPerRoute = 8
+// ExceedsRouteLimit reports whether the namespace has more routes than its limit allows.
+func (n NamespaceUsage) ExceedsRouteLimit() bool { return n.RouteLimit > 0 && n.Routes > n.RouteLimit }
 
 // Share estimates the fraction of the output that belongs to a namespace, from 0 to 1.
 func (u *Usage) Share(namespace string) float64 {
-	n := u.Namespaces[namespace]
-	return float64(n.Routes*serversPerRoute+n.Servers) / float64(max(1, u.Routes*serversPerRoute+u.Servers))
+	return float64(u.Namespaces[namespace].Bytes) / float64(max(1, u.Bytes))
 }
 
 // LargestNamespace returns the namespace with the largest Share, or "" if there is none.
@@ -60,26 +61,6 @@ func (u *Usage) LargestNamespace() (largest string) {
 		}
 	}
 	return largest
-}
-
-// CountRoutes returns how many routes an Ingress counts as: one for each path, and one for a rule or
-// an Ingress without paths. Long paths and long source lists count extra.
-func CountRoutes(i *networkingv1.Ingress) int {
-	return countRoutes(i, new(parseAnnotations(i.Annotations, i)))
-}
-
-func countRoutes(i *networkingv1.Ingress, a *annotations) (count int) {
-	for _, rule := range i.Spec.Rules {
-		if rule.HTTP == nil || len(rule.HTTP.Paths) == 0 {
-			count++
-			continue
-		}
-		for _, p := range rule.HTTP.Paths {
-			count += 1 + (len(rule.Host)+len(p.Path))/routeBytes
-		}
-	}
-	count = max(count, 1)
-	return count + count*(sourceListsFeature.of(&a.settings).size()/routeNetworks)
 }
 
 // Matches returns the map keys by which requests reach the backends of an Ingress: Route.Match for
@@ -122,33 +103,7 @@ func AddsRoutes(before, after *networkingv1.Ingress) bool {
 		return all
 	}
 	return CountRoutes(after) > CountRoutes(before) || !names(before).IsSuperset(names(after)) ||
-		countBackends(after) > countBackends(before) || countSecrets(after) > countSecrets(before)
-}
-
-// countBackends returns the number of distinct Service ports that an Ingress refers to.
-func countBackends(i *networkingv1.Ingress) int {
-	backends := sets.New[networkingv1.IngressServiceBackend]()
-	add := func(b *networkingv1.IngressBackend) {
-		if b != nil && b.Service != nil {
-			backends.Insert(*b.Service)
-		}
-	}
-	add(i.Spec.DefaultBackend)
-	for _, rule := range i.Spec.Rules {
-		for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
-			add(&rule.HTTP.Paths[at].Backend)
-		}
-	}
-	return len(backends)
-}
-
-// countSecrets returns the number of distinct TLS Secrets that an Ingress refers to.
-func countSecrets(i *networkingv1.Ingress) int {
-	secrets := sets.New[string]()
-	for _, tls := range i.Spec.TLS {
-		secrets.Insert(tls.SecretName)
-	}
-	return len(secrets.Delete(""))
+		len(servicePortsOf(after)) > len(servicePortsOf(before)) || len(secretsOf(after)) > len(secretsOf(before))
 }
 
 // withinLimits returns the decision's result with its Usage, and without the servers that exceed
@@ -158,11 +113,7 @@ func countSecrets(i *networkingv1.Ingress) int {
 // are about to be replaced. It also needs no state, so a new leader serves the same backends.
 func (d *decision) withinLimits(maxServers int) *Result {
 	r := *d.result
-	r.Usage = Usage{Certificates: len(r.Certificates), Namespaces: make(map[string]NamespaceUsage, len(d.routeCounts))}
-	for namespace, routes := range d.routeCounts {
-		r.Usage.Routes += routes
-		r.Usage.Namespaces[namespace] = NamespaceUsage{Routes: routes, RouteLimit: d.options.limitsOf(namespace).Routes}
-	}
+	r.Usage.Namespaces = maps.Clone(r.Usage.Namespaces)
 	exceeded := false
 	for i := range r.Backends {
 		if b := &r.Backends[i]; len(b.Servers) > 0 {
@@ -181,7 +132,9 @@ func (d *decision) withinLimits(maxServers int) *Result {
 func (u *Usage) addServers(namespace string, count int) int {
 	n := u.Namespaces[namespace]
 	n.Servers += count
-	u.Servers = u.Servers + count
+	n.Bytes += count * storedServerBytes
+	u.Servers += count
+	u.Bytes += count * storedServerBytes
 	u.Namespaces[namespace] = n
 	return n.Servers
 }

@@ -20,16 +20,6 @@ func TestFairShares(t *testing.T) {
 	}
 }
 
-func TestCountRoutes(t *testing.T) {
-	for words, want := range map[string]int{
-		"default": 1, "x.example y.example": 2, "x.example/a x.example/b": 2, "x.example/" + strings.Repeat("a", 1024): 5,
-	} {
-		if got := CountRoutes(parseIngress(t, "1 a/a "+words)); got != want {
-			t.Errorf("CountRoutes(%.40s) = %d, want %d", words, got, want)
-		}
-	}
-}
-
 func TestDecide_LimitsServers(t *testing.T) {
 	in := inputOf(t, "1 a/a a.example/ default; 1 b/b b.example/")
 	for service, count := range map[Object]int{{"", "a", "web"}: 20, {"", "a", "fallback"}: 3, {"", "b", "web"}: 6} {

@@ -7,10 +7,14 @@ import (
 	"slices"
 	"sync"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -149,17 +153,21 @@ func (b Builder) outputBytes(stored int, o *checkpoint.Output) int {
 }
 
 // usedBytes returns the size that the marks apply to, given the result of outputBytes. It also covers
-// the limit on files. The server budget ignores that limit, because omitting servers frees no file.
+// the limits on the number and total size of files. The server budget ignores them, because omitting servers frees no file.
 func (b Builder) usedBytes(bytes int, p *plan.Plan) int {
-	return max(bytes, b.Limit.Scale(len(p.Files), api.MaxFiles))
+	total := 0
+	for _, file := range p.Files {
+		total += int(file.Size)
+	}
+	return max(bytes, b.Limit.Scale(len(p.Files), api.MaxFiles), b.Limit.Scale(total, api.MaxApplyBytes))
 }
 
 func isIngressChange(c render.Change) bool { return c.New != nil && c.New.GetKind() == "Ingress" }
 
 func (a Attempt) triesIngress() bool { return slices.ContainsFunc(a.Changes, isIngressChange) }
 
-// admitRoutes returns a failure if the attempt tries Ingresses for whose new routes there is no room.
-// It never refuses other objects or Ingresses that do not grow, so the accepted inputs always pass.
+// admitRoutes returns a failure if the attempt tries Ingresses or Secrets for which there is no room.
+// It never refuses objects that do not grow, so the accepted inputs always pass.
 func (b Builder) admitRoutes(attempt Attempt, result measured) *Failure {
 	noRoom := b.withoutRoom(attempt, result)
 	if len(noRoom) == 0 {
@@ -174,8 +182,12 @@ func (b Builder) admitRoutes(attempt Attempt, result measured) *Failure {
 
 // withoutRoom returns the value for Failure.NoRoom.
 func (b Builder) withoutRoom(attempt Attempt, result measured) map[render.ObjectKey]*Failure {
-	if result.output == nil || !attempt.triesIngress() {
+	if result.output == nil {
 		return nil
+	}
+	noRoom := secretsWithoutRoom(attempt, result.output)
+	if !attempt.triesIngress() {
+		return noRoom
 	}
 	report := &result.output.Ingresses
 	rendered := make(map[types.NamespacedName]*networkingv1.Ingress, len(report.Served))
@@ -184,14 +196,11 @@ func (b Builder) withoutRoom(attempt Attempt, result measured) map[render.Object
 	}
 	servedKeys := sync.OnceValue(attempt.servedTable().Keys)
 	outputKeys := sync.OnceValue(result.output.Table.Keys)
-	noRoom := map[render.ObjectKey]*Failure{}
+	var keys []render.ObjectKey
+	var edits []capacity.Edit
 	for _, change := range attempt.Changes {
 		after := rendered[types.NamespacedName{Namespace: change.Key.Namespace, Name: change.Key.Name}]
 		if after == nil || !isIngressChange(change) {
-			continue
-		}
-		message := b.Limit.Refusal(acceptedIngress(change), after, &report.Usage, result.used)
-		if message == "" {
 			continue
 		}
 		// The previous leader may have served a revision that this one does not know. Refusing the
@@ -199,18 +208,48 @@ func (b Builder) withoutRoom(attempt Attempt, result measured) map[render.Object
 		if change.Old == nil && attempt.Intended == nil && capacity.MayBeServed(after, servedKeys(), outputKeys()) {
 			continue
 		}
-		noRoom[change.Key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+		keys = append(keys, change.Key)
+		edits = append(edits, capacity.NewEdit(typed[networkingv1.Ingress](change.Old), after))
+	}
+	for at, message := range b.Limit.Refusals(edits, &report.Usage, result.used) {
+		if message != "" {
+			noRoom[keys[at]] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+		}
 	}
 	return noRoom
 }
 
-// acceptedIngress returns the accepted revision of a changed Ingress, or nil if it has none.
-func acceptedIngress(change render.Change) *networkingv1.Ingress {
-	var accepted networkingv1.Ingress
-	if change.Old == nil || runtime.DefaultUnstructuredConverter.FromUnstructured(change.Old.Object, &accepted) != nil {
+// secretsWithoutRoom returns a failure for each Secret that grows beyond the limit of its namespace.
+func secretsWithoutRoom(attempt Attempt, output *Output) map[render.ObjectKey]*Failure {
+	noRoom := map[render.ObjectKey]*Failure{}
+	report := &output.Ingresses
+	for _, change := range attempt.Changes {
+		name := ingress.Object{Kind: "Secret", Namespace: change.Key.Namespace, Name: change.Key.Name}
+		if report.Usage.SecretRoutes[name] == 0 || change.New == nil || change.New.GetKind() != name.Kind {
+			continue
+		}
+		if change.Old == nil && attempt.Intended == nil {
+			continue // the previous leader may have served it
+		}
+		accepted := 0
+		// Content that some hosts keep is not replaced.
+		if old := typed[corev1.Secret](change.Old); old != nil && report.KeptCertificates[name] == "" {
+			accepted = ingress.CountSecretRoutes(old.Data)
+		}
+		if message := capacity.SecretRefusal(name, accepted, &report.Usage); message != "" {
+			noRoom[change.Key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+		}
+	}
+	return noRoom
+}
+
+// typed converts an object. It returns nil if the object is nil or malformed.
+func typed[T any](o *unstructured.Unstructured) *T {
+	var out T
+	if o == nil || runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &out) != nil {
 		return nil
 	}
-	return &accepted
+	return &out
 }
 
 // mayOmitServers reports whether an attempt that is too large may displace servers. Only changes that
@@ -226,6 +265,10 @@ func (a Attempt) mayOmitServers() bool {
 	return !slices.ContainsFunc(a.Changes, func(c render.Change) bool {
 		if c.New == nil {
 			return false
+		}
+		if isIngressChange(c) {
+			revision := typed[networkingv1.Ingress](c.New)
+			return revision == nil || !capacity.NewEdit(typed[networkingv1.Ingress](c.Old), revision).AddsOnlyChallenges()
 		}
 		kind := c.New.GetKind()
 		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret")

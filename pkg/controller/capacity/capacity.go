@@ -9,8 +9,9 @@
 //     therefore refused first.
 //  3. If endpoints use up the reserve too, the fleet gets a server budget. Package ingress divides it
 //     fairly, and leaves every backend at least one current endpoint.
+//  4. A few ACME challenges are admitted at any limit, because certificates would expire without them.
 //
-// The package is pure. Package quarantine holds refused Ingresses back and retries them.
+// The package is pure. Package core holds refused Ingresses back and retries them.
 package capacity
 
 import (
@@ -54,22 +55,31 @@ func (l Limit) LowestMark() int { return l.fraction(lowestMark) }
 // IsNearlyFull reports whether an output of this size leaves little room for any namespace.
 func (l Limit) IsNearlyFull(bytes int) bool { return bytes >= l.fraction(highestMark-tolerance) }
 
-// Refusal explains to its owner why a revision of an Ingress is not admitted, or returns "". before
+// refusal explains to its owner why a revision of an Ingress is not admitted, or returns "". before
 // is the accepted revision, or nil. usage and bytes describe an output that contains after.
-func (l Limit) Refusal(before, after *networkingv1.Ingress, usage *ingress.Usage, bytes int) string {
-	if before != nil && !ingress.SameClass(before, after) {
-		before = nil // the earlier revision had another class, so all routes are new to this fleet
-	}
-	if n := usage.Namespaces[after.Namespace]; n.RouteLimit > 0 && n.Routes > n.RouteLimit && (before == nil || ingress.CountRoutes(after) > ingress.CountRoutes(before)) {
-		return fmt.Sprintf("namespace %s would exceed its limit of %d routes. The Ingress is admitted automatically when there is room. "+
-			"Delete unused routes, or ask the operator to raise namespaceLimits", after.Namespace, n.RouteLimit)
+func (l Limit) refusal(before, after *networkingv1.Ingress, usage *ingress.Usage, bytes int) string {
+	isNew := before == nil || usage.AddsLargeSecret(before, after)
+	if n := usage.Namespaces[after.Namespace]; n.ExceedsRouteLimit() && (isNew || ingress.CountRoutes(after) > ingress.CountRoutes(before)) {
+		return fmt.Sprintf("namespace %s would exceed its limit of %d routes; this Ingress counts as %d. It is admitted automatically when there is room. "+
+			"Delete unused routes, or ask the operator to raise namespaceLimits", after.Namespace, n.RouteLimit, ingress.CountRoutes(after))
 	}
 	mark := highestMark - (highestMark-lowestMark)*usage.Share(after.Namespace)
-	if bytes > l.fraction(mark) && (before == nil || ingress.AddsRoutes(before, after)) {
+	if bytes > l.fraction(mark) && (isNew || ingress.AddsRoutes(before, after)) {
 		return fmt.Sprintf("the fleet is full: new routes of namespace %s may fill it to %.0f%% of what can be stored. The Ingress is admitted automatically when there is room. "+
 			"Delete unused routes, or ask the operator for the class of another fleet", after.Namespace, 100*mark)
 	}
 	return ""
+}
+
+// SecretRefusal explains to its owner why a revision of a Secret is not admitted, or returns "". accepted is the result
+// of ingress.CountSecretRoutes for the content that it replaces. usage describes an output that contains the revision.
+func SecretRefusal(secret ingress.Object, accepted int, usage *ingress.Usage) string {
+	n := usage.Namespaces[secret.Namespace]
+	if !n.ExceedsRouteLimit() || usage.SecretRoutes[secret] <= accepted {
+		return ""
+	}
+	return fmt.Sprintf("namespace %s would exceed its limit of %d routes; this Secret counts as %d because of its size. "+
+		"Make it smaller, delete unused routes, or ask the operator to raise namespaceLimits", secret.Namespace, n.RouteLimit, usage.SecretRoutes[secret])
 }
 
 // MayBeServed reports whether an unknown earlier revision of an Ingress may be among the served routes.

@@ -13,8 +13,8 @@ import (
 const limit Limit = 1_000_000
 
 func TestRefusal(t *testing.T) {
-	usage := &ingress.Usage{Routes: 100, Namespaces: map[string]ingress.NamespaceUsage{
-		"large": {Routes: 80}, "small": {Routes: 1}, "limited": {Routes: 19, RouteLimit: 10},
+	usage := &ingress.Usage{Bytes: 100, Namespaces: map[string]ingress.NamespaceUsage{
+		"large": {Bytes: 80}, "small": {Bytes: 1}, "limited": {Routes: 19, RouteLimit: 10},
 	}}
 	tests := []struct {
 		name, namespace, before, after string
@@ -44,9 +44,9 @@ func TestRefusal(t *testing.T) {
 				}
 				return i
 			}
-			got := limit.Refusal(withHosts(tc.before), withHosts(tc.after), usage, tc.bytes)
+			got := limit.refusal(withHosts(tc.before), withHosts(tc.after), usage, tc.bytes)
 			if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
-				t.Errorf("Refusal() = %q, want %q", got, tc.want)
+				t.Errorf("refusal() = %q, want %q", got, tc.want)
 			}
 		})
 	}
@@ -121,8 +121,8 @@ func withBackends(references string) *networkingv1.Ingress {
 
 func TestRefusal_MoreBackendsOrSecrets(t *testing.T) {
 	for after, want := range map[string]bool{"b/y b/y": false, "a/x b/x": true, "a/x a/y": true} {
-		if got := limit.Refusal(withBackends("a/x a/x"), withBackends(after), &ingress.Usage{}, 990_000); (got != "") != want {
-			t.Errorf("Refusal() of %q = %q, want a refusal: %t", after, got, want)
+		if got := limit.refusal(withBackends("a/x a/x"), withBackends(after), &ingress.Usage{}, 990_000); (got != "") != want {
+			t.Errorf("refusal() of %q = %q, want a refusal: %t", after, got, want)
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 		}
 		retry.compared = change.New
 		switch {
-		case e.Reason == build.ReasonCapacityExceeded && r.cold && e.Accepted == nil:
+		case e.Reason == build.ReasonCapacityExceeded && r.cold && e.Accepted == nil && !e.Unserved:
 			// A served revision may have been too large to store. See build.Attempt.Intended.
 			r.suspects = append(r.suspects, key)
 			r.onlyEndpoints = false
@@ -335,6 +335,7 @@ func (m *Machine) entriesOf(r *round) map[Key]Entry {
 			e = Entry{Key: key, UID: newest.GetUID(), Hash: ContentHash(newest), Reason: failure.Reason, Rejected: newest, Message: failure.Message}
 		}
 		e.Accepted = accepted
+		e.Unserved = accepted == nil
 		entries[key] = e
 	}
 	return entries

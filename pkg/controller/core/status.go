@@ -25,6 +25,8 @@ type Entry struct {
 	Reason string
 	// Accepted is the revision that is used instead. If it is nil, the input is omitted.
 	Accepted *Object
+	// Unserved means that no revision is in use. Accepted is also nil if a revision was too large to store.
+	Unserved bool
 
 	// Rejected and Message are the quarantined revision and its error. They are not stored, so they are empty
 	// until this machine has retried the input.
