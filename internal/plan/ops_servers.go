@@ -61,12 +61,11 @@ func (d *differ) removeBackends() bool {
 	return true
 }
 
-// isProfileOnly reports whether a backend consists only of servers and a profile. Only such
-// backends can be created at runtime.
+// isProfileOnly reports whether a backend consists only of servers, their protocol keywords and a
+// profile. Only such backends can be created at runtime. They also inherit the profile's rules.
 func (d *differ) isProfileOnly(b Backend) bool {
-	profile, ok := d.to.Profiles[b.Profile]
-	return ok && !profile.HasRules && b.Shape == ShapeDynamic && b.BodyDigest == LinesDigest(nil) &&
-		b.Mode == "" && b.GUID == "" && b.Balance == "" && b.HashType == "" && len(b.DefaultServer) == 0
+	_, ok := d.to.Profiles[b.Profile]
+	return ok && hasDynamicServers(b) && b.BodyDigest == LinesDigest(nil) && b.Mode == "" && b.GUID == "" && b.Balance == "" && b.HashType == ""
 }
 
 // onlyServersDiffer reports whether two records of a backend whose text changed differ only in

@@ -15,15 +15,18 @@ var (
 		"proto":      regexp.MustCompile(`^(h1|h2)$`),
 		"alpn":       regexp.MustCompile(`^(h2|http/1\.1)(,(h2|http/1\.1))?$`),
 		"verify":     regexp.MustCompile(`^(none|required)$`),
+		"ws":         regexp.MustCompile(`^(auto|h1|h2)$`),
+		"hash-key":   regexp.MustCompile(`^addr(-port)?$`),
 		"verifyhost": hostOrPathPattern,
 		"ca-file":    hostOrPathPattern,
 		// Other expressions can refer to files or sections, which HAProxy resolves only at startup.
-		"sni": regexp.MustCompile(`^(req\.hdr\(host\)(,field\(1,:\))?|str\([A-Za-z0-9.-]+\))$`),
+		"sni": regexp.MustCompile(`^(req\.hdr\(host\)(,field\(1,:\))?|var\(txn\.[a-z_]+\)|str\([A-Za-z0-9.-]+\))$`),
 	}
 )
 
 // AreProtocolKeywords reports whether the keywords of a server line only select the protocol and
-// TLS settings for connections to the server. Such keywords have the same effect in an "add
+// TLS settings for connections to the server, or its position in a consistent hash. Such
+// keywords have the same effect in an "add
 // server" command as in a configuration, and do not affect the server's address, weight or state.
 // It is true for an empty string.
 func AreProtocolKeywords(keywords string) bool {

@@ -142,8 +142,7 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 	return nil
 }
 
-// ruleLine matches a rule in a defaults section. HAProxy cannot create a backend at runtime from a
-// defaults section that has rules.
+// ruleLine matches a rule in a defaults section. The result is part of the stored format.
 var ruleLine = regexp.MustCompile(`(?m)^[ \t]*(http|tcp)-(request|response|after-response|check)\b`)
 
 // assembleSections replaces the placeholders with the backends' text and splits the configuration

@@ -161,11 +161,10 @@ const serversPerQuery = 100
 // compareServers compares the worker's servers with the configuration. After an update, it compares
 // only the changed backends, unless comparing all servers is about as fast.
 func (c *runtimeClient) compareServers(ctx context.Context) error {
-	config, err := c.config()
-	if err != nil {
+	if _, err := c.config(); err != nil {
 		return err
 	}
-	want := parseServers(config)
+	want := c.servers()
 	if want == nil {
 		return nil
 	}

@@ -99,8 +99,28 @@ frontend f
 			}
 		})
 	}
-	if parseServers(".if defined(X)\n"+config+".endif\n") != nil {
-		t.Error("parseServers() did not return nil for a conditional configuration")
+}
+
+func TestParseServers_ConditionalBlocks(t *testing.T) {
+	const server = " server s 10.0.0.1:1\n"
+	for block, want := range map[string]string{
+		".if X\n http-request deny\n.endif\n":                        "ab",
+		".if X\nring r\n" + server + ".endif\n":                      "ab",
+		".if X\nbackend c\n" + server + ".else\nbackend c\n.endif\n": "ab",
+		".if X\n.if Y\n.endif\n server t 10.0.0.2:1\n.endif\n":       "b",
+		".if X\n default-server ssl\n.endif\n":                       "b",
+		".if X\nbackend c\n.endif\n" + server:                        "",
+		".if X\nbackend c\n.else\n" + server + ".endif\n":            "",
+	} {
+		got := ""
+		if parsed := parseServers("backend a\n" + server + block + "backend b\n" + server); parsed != nil {
+			for _, s := range parsed.list {
+				got += s.backend
+			}
+		}
+		if got != want {
+			t.Errorf("with %q, the compared backends are %q, want %q", block, got, want)
+		}
 	}
 }
 

@@ -192,7 +192,7 @@ func TestInheritedKeywords(t *testing.T) {
 		{name: "comment", config: "backend b\n default-server proto h2 # ssl\n", reload: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got, ok := parseServerDefaults(tc.config).inheritedKeywords("b")
+			got, ok := parseServers(tc.config).inheritedKeywords("b")
 			if ok == tc.reload || ok && got != tc.want {
 				t.Errorf("inheritedKeywords() = %q, %t, want %q, %t", got, ok, tc.want, !tc.reload)
 			}

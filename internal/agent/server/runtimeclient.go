@@ -63,7 +63,9 @@ type runtimeClient struct {
 	changed map[string]bool
 	// changedBackends limits comparisons to these backends. If it is nil, all servers are compared.
 	changedBackends sets.Set[string]
-	serverDefaults  *backendConfig // parsed before the first server is added
+	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
+	servers func() *backendConfig
+	version string // HAProxy's version
 
 	cli    *cliClient
 	socket string
@@ -84,6 +86,14 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 		return string(content), err
 	})
 	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}
+	c.version = a.workerIdentity().Version
+	c.servers = sync.OnceValue(func() *backendConfig {
+		text, err := config()
+		if err != nil {
+			return nil
+		}
+		return parseServers(text)
+	})
 	c.crtLists = sync.OnceValues(c.readCRTLists)
 	return c, nil
 }
@@ -116,16 +126,8 @@ func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.Op
 
 func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 	server := op.Backend + "/" + op.Server
-	if op.Backend != "" {
-		config, err := c.config()
-		switch {
-		case err != nil:
-			return opError("cannot read the configuration")
-		case isConditional(config):
-			return opError("configuration has conditional blocks, so servers cannot be verified")
-		case op.Kind == plan.OpServerAdd && c.serverDefaults == nil:
-			c.serverDefaults = parseServerDefaults(config)
-		}
+	if op.Backend != "" && (c.servers() == nil || c.servers().conditional.Has(op.Backend)) {
+		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
 	}
 	switch op.Kind {
 	case plan.OpServerAddress:
@@ -232,7 +234,7 @@ func (c *runtimeClient) setState(ctx context.Context, server string, disabled bo
 // addServer adds a server with its backend's default-server keywords and, unless it is disabled,
 // takes it out of its initial maintenance state.
 func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
-	keywords, ok := c.serverDefaults.inheritedKeywords(op.Backend)
+	keywords, ok := c.servers().inheritedKeywords(op.Backend)
 	if !ok {
 		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
 	}
@@ -246,8 +248,9 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if err := c.exec(ctx, command, "New server registered."); err != nil {
 		return err
 	}
-	if c.serverDefaults.hasDynamicCookies(op.Backend) {
+	if strings.HasPrefix(c.version, "2.") && c.servers().hasDynamicCookies(op.Backend) {
 		// HAProxy 2.6 gives a new server no cookie. This command computes all cookies again.
+		// Later versions are spared it, because it compares every server with every other.
 		if err := c.exec(ctx, "enable dynamic-cookie backend "+op.Backend); err != nil {
 			return err
 		}

@@ -44,6 +44,8 @@ type backendConfig struct {
 	// dynamicCookies is the set of backends that have a "cookie ... dynamic" line. The empty name
 	// has the same meaning as in defaults.
 	dynamicCookies map[string]bool
+	// conditional is the set of backends that are omitted because of ".if" blocks.
+	conditional sets.Set[string]
 	// index is built on the first lookup that misses the expected position.
 	index map[serverKey]int
 	// requested is the backend that the response was requested for, or empty for all backends.
@@ -101,39 +103,38 @@ func (b *backendConfig) find(backend, server []byte, at int) (int, bool) {
 	return i, ok
 }
 
-// isConditional reports whether the configuration has ".if" blocks, which only HAProxy can
-// evaluate.
-func isConditional(config string) bool {
-	if !strings.Contains(config, ".if") {
-		return false
-	}
-	for line := range strings.Lines(config) {
-		if strings.HasPrefix(firstWord(line), ".if") {
-			return true
-		}
-	}
-	return false
-}
-
-// parseServers parses the server lines of a configuration. It returns nil if the configuration has
-// conditional blocks.
+// parseServers parses the server lines of a configuration. Only HAProxy can evaluate ".if" blocks,
+// so backends whose servers depend on one are omitted. The result is nil if such a block decides
+// to which section a later server belongs.
 func parseServers(config string) *backendConfig {
-	if isConditional(config) {
-		return nil
-	}
 	lines := strings.Count(config, "server ") // A close upper bound on the number of servers.
 	found := &backendConfig{
 		hasTemplate: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true,
 		defaults: make(map[string]string), lateDefaults: make(map[string]bool), dynamicCookies: make(map[string]bool),
 	}
 	var fields []string
-	current := "" // the enclosing backend, if any
+	current := ""     // the enclosing backend, if any
+	depth := 0        // the number of enclosing ".if" blocks
+	sectionDepth := 0 // the depth of the line that started the section
+	sectionUnknown := false
+	found.conditional = sets.New[string]()
 	for line := range strings.Lines(config) {
 		word := firstWord(line)
 		if word == "" || word[0] == '#' {
 			continue
 		}
+		startsSection := word == "backend" || word == "listen" || word != "server" && slices.Contains(nonBackendSections, word)
+		declaresServers := word == "server" || word == "default-server" || word == "server-template"
 		switch {
+		case word == ".if":
+			depth++
+		case word == ".elif" || word == ".else" || word == ".endif":
+			sectionUnknown = sectionUnknown || depth > 0 && sectionDepth >= depth
+			if word == ".endif" {
+				depth = max(0, depth-1)
+			}
+		case declaresServers && sectionUnknown:
+			return nil
 		case word == "server" && current != "":
 			if fields = slices.AppendSeq(fields[:0], strings.FieldsSeq(line)); len(fields) > 2 {
 				found.list = append(found.list, parseServerLine(current, fields))
@@ -143,7 +144,7 @@ func parseServers(config string) *backendConfig {
 				current = fields[1]
 				found.hasTemplate[current] = false
 			}
-		case slices.Contains(nonBackendSections, word):
+		case startsSection:
 			current = ""
 		case word == "default-server":
 			found.addDefaults(current, strings.Fields(line)[1:])
@@ -152,7 +153,18 @@ func parseServers(config string) *backendConfig {
 		case word == "server-template" && current != "":
 			found.hasTemplate[current] = true
 		}
+		if startsSection {
+			sectionDepth = depth
+			sectionUnknown = false
+		}
+		if depth > 0 && current != "" && (startsSection || declaresServers) {
+			found.conditional.Insert(current)
+		}
 	}
+	for backend := range found.conditional {
+		delete(found.hasTemplate, backend)
+	}
+	found.list = slices.DeleteFunc(found.list, func(s serverConfig) bool { return found.conditional.Has(s.backend) })
 	return found
 }
 
@@ -214,15 +226,6 @@ func (b *backendConfig) inheritedKeywords(backend string) (string, bool) {
 func (b *backendConfig) hasDynamicCookies(backend string) bool {
 	dynamic, hasOwnLine := b.dynamicCookies[backend]
 	return dynamic || !hasOwnLine && b.dynamicCookies[""]
-}
-
-// parseServerDefaults is parseServers for callers that need only inheritedKeywords and
-// hasDynamicCookies. It avoids parsing a large configuration that has neither setting.
-func parseServerDefaults(config string) *backendConfig {
-	if !strings.Contains(config, "default-server") && !strings.Contains(config, "dynamic-cookie-key") {
-		return &backendConfig{}
-	}
-	return parseServers(config)
 }
 
 // nonBackendSections are the section keywords that end a backend.
