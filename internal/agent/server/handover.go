@@ -15,22 +15,29 @@ import (
 // HAProxy itself does not distinguish a reload from the termination of its pod.
 const replacedVariable = "proc.replaced"
 
-// setReplacedTimeout limits how long a stalled worker delays a reload.
-const setReplacedTimeout = time.Second
+// setVariableTimeout limits how long a stalled worker delays a reload or a drain.
+const setVariableTimeout = time.Second
 
 // setReplaced sets replacedVariable in the current worker, if its configuration declares it. The variable is set
 // before the reload, because afterwards the old worker can exit in the middle of the command. A failure is only
 // logged: the old worker then serves the requests of its remaining connections itself.
 func (s *haproxy) setReplaced(ctx context.Context, replaced bool) {
-	ctx, cancel := context.WithTimeout(ctx, setReplacedTimeout)
+	s.setVariable(ctx, s.worker, "", replacedVariable, replaced)
+}
+
+// setVariable sets a variable of a worker, if its configuration declares it, and reports whether the worker
+// responded. prefix selects the worker if socket is the master's.
+func (s *haproxy) setVariable(ctx context.Context, socket, prefix, name string, value bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, setVariableTimeout)
 	defer cancel()
-	response, err := s.cli.query(ctx, s.worker, "get var "+replacedVariable)
-	if err == nil && strings.HasPrefix(response, replacedVariable+":") {
-		_, err = s.cli.query(ctx, s.worker, fmt.Sprintf("experimental-mode on; set var %s bool(%t)", replacedVariable, replaced))
+	response, err := s.cli.query(ctx, socket, prefix+"get var "+name)
+	if err == nil && strings.HasPrefix(response, name+":") {
+		_, err = s.cli.query(ctx, socket, fmt.Sprintf("experimental-mode on; %sset var %s bool(%t)", prefix, name, value))
 	}
 	if err != nil {
-		klog.FromContext(ctx).V(2).Info("Could not tell the worker whether it is being replaced", "err", err)
+		klog.FromContext(ctx).V(2).Info("Could not set a variable of a worker", "variable", name, "err", err)
 	}
+	return err == nil
 }
 
 // handoverPoll is the delay before each check of a replaced worker. A worker without connections usually exits during

@@ -195,25 +195,3 @@ func (o *reloadResult) send(ctx context.Context, s *haproxy) bool {
 	o.Result = api.OutcomeRejected
 	return true
 }
-
-// masterGoneAfter is how long the master must be absent to count as exited. It is also briefly
-// absent during a reload.
-const masterGoneAfter = time.Second
-
-// drain waits until HAProxy has exited, for at most timeout. It does not stop HAProxy. The agent's
-// preStop hook calls it so that the agent keeps reporting the pod's state for as long as the pod
-// serves traffic.
-func (s *haproxy) drain(ctx context.Context, timeout time.Duration) api.DrainReport {
-	began := time.Now()
-	for lastSeen := began; ; {
-		seen, _ := s.observe(ctx)
-		if seen.Master != api.MasterAbsent {
-			lastSeen = time.Now()
-		}
-		ended := time.Since(lastSeen) >= masterGoneAfter
-		waited := time.Since(began)
-		if ended || waited >= timeout || sleep(ctx, pollMax) != nil {
-			return api.DrainReport{Ended: ended, Waited: waited.Round(time.Millisecond).String(), Connections: seen.Info.Connections}
-		}
-	}
-}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/agent/server"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // startTimeout limits the wait for an agent to start. Only failing tests reach it.
@@ -27,9 +29,11 @@ type Options struct {
 	// Reject, if set, returns HAProxy's error message for a configuration, or "" to accept it. It
 	// may be called from any goroutine.
 	Reject func(config []byte) string
+	// HAProxy, if set, is the path of a real HAProxy that replaces the fake. It runs until the test ends.
+	HAProxy string
 }
 
-// Agent is a test pod that runs the real agent with a fake HAProxy.
+// Agent is a test pod that runs the real agent with a fake or a real HAProxy.
 type Agent struct {
 	t       testing.TB
 	options Options
@@ -37,6 +41,9 @@ type Agent struct {
 	haproxy *fakeHAProxy
 	client  *client.Client
 	stop    func()
+	// master is the real HAProxy, and deployed is the plan of the last call of Deploy.
+	master   *exec.Cmd
+	deployed *plan.Plan
 }
 
 // Start creates a pod and waits until its agent responds. The pod is stopped when the test ends.
@@ -49,7 +56,7 @@ func Start(t testing.TB, options Options) *Agent {
 	dir := filepath.Join(root, "d")
 	certs := filepath.Join(root, "tls")
 	options.CA.Issue(t, certs, api.AgentName)
-	check(t, server.Initialize(t.Context(), dir, nil))
+	check(t, server.Initialize(t.Context(), dir, []byte(bootstrap)))
 	a := &Agent{t: t, options: options, haproxy: &fakeHAProxy{dir: dir, reject: options.Reject}, stop: func() {}}
 	a.config = server.Config{
 		Dir: dir, PodName: options.PodName, PodUID: options.PodUID,
@@ -62,7 +69,11 @@ func Start(t testing.TB, options Options) *Agent {
 	check(t, err)
 	t.Cleanup(a.client.Close)
 	t.Cleanup(func() { a.stop(); a.StopHAProxy() })
-	a.StartHAProxy()
+	if options.HAProxy == "" {
+		a.StartHAProxy()
+	} else {
+		a.startMaster()
+	}
 	a.StartAgent()
 	return a
 }

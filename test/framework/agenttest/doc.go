@@ -4,4 +4,5 @@
 // chooses.
 //
 // The fake serves no traffic, reports no maps, certificates or servers, and has no old workers.
+// Tests that need those set Options.HAProxy.
 package agenttest
