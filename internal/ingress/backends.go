@@ -157,12 +157,13 @@ func formatTCPPorts(service *corev1.Service) string {
 func isTCP(p corev1.Protocol) bool { return p == "" || p == corev1.ProtocolTCP }
 
 // protocolOptions has the HAProxy server keywords for each value of backend-protocol. The Ingress
-// API provides no CA or server name with which to verify the pods.
+// API provides no CA or server name with which to verify the pods. WebSockets use HTTP/1.1, because
+// few servers accept them over HTTP/2.
 var protocolOptions = map[string][]string{
 	"HTTP":  nil,
-	"GRPC":  {"proto h2"},
-	"HTTPS": {"ssl", "verify none", "alpn h2,http/1.1", "sni req.hdr(host),field(1,:)"},
-	"GRPCS": {"ssl", "verify none", "alpn h2", "sni req.hdr(host),field(1,:)"},
+	"GRPC":  {"proto h2", "ws h1"},
+	"HTTPS": {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS": {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
 }
 
 // protocolOf returns the key of protocolOptions for a port's appProtocol.

@@ -172,11 +172,14 @@ func (f flow) run(t *testing.T, connection *echo.Conn, app string) error {
 	return session.Finish()
 }
 
-// openSessions opens a session of each flow, and returns a function that continues and finishes them.
+// openSessions opens a session of each long-lived flow, and returns a function that continues and finishes them.
 func openSessions(t *testing.T, flows []flow) (finish func()) {
 	t.Helper()
 	sessions := map[flow]*echo.Session{}
 	for _, f := range flows {
+		if f.kind == echo.Request {
+			continue
+		}
 		session, err := f.dial(t).Open(t.Context(), f.kind)
 		f.check(t, "opening", err)
 		if err == nil {
@@ -190,6 +193,10 @@ func openSessions(t *testing.T, flows []flow) (finish func()) {
 	}
 }
 
+// alwaysHandOver makes a worker hand every request over to itself. Otherwise an HTTP/2 request is
+// handed over only if it crosses the old worker's GOAWAY.
+var alwaysHandOver = []string{"handover.sock accept-proxy", "handover.sock id 99 accept-proxy", "{ stopping } { var(proc.replaced) -m bool }", "!{ so_id 99 }"}
+
 // Each flow meets each event in three states: in the middle of a session, as an idle connection
 // that starts a session afterwards, and as a new connection.
 func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
@@ -197,20 +204,26 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 		name    string
 		event   func(*protocolPod)
 		wantApp string
-		stopped bool
+		edits   []string
+		// sameWorker is true if the event stops no worker, and stopped is true if it stops all.
+		sameWorker, stopped bool
 	}{
-		{name: "endpoint change", event: (*protocolPod).changeEndpoints, wantApp: "second"},
+		{name: "endpoint change", event: (*protocolPod).changeEndpoints, wantApp: "second", sameWorker: true},
+		{name: "endpoint change during handover", edits: alwaysHandOver, event: (*protocolPod).changeEndpoints, wantApp: "second", sameWorker: true},
 		{name: "reload", event: (*protocolPod).reload, wantApp: "second"},
 		{name: "termination", event: (*protocolPod).Terminate, wantApp: "first", stopped: true},
 		{name: "reload then termination", event: func(p *protocolPod) { p.reload(); p.Terminate() }, wantApp: "first", stopped: true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			p := startProtocolPod(t)
+			p := startProtocolPod(t, tc.edits...)
 			flows := p.flows("plain", "settings")
 			finish := openSessions(t, flows)
 			idle := map[flow]*echo.Conn{}
 			for _, f := range flows {
+				if f.client.HTTP2 && !tc.sameWorker {
+					continue // a stopping worker sends GOAWAY, so the client uses a new connection
+				}
 				idle[f] = f.dial(t)
 				first := f
 				if f.kind != echo.GRPCStream {
@@ -222,7 +235,9 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 			tc.event(p)
 
 			for _, f := range flows {
-				f.check(t, "idle connection", f.run(t, idle[f], tc.wantApp))
+				if idle[f] != nil {
+					f.check(t, "idle connection", f.run(t, idle[f], tc.wantApp))
+				}
 				if !tc.stopped {
 					f.check(t, "new connection", f.run(t, f.dial(t), tc.wantApp))
 				}
@@ -234,9 +249,10 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #12434.
 func TestIngressLibrary_ReadTimeoutKeepsQuietStreams(t *testing.T) {
-	p := startProtocolPod(t, "timeout client 60s", "timeout client 3s", "timeout server 60s", "timeout server 3s")
-	flows := slices.DeleteFunc(p.flows("settings"), func(f flow) bool { return f.kind == echo.Request })
-	finish := openSessions(t, flows)
+	short := []string{"timeout client 60s", "timeout client 3s", "timeout server 60s", "timeout server 3s"}
+	flows := startProtocolPod(t, short...).flows("settings")
+	handedOver := startProtocolPod(t, slices.Concat(short, alwaysHandOver)...).flows("settings")
+	finish := openSessions(t, slices.Concat(flows, handedOver))
 	control := flows[slices.IndexFunc(flows, func(f flow) bool { return f.kind == echo.GRPCStream })]
 	control.client.Host = "plain-grpc.example"
 	session, err := control.dial(t).Open(t.Context(), control.kind)

@@ -67,6 +67,8 @@ func spoofableHeaders() []string {
 	return names
 }
 
+var uuidPattern = regexp.MustCompile(`^[0-9a-f-]{36}$`)
+
 func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		for name, values := range r.Header {
@@ -83,7 +85,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		got := map[string]string{}
 		for line := range strings.Lines(response.body) {
 			name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
-			got[name] = value
+			got[name] = uuidPattern.ReplaceAllString(value, "generated")
 		}
 		return got
 	}
@@ -96,18 +98,30 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 	forAll := func(want changes, send ...string) testCase { return testCase{send, want, want} }
 	tests := []testCase{
 		forAll(nil),
-		{send: []string{"X-Forwarded-Proto: https"}, trusted: changes{"x-forwarded-proto": "https"}},
-		{send: []string{"X-Forwarded-Proto: a", "x-forwarded-proto: b"}, trusted: changes{"x-forwarded-proto": "a|b"}},
+		{send: []string{"X-Forwarded-Proto: https"}, trusted: changes{"x-forwarded-port": "443", "x-forwarded-proto": "https"}},
+		{send: []string{"X-Forwarded-Proto: a", "x-forwarded-proto: b"}, trusted: changes{"x-forwarded-port": "443", "x-forwarded-proto": "a|b"}},
 		{send: []string{"X-Forwarded-Host: a, b"}, trusted: changes{"x-forwarded-host": "a, b"}},
-		{send: []string{"X-Forwarded-Proto:", "X-Forwarded-Host:"}, trusted: changes{"x-forwarded-proto": "", "x-forwarded-host": ""}},
-		{send: []string{"X-Forwarded-For: 192.0.2.1"}, trusted: changes{"x-forwarded-for": "192.0.2.1|127.0.0.2"}},
-		forAll(nil, "X-Holdfast-Handover: 192.0.2.1"),
+		{send: []string{"X-Forwarded-Proto:", "X-Forwarded-Host:"}, trusted: changes{"x-forwarded-port": "443", "x-forwarded-proto": "", "x-forwarded-host": ""}},
+		{send: []string{"X-Forwarded-For: 192.0.2.1"}, trusted: changes{"x-forwarded-for": "192.0.2.1, 127.0.0.2", "x-real-ip": "192.0.2.1"}},
+		{
+			send:    []string{"X-Forwarded-For: 192.0.2.6, 2001:db8::1", "X-Forwarded-For: 127.0.0.2", "X-Real-IP: 192.0.2.6"},
+			trusted: changes{"x-forwarded-for": "192.0.2.6, 2001:db8::1, 127.0.0.2, 127.0.0.2", "x-real-ip": "2001:db8::1"},
+		},
+		{send: []string{"X-Forwarded-Port: 81"}, trusted: changes{"x-forwarded-port": "81"}},
+		forAll(nil, "X-Real-IP: 192.0.2.1"),
+		forAll(changes{"x-request-id": "trace-1"}, "X-Request-ID: trace-1", "X-Request-ID: a b"),
+		forAll(nil, `X-Request-ID: a" b`, "X-Request-ID: valid"),
+		forAll(nil, "X-Request-ID: "+strings.Repeat("a", 129)),
+		forAll(nil, "X-Request-ID:"),
 		forAll(nil, "Connection: X-Forwarded-For", "Connection: X-Forwarded-Proto"),
 		forAll(nil, "Connection: Upgrade", "Upgrade: h2c"),
 		forAll(nil, "Connection: Upgrade", "Upgrade: other, H2C-14", "Upgrade: another"),
 		forAll(changes{"connection": "upgrade", "upgrade": "other"}, "Connection: X-Forwarded-For, Upgrade", "Connection: X-Forwarded-Host", "Upgrade: other"),
 	}
 	for _, name := range spoofableHeaders() {
+		if name == "X-Real-Ip" {
+			continue // replaced even for trusted proxies
+		}
 		tests = append(tests, testCase{send: []string{name + ": a", name + ": b"}, trusted: changes{strings.ToLower(name): "a|b"}})
 	}
 	for _, name := range strings.Fields("X-Zip X-Ip X-Client-Id X-Unreal-Ip X-Client-Ip-Country X-Proxy X-Hostname X-Originally X-Email-Addr") {
@@ -122,7 +136,10 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		t.Run(peer.name, func(t *testing.T) {
 			address := serveOnTCP(t, objects, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":`+peer.trustedProxies))
 			for _, tc := range tests {
-				want := map[string]string{"cdn-loop": "holdfast", "x-forwarded-for": "127.0.0.2", "x-forwarded-host": "shop.example", "x-forwarded-proto": "http"}
+				want := map[string]string{
+					"cdn-loop": "holdfast", "x-forwarded-for": "127.0.0.2", "x-forwarded-host": "shop.example", "x-forwarded-proto": "http",
+					"x-forwarded-port": "80", "x-real-ip": "127.0.0.2", "x-request-id": "generated",
+				}
 				if peer.trusted {
 					maps.Copy(want, tc.trusted)
 				} else {

@@ -65,6 +65,16 @@ spec:
       # The connection limit of each pod, and how much of it is reserved for health probes.
       maxConnections: 5000
       probeConnections: 200
+      # The size limit for the headers of a request or response. Memory per request grows with it.
+      maxHeaderBytes: 24576
+      # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
+      hsts: ""
+      # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply
+      # to the hosts of Ingresses. Use "" for none.
+      healthPath: /holdfast-healthz
+      # Repeat a GET or HEAD request if its pod closes the connection without a response. Every
+      # request then gets 3 attempts to reach a pod instead of 11.
+      retryUnanswered: false
       # Values for your own snippets. Any other setting that the library does not know is an error.
       custom: {}
   templateSnippets:
@@ -102,24 +112,37 @@ spec:
         {{ include "rewrite" . }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
-    # Sets txn.client to the peer's address or, behind trusted proxies, to the last address in
-    # X-Forwarded-For that is not a trusted proxy. The request is denied if there is no such address.
+    # Tells the application who the client is. Behind trusted proxies, that is the last address in
+    # X-Forwarded-For that is not a trusted proxy. txn.bits is unset if there is no such address.
+    forwardedFor:
+      template: |
+        {{- if .trustedProxies }}
+        http-request set-var(txn.client) src
+        {{ include "clientBits" "TRUE" }}
+        acl client_is_proxy var(txn.bits),map_beg({{ mapPath "sources.map" }}) -m found
+        # HAProxy does not split a header at quoted commas, so a quote could hide the address that a proxy appends.
+        http-request unset-var(txn.bits) if { req.fhdr(X-Forwarded-For) -m sub '"' }
+        {{- range list 1 2 3 4 }}
+        acl has_hop{{ . }} req.hdr(X-Forwarded-For,-{{ . }}) -m found
+        http-request unset-var(txn.bits) if has_hop{{ . }} client_is_proxy !{ req.hdr_ip(X-Forwarded-For,-{{ . }}),set-var(txn.client) -m found }
+        {{ include "clientBits" (printf "has_hop%d client_is_proxy" .) }}
+        {{- end }}
+        http-request unset-var(txn.bits) if { req.hdr(X-Forwarded-For,-5) -m found } client_is_proxy
+        http-request del-header X-Real-IP
+        http-request add-header X-Real-IP %[var(txn.client)] if { var(txn.bits) -m found }
+        # Many applications read only one line, so join the last five.
+        http-request set-header X-Forwarded-For "{{ range list 5 4 3 2 1 }}%[req.fhdr(X-Forwarded-For,-{{ . }}),concat(', ')]{{ end }}%[src]"
+        {{- else }}
+        http-request add-header X-Real-IP %[src]
+        http-request add-header X-Forwarded-For %[src]
+        {{- end }}
+    # Provides txn.client and txn.bits to the routes that need them, or denies the request.
     clientAddress:
       template: |
         {{- $needed := include "has" "client" }}
+        {{- if not .trustedProxies }}
         http-request set-var(txn.client) src if {{ $needed }}
         {{ include "clientBits" $needed }}
-        {{- if .trustedProxies }}
-        acl client_is_proxy var(txn.bits),map_beg({{ mapPath "sources.map" }}) -m found
-        # HAProxy does not split a header at quoted commas, so a quote could hide the address that a proxy appends.
-        http-request deny if {{ $needed }} { req.fhdr(X-Forwarded-For) -m sub '"' }
-        {{- range list 1 2 3 4 }}
-        http-request deny if client_is_proxy { req.hdr(X-Forwarded-For,-{{ . }}) -m found } !{ req.hdr_ip(X-Forwarded-For,-{{ . }}) -m found }
-        # If the header has no such entry, the variable keeps its value.
-        http-request set-var(txn.client) req.hdr_ip(X-Forwarded-For,-{{ . }}) if client_is_proxy
-        {{ include "clientBits" "client_is_proxy" }}
-        {{- end }}
-        http-request deny if client_is_proxy { req.hdr(X-Forwarded-For,-5) -m found }
         {{- end }}
         http-request deny if {{ $needed }} !{ var(txn.bits) -m found }
     # Sets txn.bits to the family and the bits of txn.client, if a condition holds. An IPv4-mapped address
@@ -255,6 +278,12 @@ spec:
           hard-stop-after 24h
           # The agent sets this variable before it reloads. See the backend current_worker.
           set-var proc.replaced bool(false)
+          # The agent sets this variable when its pod is deleted.
+          set-var proc.terminating bool(false)
+          {{- if or (lt (int .maxHeaderBytes) 8192) (gt (int .maxHeaderBytes) 262144) }}{{ fail "maxHeaderBytes must be between 8192 and 262144" }}{{ end }}
+          # A part of each buffer is reserved for the headers that rules add.
+          tune.bufsize {{ add .maxHeaderBytes 8192 }}
+          tune.maxrewrite 8192
           # Required by normalize-uri.
           expose-experimental-directives
           # Current browsers do not support older versions either.
@@ -267,7 +296,6 @@ spec:
           option httplog
           # Do not log load balancer health checks, which connect and send nothing.
           option dontlognull
-          option forwardfor
           balance roundrobin
           # Within a cluster, a pod either accepts a connection quickly or is gone. With this
           # timeout, skipping two dead pods takes less than a second.
@@ -278,14 +306,19 @@ spec:
           srvtcpka-idle 5s
           srvtcpka-intvl 2s
           srvtcpka-cnt 3
-          # During a rollout, several listed endpoints may already be gone.
+          # During a rollout, several listed endpoints may already be gone. HAProxy has one limit for
+          # all kinds of retries, and a request that crashes its application must not reach every pod.
+      {{- if .retryUnanswered }}
+          retry-on conn-failure empty-response
+          retries 2
+      {{- else }}
+          retry-on conn-failure
           retries 10
+      {{- end }}
           option redispatch 1
           # A stopping worker serves one more request on each idle connection. Closing the
           # connection right away could lose that request.
           option idle-close-on-response
-          # A terminating pod may close a connection just as a request arrives.
-          retry-on conn-failure empty-response
           # Maximum inactivity within a request or response.
           timeout client 60s
           timeout server 60s
@@ -351,8 +384,14 @@ spec:
       {{- end }}
           # After a reload, an old worker skips all rules and passes its requests on.
           http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
+      .if version_atleast(3.0)
+          http-request set-timeout client 24h if { var(txn.handover) -m found }
+      .endif
           http-request allow if { var(txn.handover) -m found }
-          http-request del-header X-Holdfast-Handover
+          # Keep the client's request ID only if it is safe to log.
+          http-request set-var(txn.request_id) uuid unless { req.fhdr(X-Request-ID,1),set-var(txn.request_id) -m reg '^[A-Za-z0-9_.:=+/-]{1,128}$' }
+          http-request set-header X-Request-ID %[var(txn.request_id)]
+          unique-id-format %[var(txn.request_id)]
           # Break loops. If an endpoint points back to this proxy, a single request could use up
           # all connections.
           http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
@@ -373,8 +412,21 @@ spec:
           http-request add-header X-Forwarded-Proto https if arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
           http-request add-header X-Forwarded-Proto http if !arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
           http-request add-header X-Forwarded-Host %[req.hdr(Host)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
+          acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
+          # Services and load balancers translate ports, so only the Host header has the client's port.
+          acl has_port req.fhdr(X-Forwarded-Port) -m found
+          http-request add-header X-Forwarded-Port %[req.fhdr(Host),field(-1,:)] if { req.fhdr(Host) -m reg ':[0-9]{1,5}$' } !has_port
+          http-request add-header X-Forwarded-Port 80 if plain_http !has_port
+          http-request add-header X-Forwarded-Port 443 unless has_port
+      {{- with .hsts }}
+          {{- if not (regexMatch "^(?i)max-age=[0-9]+(; ?(includeSubDomains|preload))*$" (toString .)) }}{{ fail "hsts must look like max-age=31536000; includeSubDomains" }}{{ end }}
+          http-request set-var(txn.hsts) bool(true) unless plain_http
+          http-after-response set-header Strict-Transport-Security "{{ . }}" if { var(txn.hsts) -m found } !{ res.fhdr(Strict-Transport-Security) -m found }
+      {{- end }}
+      {{- if .retryUnanswered }}
           # Retry only GET and HEAD, because other methods may have side effects.
           http-request disable-l7-retry unless METH_GET
+      {{- end }}
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
           # The application still receives the original path. These rules have no effect unless
@@ -393,10 +445,20 @@ spec:
           http-request set-var(txn.path) path
           http-request set-pathq %[var(txn.pathq)] if unusual_path
       {{- include "requestRules" . }}
+          {{- include "forwardedFor" . | trim | nindent 4 }}
           # Select the most specific host: the exact name, then its wildcard, then "*".
           http-request set-var(txn.site) var(txn.host)
           http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
           http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
+      {{- with .healthPath }}
+          {{- if not (regexMatch "^/[A-Za-z0-9/_.~-]*$" .) }}{{ fail "healthPath must be a path such as /healthz" }}{{ end }}
+          # An address counts even if it has an owner, because a tenant's wildcard such as *.0.0.7 matches it.
+          acl unnamed_host var(txn.site) -m str *
+          acl unnamed_host var(txn.host) -m reg '^[0-9.]+$'
+          acl health_check var(txn.path) -m str {{ . }}
+          http-request return status 200 content-type text/plain string "ok\n" if health_check unnamed_host !{ stopping } !{ var(proc.terminating) -m bool }
+          http-request return status 503 content-type text/plain string "terminating\n" if health_check unnamed_host
+      {{- end }}
           # Select the route: an exact path, then the longest prefix, then the host's default.
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.route) -m found }
@@ -409,7 +471,6 @@ spec:
       .if version_atleast(3.0)
           http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
       .endif
-          acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
       {{- if .redirectToHTTPS }}
           # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
           http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
@@ -468,16 +529,15 @@ spec:
 
       # The servers and access rules of an old worker are never updated. It therefore passes the
       # last request of each idle connection on to the current worker, which applies all rules.
+      # When that worker stops too, the agent resets proc.replaced.
       backend current_worker
-          # The current worker adds X-Forwarded-For, so add a different header here.
-          option forwardfor header X-Holdfast-Handover
           retry-on conn-failure
           timeout server 24h
           timeout tunnel 24h
           http-reuse never
           use-server http2 if { fc_http_major 2 }
           server http1 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2
-          server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 weight 0
+          server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 ws h1 weight 0
 
       backend requests
           stick-table type string len 100 size 10k expire 1m store conn_cur
@@ -486,6 +546,7 @@ spec:
           http-request return status 404 content-type text/plain string "no such host or path\n"
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "redirectToHTTPS" "listenAddresses" "statusAddresses" "metricsAddresses"
+          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered"
           "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "maxConnections" "probeConnections" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}
