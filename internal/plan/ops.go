@@ -19,7 +19,7 @@ const (
 	OpServerState OperationKind = "server_state"
 	// OpServerAdd adds a server to an existing backend.
 	OpServerAdd OperationKind = "server_add"
-	// OpServerDelete removes a server.
+	// OpServerDelete removes a server. Its open requests finish.
 	OpServerDelete OperationKind = "server_delete"
 	// OpBackendAdd creates an empty backend from a named defaults section.
 	OpBackendAdd OperationKind = "backend_add"
@@ -33,6 +33,8 @@ const (
 	OpMapDelete OperationKind = "map_delete"
 	// OpMapReplace replaces all entries of a map with those in its new file.
 	OpMapReplace OperationKind = "map_replace"
+	// OpMapMerge is like OpMapReplace, but keeps the entries whose keys the file lacks, after the new ones.
+	OpMapMerge OperationKind = "map_merge"
 	// OpCertReplace replaces a certificate with its new file.
 	OpCertReplace OperationKind = "cert_replace"
 	// OpCertAdd loads a new certificate, which an OpCRTListUpdate then puts to use.
@@ -47,12 +49,13 @@ const (
 func OperationKinds() []OperationKind {
 	return []OperationKind{
 		OpServerAddress, OpServerWeight, OpServerState, OpServerAdd, OpServerDelete, OpBackendAdd, OpBackendDelete,
-		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpCertReplace, OpCertAdd, OpCertDelete, OpCRTListUpdate,
+		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpMapMerge, OpCertReplace, OpCertAdd, OpCertDelete, OpCRTListUpdate,
 	}
 }
 
 // MaxOperations limits the operations for one change. Larger changes use a reload.
-const MaxOperations = 1000
+// It is enough to replace 1,000 backends with 10,000 servers.
+const MaxOperations = 25000
 
 // Operation is one change to a running HAProxy worker, made through the runtime API. It never
 // contains a whole file. The agent already has the new files, and this keeps private keys out of
@@ -91,7 +94,7 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 	after := byPath(to.Files)
 	switch {
 	case len(before) != len(from.Files) || len(after) != len(to.Files),
-		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.removeBackends():
+		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.diffMaps(), !d.removeBackends():
 		return nil, false
 	}
 	return d.ops, true
@@ -100,9 +103,10 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 // differ collects the operations for DiffOperations. Its methods return false if the change needs
 // a reload.
 type differ struct {
-	from, to *Plan
-	crtLists []string
-	ops      []Operation
+	from, to    *Plan
+	changedMaps []string
+	crtLists    []string
+	ops         []Operation
 }
 
 // add appends operations. It returns false if they would exceed MaxOperations.
@@ -151,7 +155,7 @@ func sharedSections(p, other *Plan) (sections []Section, ok bool) {
 
 func sameCRTList(before, after CRTList) bool { return reflect.DeepEqual(before, after) }
 
-// diffFiles adds the operations for the files that diffCertificates left, except the configuration.
+// diffFiles checks the files that diffCertificates left, and collects the changed maps.
 func (d *differ) diffFiles(before, after map[string]File) bool {
 	if !sectionsCoverConfig(d.from, before[ConfigPath]) || !sectionsCoverConfig(d.to, after[ConfigPath]) {
 		return false
@@ -170,7 +174,7 @@ func (d *differ) diffFiles(before, after map[string]File) bool {
 	return true
 }
 
-// diffFile adds the operations for one changed file. before is the zero File if the file is new.
+// diffFile checks one changed file. before is the zero File if the file is new.
 func (d *differ) diffFile(before, after File) bool {
 	switch {
 	case !loadedByWorker(after):
@@ -178,7 +182,8 @@ func (d *differ) diffFile(before, after File) bool {
 	case before.Kind != after.Kind || before.ReloadOnChange || after.ReloadOnChange:
 		return false
 	case after.Kind == FileMap:
-		return d.diffMap(after.Path)
+		d.changedMaps = append(d.changedMaps, after.Path)
+		return true
 	}
 	return false
 }

@@ -1,82 +1,105 @@
 package plan
 
 import (
+	"cmp"
+	"path"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// maxRowOperations is the most map entries that are changed individually. Replacing the whole map
-// costs about as much as this many operations, and is atomic.
-const maxRowOperations = 100
-
-// maxRowBytes is the longest map entry allowed in an operation. MaxOperations such entries fit in
-// a request even if every character is escaped.
+// maxRowBytes is the longest map entry allowed in an operation. Longer entries are loaded from the map's file.
 const maxRowBytes = 256
 
-// diffMap adds the operations for a map whose file changed. It replaces the whole map unless the
-// entries can be changed individually.
-func (d *differ) diffMap(path string) bool {
-	before, known := d.from.Maps[path]
-	after, alsoKnown := d.to.Maps[path]
-	if known && alsoKnown {
-		if ops, ok := rowOperations(path, before.Entries, after.Entries); ok {
-			return d.add(ops...)
-		}
-	}
-	return d.add(Operation{Kind: OpMapReplace, Path: path})
+// routeMaps has the names of the maps that choose a request's route, in order of precedence.
+var routeMaps = []string{"exact.map", "regex*.map", "prefix.map", "hosts.map"}
+
+// precedence returns the position of a map in routeMaps, or -1 for any other map. Routes may refer
+// to the entries of such a map.
+func precedence(file string) int {
+	return slices.IndexFunc(routeMaps, func(pattern string) bool {
+		matches, _ := path.Match(pattern, path.Base(file)) // The patterns are valid.
+		return matches
+	})
 }
 
-// rowOperations returns per-entry operations if they produce exactly the new entries in the new
-// order. That is not always possible: set and delete affect all entries with a key, and add always
-// appends.
-func rowOperations(path string, before, after []MapEntry) ([]Operation, bool) {
-	beforeCounts := countKeys(before)
-	afterCounts := countKeys(after)
-	var kept []MapEntry
-	var deletes, sets, adds []Operation
-	for _, row := range before {
-		if afterCounts[row.Key] > 0 {
-			kept = append(kept, row)
-			continue
+// IsRouteMap reports whether a map file chooses routes, as opposed to holding their settings.
+func IsRouteMap(file string) bool { return precedence(file) >= 0 }
+
+// diffMaps adds the operations for the changed maps. HAProxy changes only one map at a time, yet each
+// request must get either its old or its new route, with that route's settings. The maps therefore
+// first gain their new entries in order of precedence, and then lose their old entries in reverse order.
+func (d *differ) diffMaps() bool {
+	slices.SortStableFunc(d.changedMaps, func(a, b string) int { return cmp.Compare(precedence(a), precedence(b)) })
+	var grow, shrink []Operation
+	for i, file := range d.changedMaps {
+		before, known := d.from.Maps[file]
+		after, alsoKnown := d.to.Maps[file]
+		update := Operation{Kind: OpMapReplace, Path: file}
+		gains := true
+		loses := true
+		if known && alsoKnown {
+			gains = !isSubsequence(after.Entries, before.Entries)
+			loses = losesKeys(before.Entries, after.Entries)
+			update = mapUpdate(file, before.Entries, after.Entries)
 		}
-		if beforeCounts[row.Key] > 1 || !isPlainText(row.Key) || len(row.Key) > maxRowBytes {
-			return nil, false
-		}
-		deletes = append(deletes, Operation{Kind: OpMapDelete, Path: path, Key: row.Key})
-	}
-	if len(kept) > len(after) {
-		return nil, false
-	}
-	for i, row := range after {
-		op := Operation{Path: path, Key: row.Key, Value: row.Value}
 		switch {
-		case i < len(kept) && kept[i] == row:
-			continue
-		case !isPlainText(row.Key) || !isPlainText(row.Value) || len(row.Key)+len(row.Value) > maxRowBytes:
-			return nil, false
-		case i >= len(kept):
-			op.Kind = OpMapAdd
-			adds = append(adds, op)
-		// HAProxy can load or add an entry with an empty value, but cannot set one.
-		case kept[i].Key != row.Key || beforeCounts[row.Key] > 1 || afterCounts[row.Key] > 1 || row.Value == "":
-			return nil, false
+		case !gains && len(before.Entries) == len(after.Entries):
+		// Only comments or whitespace changed.
+		case !gains:
+			shrink = append(shrink, update)
+		case !loses || i == len(d.changedMaps)-1:
+			grow = append(grow, update)
 		default:
-			op.Kind = OpMapSet
-			sets = append(sets, op)
+			grow = append(grow, Operation{Kind: OpMapMerge, Path: file})
+			shrink = append(shrink, Operation{Kind: OpMapReplace, Path: file})
 		}
 	}
-	if len(deletes)+len(sets)+len(adds) > maxRowOperations {
-		return nil, false
-	}
-	return append(append(deletes, sets...), adds...), true
+	slices.Reverse(shrink)
+	return d.add(grow...) && d.add(shrink...)
 }
 
-func countKeys(rows []MapEntry) map[string]int {
-	counts := make(map[string]int, len(rows))
-	for _, row := range rows {
-		counts[row.Key]++
+func isSubsequence(part, whole []MapEntry) bool {
+	for _, row := range whole {
+		if len(part) > 0 && part[0] == row {
+			part = part[1:]
+		}
 	}
-	return counts
+	return len(part) == 0
+}
+
+func losesKeys(before, after []MapEntry) bool {
+	kept := make(map[string]bool, len(after))
+	for _, row := range after {
+		kept[row.Key] = true
+	}
+	return slices.ContainsFunc(before, func(row MapEntry) bool { return !kept[row.Key] })
+}
+
+// mapUpdate returns one operation that produces exactly the new entries in the new order. Between
+// several operations, requests would see a mixture such as a deny list with a gap.
+func mapUpdate(file string, before, after []MapEntry) Operation {
+	at := 0 // the first difference
+	for at < len(before) && at < len(after) && before[at] == after[at] {
+		at++
+	}
+	// Set and delete affect all entries with a key.
+	hasKey := func(row MapEntry) bool { return row.Key == before[at].Key }
+	unique := at < len(before) && !slices.ContainsFunc(before[:at], hasKey) && !slices.ContainsFunc(before[at+1:], hasKey)
+	var op Operation
+	switch {
+	case at == len(before) && len(after) == at+1:
+		op = Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}
+	case unique && slices.Equal(before[at+1:], after[at:]):
+		op = Operation{Kind: OpMapDelete, Path: file, Key: before[at].Key}
+	// HAProxy can load or add an entry with an empty value, but cannot set one.
+	case unique && at < len(after) && hasKey(after[at]) && after[at].Value != "" && slices.Equal(before[at+1:], after[at+1:]):
+		op = Operation{Kind: OpMapSet, Path: file, Key: after[at].Key, Value: after[at].Value}
+	}
+	if op.Kind == "" || !isPlainText(op.Key) || !isPlainText(op.Value) || len(op.Key)+len(op.Value) > maxRowBytes {
+		return Operation{Kind: OpMapReplace, Path: file}
+	}
+	return op
 }
 
 // isPlainText reports whether text can be sent unchanged in JSON and on one line of the runtime

@@ -104,6 +104,10 @@ func (w fakeWorker) apply(t *testing.T, op Operation, to *Plan) {
 		}
 		w.Maps[op.Path] = slices.DeleteFunc(rows, func(r MapEntry) bool { return r.Key == op.Key })
 		return
+	case OpMapMerge:
+		next := to.Maps[op.Path].Entries
+		w.Maps[op.Path] = slices.Concat(next, slices.DeleteFunc(rows, func(r MapEntry) bool { return !losesKeys([]MapEntry{r}, next) }))
+		return
 	case OpMapReplace:
 		w.Maps[op.Path] = slices.Clone(to.Maps[op.Path].Entries)
 		return

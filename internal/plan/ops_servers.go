@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// diffBackends adds the operations for new and changed backends. It runs before diffFiles, so that
+// diffBackends adds the operations for new and changed backends. It runs before diffMaps, so that
 // a backend exists before a map routes traffic to it.
 func (d *differ) diffBackends() bool {
 	for _, name := range differingBackends(d.to, d.from) {

@@ -66,7 +66,7 @@ func setCRTListEntries(setCRTListEntries ...CRTListEntry) func(*planSpec) {
 }
 
 func TestDiffOperations(t *testing.T) {
-	many := make([]MapEntry, maxRowOperations+4)
+	many := make([]MapEntry, 100)
 	for i := range many {
 		many[i] = MapEntry{Key: fmt.Sprint("k", i), Value: "x"}
 	}
@@ -112,7 +112,9 @@ func TestDiffOperations(t *testing.T) {
 		{name: "map entry appended", change: setRows(MapEntry{"k1", "a"}, MapEntry{"k2", "b"}, MapEntry{"k3", "c"}, MapEntry{"k ü", "d"}),
 			want: []Operation{{Kind: OpMapAdd, Path: "m.map", Key: "k ü", Value: "d"}}},
 		{name: "map entries deleted, set and added", change: setRows(MapEntry{"k2", "x y"}, MapEntry{"k3", "c"}, MapEntry{"k3", "d"}),
-			want: []Operation{{Kind: OpMapDelete, Path: "m.map", Key: "k1"}, {Kind: OpMapSet, Path: "m.map", Key: "k2", Value: "x y"}, {Kind: OpMapAdd, Path: "m.map", Key: "k3", Value: "d"}}},
+			want: replace},
+		{name: "map value changed", change: setRows(MapEntry{"k1", "a"}, MapEntry{"k2", "x y"}, MapEntry{"k3", "c"}),
+			want: []Operation{{Kind: OpMapSet, Path: "m.map", Key: "k2", Value: "x y"}}},
 		{name: "map entries reordered", change: setRows(MapEntry{"k2", "b"}, MapEntry{"k1", "a"}, MapEntry{"k3", "c"}), want: replace},
 		{name: "map entry inserted in the middle", change: setRows(MapEntry{"k1", "a"}, MapEntry{"new", ""}, MapEntry{"k2", "b"}, MapEntry{"k3", "c"}), want: replace},
 		{name: "map value emptied", change: setRows(MapEntry{"k1", ""}, MapEntry{"k2", "b"}, MapEntry{"k3", "c"}), want: replace},
@@ -180,16 +182,16 @@ func TestDiffOperations(t *testing.T) {
 func TestDiffOperations_LimitsOperations(t *testing.T) {
 	before := baseSpec()
 	after := baseSpec()
-	for i := range MaxOperations + 1 {
-		name := fmt.Sprint("x", i)
-		before.backends[name] = Backend{Shape: ShapeDynamic, Servers: []Server{{Name: "s", Address: "10.0.0.1", Port: 1}}}
-		after.backends[name] = Backend{Shape: ShapeDynamic, Servers: []Server{{Name: "s", Address: "10.0.0.2", Port: 1}}}
+	servers := make([]Server, MaxOperations+1)
+	for i := range servers {
+		servers[i] = Server{Name: fmt.Sprint("s", i), Address: "10.0.0.1", Port: 1}
 	}
+	before.backends["x"] = Backend{Shape: ShapeDynamic}
+	after.backends["x"] = Backend{Shape: ShapeDynamic, Servers: servers}
 	if ops, ok := DiffOperations(before.plan(t), after.plan(t)); ok {
 		t.Errorf("got %d operations, want a reload", len(ops))
 	}
-	delete(before.backends, "x0")
-	delete(after.backends, "x0")
+	after.backends["x"] = Backend{Shape: ShapeDynamic, Servers: servers[1:]}
 	if ops, ok := DiffOperations(before.plan(t), after.plan(t)); !ok || len(ops) != MaxOperations {
 		t.Errorf("got %d operations and ok=%t, want MaxOperations and true", len(ops), ok)
 	}

@@ -22,6 +22,8 @@ const (
 	MaxLineBytes = 12 << 10
 	// MaxWeight is HAProxy's maximum server weight.
 	MaxWeight = 256
+	// MaxOpResults limits the results of one apply to those of its last operations.
+	MaxOpResults = 1000
 )
 
 // OpResult is the result of one runtime operation. An apply that fell back to a reload reports the
@@ -95,7 +97,7 @@ func checkOp(op plan.Operation, files map[string]string) string {
 	case plan.OpMapDelete:
 		expected = plan.Operation{Path: op.Path, Key: op.Key}
 		problem = cmp.Or(checkKind(files[op.Path], plan.FileMap), checkRow(op))
-	case plan.OpMapReplace:
+	case plan.OpMapReplace, plan.OpMapMerge:
 		expected = plan.Operation{Path: op.Path}
 		problem = checkKind(files[op.Path], plan.FileMap)
 	case plan.OpCertReplace, plan.OpCertAdd:
@@ -177,5 +179,10 @@ func checkRow(op plan.Operation) string {
 
 // SupportsOps reports whether the agent supports all of the given runtime operations.
 func (s *State) SupportsOps(ops []plan.Operation) bool {
+	// Releases without OpMapMerge reject a request with more operations.
+	const earlierMaxOperations = 1000
+	if len(ops) > earlierMaxOperations && !slices.Contains(s.AgentOps, string(plan.OpMapMerge)) {
+		return false
+	}
 	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
 }

@@ -34,6 +34,7 @@ func everyOp() []plan.Operation {
 		{Kind: plan.OpMapAdd, Path: "a.map", Key: "k"},
 		{Kind: plan.OpMapDelete, Path: "a.map", Key: "k"},
 		{Kind: plan.OpMapReplace, Path: "a.map"},
+		{Kind: plan.OpMapMerge, Path: "a.map"},
 		{Kind: plan.OpCertReplace, Path: "a.pem"},
 		{Kind: plan.OpCertAdd, Path: "a.pem"},
 		{Kind: plan.OpCertDelete, Path: "gone.pem"},

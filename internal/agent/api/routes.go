@@ -72,9 +72,9 @@ const (
 const (
 	// MaxApplyBytes limits the body of an apply request.
 	MaxApplyBytes = 64 << 20
-	// MaxManifestBytes limits the manifest part. It is about twice the size of MaxFiles entries
-	// with paths of MaxPathBytes.
-	MaxManifestBytes = 4 << 20
+	// MaxManifestBytes limits the manifest part. It has room for MaxFiles entries and
+	// plan.MaxOperations operations with the longest names.
+	MaxManifestBytes = 16 << 20
 	// MaxPlanBytes limits the encoded plan.
 	MaxPlanBytes = 8 << 20
 	// MaxFiles limits the number of files in an output.

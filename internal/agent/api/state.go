@@ -47,7 +47,7 @@ const (
 // OldWorkers counts the workers from earlier reloads that still have connections.
 type OldWorkers struct {
 	Count int `json:"count"`
-	// Limit is the maximum number of old workers. At the limit, the agent stops the oldest one
+	// Limit is the maximum number of old workers. At the limit, the agent stops one of them
 	// before the next reload.
 	Limit int `json:"limit"`
 }
@@ -141,6 +141,15 @@ type State struct {
 	ViolationDetail string `json:"violation_detail,omitempty"`
 	// LastDrift is the last drift that this agent process has found. It stays after the repair.
 	LastDrift *Drift `json:"last_drift,omitempty"`
+	// LastEviction describes the last old worker whose connections this agent process has closed.
+	LastEviction *Eviction `json:"last_eviction,omitempty"`
+}
+
+// Eviction is the closing of an old worker's connections at the limit on old workers.
+type Eviction struct {
+	At time.Time `json:"at"`
+	// Sessions is the number of requests and tunnels that were open.
+	Sessions int `json:"sessions"`
 }
 
 // Drift is a modification of the worker or of its files that the agent did not make.

@@ -37,6 +37,7 @@ type agent struct {
 	metrics *metrics
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
+	maxDraining  int
 
 	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a
 	// semaphore so that waiting for it can be canceled.
@@ -57,6 +58,8 @@ type agent struct {
 	wake            chan struct{} // tells the watch loop that a reload was scheduled
 	lastStoppedPID  int64         // the last old worker whose sessions were closed
 	lastStoppedAt   time.Time
+	lastEviction    *api.Eviction
+	lastSweep       time.Time   // start of the last sweepDraining
 	masterFlags     []string    // the master's command-line options; nil if unknown
 	drift           *driftError // result of the last comparison with the worker
 	lastDrift       *api.Drift  // last modification by someone else; it outlasts the repair
@@ -69,7 +72,7 @@ func newAgent(config Config, l layout, d *disk) *agent {
 	return &agent{
 		config: config, layout: l, disk: d, slots: newSlots(d, l),
 		haproxy: &haproxy{master: l.masterSocket(), worker: l.workerSocket(), reloadTimeout: reloadTimeout},
-		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout,
+		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining,
 		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
 	}
 }
@@ -114,6 +117,7 @@ func (a *agent) refresh(ctx context.Context) {
 			klog.FromContext(ctx).Error(err, "Failed to record the file check after an HAProxy restart")
 		}
 	}
+	a.sweepDraining(ctx)
 	if a.dirty {
 		if err := a.persistJournal(); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to write the journal, will retry")

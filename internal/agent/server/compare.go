@@ -168,6 +168,7 @@ func (c *runtimeClient) compareServers(ctx context.Context) error {
 	if want == nil {
 		return nil
 	}
+	want.draining = c.draining
 	check := func(command string, want *backendConfig) error {
 		return c.cli.stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
 	}

@@ -130,7 +130,7 @@ func FuzzWorkerResponses(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, file, rows, config, servers string) {
 		_ = compareRows(strings.NewReader(file), strings.NewReader(rows))
 		patternFiles(rows)
-		parseSessions(rows)
+		_, _ = parseSessions(strings.NewReader(rows))
 		if want := parseServers(config); want != nil {
 			_ = checkServers(strings.NewReader(servers), want)
 		}

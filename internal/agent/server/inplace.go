@@ -19,8 +19,11 @@ import (
 )
 
 // inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
-// Beyond this time, a reload is faster.
-const inPlaceTimeout = 10 * time.Second
+// Each operation extends it by timeoutPerOperation.
+const (
+	inPlaceTimeout      = 10 * time.Second
+	timeoutPerOperation = 500 * time.Microsecond
+)
 
 // addressSettleTimeout is how long a worker may keep reporting a server's previous address after a
 // change.
@@ -82,6 +85,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err := a.disk.symlink(staged.ID, a.layout.opsMarker()); err != nil {
 		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
 	}
+	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
 	// Use the worker's own socket, which is faster than going through the master.
 	worker, err := a.newRuntimeClient(staged, a.haproxy.worker, "")
 	if err != nil {
@@ -89,10 +93,12 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	}
 	defer worker.close()
 	worker.changed = a.changedPaths(&up.manifest)
-	opsCtx, cancel := context.WithTimeout(ctx, inPlaceTimeout)
+	opsCtx, cancel := context.WithTimeout(ctx, inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation)
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
+	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
+	a.recordDraining(worker.draining)
 	worker.changedBackends = a.changedBackends(worker, up.manifest.Ops)
 	var saving errgroup.Group
 	saving.Go(func() error {
@@ -217,18 +223,24 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 // text differs from the committed set's, and those that an operation names. It returns nil, which
 // stands for all backends, if a configuration cannot be read.
 func (a *agent) changedBackends(staged *runtimeClient, ops []plan.Operation) sets.Set[string] {
-	committed, committedErr := readBounded(filepath.Join(a.layout.set(a.current.ID), setFiles, api.ConfigPath), api.MaxApplyBytes)
+	committed, committedErr := a.committedConfig()
 	config, err := staged.config()
 	if err != nil || committedErr != nil {
 		return nil
 	}
-	changed := differingBackends(string(committed), config)
+	changed := differingBackends(committed, config)
 	for _, op := range ops {
 		if op.Backend != "" {
 			changed.Insert(op.Backend)
 		}
 	}
 	return changed
+}
+
+// committedConfig reads the configuration of the committed set, which must exist.
+func (a *agent) committedConfig() (string, error) {
+	text, err := readBounded(filepath.Join(a.layout.set(a.current.ID), setFiles, api.ConfigPath), api.MaxApplyBytes)
+	return string(text), err
 }
 
 // isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in

@@ -244,6 +244,7 @@ func TestInPlace_FallsBackToReload(t *testing.T) {
 	s3 := func(o output) output {
 		return o.edit(t, api.ConfigPath, s1Line, s1Line+"    server s3 127.0.0.1:3\n")
 	}
+	mentioned := start.edit(t, api.ConfigPath, "global\n", "global\n    setenv FILE a.map\n")
 	secondName := start.edit(t, api.ConfigPath, "path,map(maps/hosts.map)", "path,map(./maps/hosts.map),map(maps/hosts.map)")
 	tests := []struct {
 		name      string
@@ -263,7 +264,7 @@ func TestInPlace_FallsBackToReload(t *testing.T) {
 		{"server already exists", start, nil, s3(start), []plan.Operation{{Kind: plan.OpServerAdd, Backend: "b", Server: "s1", Address: "127.0.0.1", Port: 3}}, 1},
 		{"added server would miss default-server settings", withDefaults, nil, s3(withDefaults), []plan.Operation{add}, 1},
 		{"map loaded under two paths", secondName, nil, secondName.edit(t, "maps/hosts.map", "two words", "x"), []plan.Operation{set}, 1},
-		{"a map that is not loaded", start.with("a.map", "k v\n"), nil, start.with("a.map", "k x\n"), []plan.Operation{{Kind: plan.OpMapSet, Path: "a.map", Key: "k", Value: "x"}}, 1},
+		{"a map that is mentioned but not loaded", mentioned.with("a.map", "k v\n"), nil, mentioned.with("a.map", "k x\n"), []plan.Operation{{Kind: plan.OpMapSet, Path: "a.map", Key: "k", Value: "x"}}, 1},
 		{"another client's transaction", start, func() { p.runCLI("set ssl cert x.pem <<\n" + string(certificate) + string(key)) }, renewed, []plan.Operation{renew}, 1},
 		{"certificate with a companion file", start.with("x.pem.note", "a"), nil, renewed.with("x.pem.note", "a"), []plan.Operation{renew}, 1},
 	}

@@ -10,9 +10,9 @@ import (
 
 const journalVersion = 1
 
-// maxJournalBytes limits the size of the journal when it is read. The largest field is an error
-// message.
-const maxJournalBytes = 1 << 20
+// maxJournalBytes limits the size of the journal when it is read. The largest field is Draining,
+// to which each operation of an apply can add an object.
+const maxJournalBytes = api.MaxManifestBytes
 
 // maxGoodSets is the number of verified sets that are kept on disk. Keeping two lets an HAProxy
 // that was starting during a switch still find its files.
@@ -49,6 +49,8 @@ type journal struct {
 	// the worker from before the switch, the only one known to run the committed set. It points to
 	// a zero ID if runtime operations had modified that worker.
 	RollbackWorker *workerID `json:"undone,omitempty"`
+	// Draining is replaced and never modified, because published snapshots share it.
+	Draining drainingSet `json:"draining,omitzero"`
 	// Disowned means that the pod's files may not match the set named in Current.
 	Disowned bool `json:"disowned,omitempty"`
 

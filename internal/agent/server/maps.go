@@ -3,10 +3,12 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -142,12 +144,38 @@ func (c *runtimeClient) mapID(ctx context.Context, file string) (string, error) 
 	return "#" + c.mapIDs[file], nil
 }
 
-func (c *runtimeClient) changeRow(ctx context.Context, op plan.Operation) error {
+// isUnusedMap reports whether the worker has not loaded a map, and the configuration does not
+// mention it. A template may always print a map that only some of its settings use.
+func (c *runtimeClient) isUnusedMap(file string) bool {
+	name := path.Base(file)
+	for loaded := range c.mapIDs {
+		if path.Base(loaded) == name {
+			return false
+		}
+	}
+	config, err := c.config()
+	return err == nil && c.mapIDs != nil && !strings.Contains(config, name)
+}
+
+// updateMap runs a map operation. Each takes effect atomically.
+func (c *runtimeClient) updateMap(ctx context.Context, op plan.Operation) error {
 	id, err := c.mapID(ctx, op.Path)
 	if err != nil {
+		if c.isUnusedMap(op.Path) {
+			return nil
+		}
 		return err
 	}
 	switch op.Kind {
+	case plan.OpMapReplace, plan.OpMapMerge:
+		content, err := c.root.ReadFile(op.Path)
+		if err == nil && op.Kind == plan.OpMapMerge {
+			content, err = c.appendOtherRows(ctx, id, content)
+		}
+		if err != nil {
+			return err
+		}
+		return c.replaceMap(ctx, id, content)
 	case plan.OpMapSet:
 		return c.exec(ctx, "set map "+id+" "+escapeArg(op.Key)+" "+escapeArg(op.Value))
 	case plan.OpMapDelete:
@@ -163,12 +191,35 @@ func escapeArg(text string) string { return cliSpecialChars.ReplaceAllString(tex
 // cliSpecialChars matches the characters that may have a special meaning in a CLI command.
 var cliSpecialChars = regexp.MustCompile(`[^0-9A-Za-z_.:/\x{80}-\x{10FFFF}-]`)
 
-// replaceMap fills a new version of a map from its file and commits it atomically.
-func (c *runtimeClient) replaceMap(ctx context.Context, file string) error {
-	id, err := c.mapID(ctx, file)
-	if err != nil {
-		return err
+// appendOtherRows appends to the content of a map file the worker's rows whose keys it lacks.
+func (c *runtimeClient) appendOtherRows(ctx context.Context, id string, content []byte) ([]byte, error) {
+	keys := map[string]bool{}
+	for line := range bytes.SplitSeq(content, []byte("\n")) {
+		if row, ok := parseFileRow(line); ok {
+			key, _ := row.cut()
+			keys[string(key)] = true
+		}
 	}
+	err := c.cli.stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
+		rows := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
+		for {
+			row, more, err := rows.next()
+			if !more && !rows.ended {
+				return cmp.Or(err, io.ErrUnexpectedEOF)
+			}
+			if !more {
+				return err
+			}
+			if key, _ := row.cut(); !keys[string(key)] {
+				content = append(append(content, '\n'), row...)
+			}
+		}
+	})
+	return content, err
+}
+
+// replaceMap fills a new version of a map and commits it atomically.
+func (c *runtimeClient) replaceMap(ctx context.Context, id string, content []byte) error {
 	response, err := c.query(ctx, "prepare map "+id)
 	if err != nil {
 		return err
@@ -178,7 +229,7 @@ func (c *runtimeClient) replaceMap(ctx context.Context, file string) error {
 		return errRejectedByWorker
 	}
 	version := "@" + strings.TrimSpace(number) + " "
-	err = c.fillMap(ctx, file, "add map "+version+id+" <<\n")
+	err = c.fillMap(ctx, content, "add map "+version+id+" <<\n")
 	if err == nil {
 		return c.exec(ctx, "commit map "+version+id)
 	}
@@ -187,13 +238,8 @@ func (c *runtimeClient) replaceMap(ctx context.Context, file string) error {
 }
 
 // fillMap adds the rows of a file, in batches of up to api.MaxLineBytes.
-func (c *runtimeClient) fillMap(ctx context.Context, file, command string) error {
-	content, err := c.root.Open(file)
-	if err != nil {
-		return err
-	}
-	defer content.Close()
-	rows := rowReader{scanner: newLineScanner(content), parse: parseFileRow}
+func (c *runtimeClient) fillMap(ctx context.Context, content []byte, command string) error {
+	rows := rowReader{scanner: newLineScanner(bytes.NewReader(content)), parse: parseFileRow}
 	var payload strings.Builder
 	flush := func() error {
 		if payload.Len() == 0 {
@@ -205,7 +251,7 @@ func (c *runtimeClient) fillMap(ctx context.Context, file, command string) error
 	for {
 		row, more, err := rows.next()
 		if err != nil {
-			return fmt.Errorf("reading %s: %w", file, err)
+			return fmt.Errorf("reading the map: %w", err)
 		}
 		if !more {
 			return flush()

@@ -17,6 +17,9 @@ type metrics struct {
 	masterRestarts    prometheus.Counter
 	oldWorkers        prometheus.Gauge
 	oldWorkersStopped prometheus.Counter
+	sessionsClosed    prometheus.Counter
+	draining          prometheus.Gauge
+	drainingClosed    prometheus.Counter
 	reloadsScheduled  prometheus.Counter
 }
 
@@ -46,6 +49,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			"Number of old HAProxy workers that still have connections, or -1 if the master's process table cannot be read.")),
 		oldWorkersStopped: in.NewCounter(counter("old_workers_stopped_total",
 			"Number of old workers whose connections were closed to stay within the limit on old workers.")),
+		sessionsClosed: in.NewCounter(counter("old_worker_sessions_closed_total",
+			"Number of open requests and tunnels that were closed to stay within the limit on old workers.")),
+		draining: in.NewGauge(gauge("draining_objects",
+			"Number of removed servers and backends that HAProxy keeps until their open requests end.")),
+		drainingClosed: in.NewCounter(counter("draining_servers_closed_total",
+			"Number of times that a removed server's connections were closed to stay within the limit on draining servers.")),
 		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
 			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
 	}

@@ -1,11 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
+	"math"
+	"slices"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -29,8 +30,8 @@ const (
 )
 
 // makeRoomForReload reports whether a reload can run without exceeding the limit on old workers.
-// At the limit it stops the oldest worker, because serving new connections with a current
-// configuration matters more than keeping the oldest connections.
+// At the limit it stops one of them, because serving new connections with a current
+// configuration matters more than keeping old connections.
 //
 // It returns false while that worker has not exited, and while the master is unresponsive, since
 // the number of workers is then unknown. An absent master has no workers.
@@ -38,8 +39,12 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen observation) bool {
 	if seen.Master == api.MasterUnresponsive {
 		return false
 	}
-	for deadline := time.Now().Add(oldWorkerExitWait); len(seen.Old) >= a.config.MaxOldWorkers; {
-		a.stopOldWorker(ctx, seen.Old[0])
+	var deadline time.Time
+	for len(seen.Old) >= a.config.MaxOldWorkers {
+		a.stopOldWorker(ctx, seen.Old)
+		if deadline.IsZero() {
+			deadline = time.Now().Add(oldWorkerExitWait)
+		}
 		if time.Now().After(deadline) || sleep(ctx, pollStart) != nil {
 			return false
 		}
@@ -48,20 +53,64 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen observation) bool {
 	return true
 }
 
-func (a *agent) stopOldWorker(ctx context.Context, oldest oldWorker) {
-	if a.lastStoppedPID == oldest.PID && time.Since(a.lastStoppedAt) < closeSessionsInterval {
+// stopOldWorker closes the connections of one old worker. It keeps to that worker until it has exited.
+func (a *agent) stopOldWorker(ctx context.Context, old []oldWorker) {
+	logger := klog.FromContext(ctx)
+	if !slices.ContainsFunc(old, func(w oldWorker) bool { return w.PID == a.lastStoppedPID }) {
+		sessions := a.haproxy.oldSessions(ctx, old)
+		a.lastStoppedPID = leastNeededWorker(old, sessions)
+		open := len(sessions[a.lastStoppedPID])
+		a.lastEviction = &api.Eviction{At: time.Now(), Sessions: open}
+		a.metrics.oldWorkersStopped.Inc()
+		a.metrics.sessionsClosed.Add(float64(open))
+		logger.Info("Closing an old worker's connections because the limit on old workers is reached", "worker", a.lastStoppedPID, "sessions", open, "limit", a.config.MaxOldWorkers)
+	} else if time.Since(a.lastStoppedAt) < closeSessionsInterval {
 		return
 	}
-	logger := klog.FromContext(ctx)
-	if a.lastStoppedPID != oldest.PID {
-		a.metrics.oldWorkersStopped.Inc()
-		logger.Info("Closing the oldest worker's connections because the limit on old workers is reached", "worker", oldest.PID, "limit", a.config.MaxOldWorkers)
-	}
-	a.lastStoppedPID = oldest.PID
 	a.lastStoppedAt = time.Now()
-	if err := a.haproxy.closeSessions(ctx, oldest.PID); err != nil {
-		logger.Error(err, "Failed to close the oldest worker's connections", "worker", oldest.PID)
+	if err := a.haproxy.closeSessions(ctx, a.lastStoppedPID); err != nil {
+		logger.Error(err, "Failed to close an old worker's connections", "worker", a.lastStoppedPID)
 	}
+}
+
+// oldSessions returns the sessions of the old workers that respond in time, by PID.
+func (s *haproxy) oldSessions(ctx context.Context, old []oldWorker) map[int64][]clientSession {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	found := map[int64][]clientSession{}
+	for _, worker := range slices.Backward(old) {
+		queryCtx, cancelQuery := context.WithTimeout(ctx, closeSessionsInterval)
+		if sessions, err := listSessions(queryCtx, &s.cli, s.master, fmt.Sprintf("@!%d ", worker.PID)); err == nil {
+			found[worker.PID] = sessions
+		}
+		cancelQuery()
+	}
+	return found
+}
+
+// leastNeededWorker returns the PID of the old worker to close. All owners of backends have the same
+// weight, which is divided among their sessions, so a tenant gains nothing from opening more of them.
+// The worker with the least weight is chosen, and among equals the oldest. A worker whose sessions are
+// unknown comes last, because it would not respond to the commands that close them either.
+func leastNeededWorker(old []oldWorker, sessions map[int64][]clientSession) int64 {
+	const ownerWeight = 1 << 40
+	totals := map[string]int64{}
+	for _, list := range sessions {
+		for _, s := range list {
+			totals[ownerOf(s.backend)]++
+		}
+	}
+	weight := func(worker oldWorker) (sum int64) {
+		list, known := sessions[worker.PID]
+		if !known {
+			return math.MaxInt64
+		}
+		for _, s := range list {
+			sum += ownerWeight / totals[ownerOf(s.backend)]
+		}
+		return sum
+	}
+	return slices.MinFunc(old, func(a, b oldWorker) int { return cmp.Compare(weight(a), weight(b)) }).PID
 }
 
 // closeSessions closes all sessions of an old worker, which then exits. It uses the CLI because a
@@ -70,11 +119,10 @@ func (s *haproxy) closeSessions(ctx context.Context, pid int64) error {
 	ctx, cancel := context.WithTimeout(ctx, closeSessionsInterval)
 	defer cancel()
 	prefix := fmt.Sprintf("@!%d ", pid)
-	response, err := s.cli.query(ctx, s.master, prefix+"show sess")
+	sessions, err := listSessions(ctx, &s.cli, s.master, prefix)
 	if err != nil {
 		return fmt.Errorf("listing sessions of worker %d: %w", pid, err)
 	}
-	sessions := parseSessions(response)
 	if len(sessions) == 0 {
 		// Idle connections keep the worker alive but are not listed as sessions, so make it exit
 		// directly.
@@ -83,24 +131,8 @@ func (s *haproxy) closeSessions(ctx context.Context, pid int64) error {
 	}
 	var errs []error
 	for _, session := range sessions {
-		_, err := s.cli.query(ctx, s.master, prefix+"shutdown session "+session)
+		_, err := s.cli.query(ctx, s.master, prefix+"shutdown session "+session.id)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
-
-// parseSessions returns the client session IDs in a "show sess" response. It omits CLI sessions,
-// which include the agent's own.
-func parseSessions(response string) []string {
-	var sessions []string
-	for _, session := range sessionLine.FindAllStringSubmatch(response, -1) {
-		if !strings.Contains(session[2], " fe=GLOBAL ") {
-			sessions = append(sessions, session[1])
-		}
-	}
-	return sessions
-}
-
-// sessionLine accepts only hexadecimal IDs, so that no other text from a response ends up in a
-// command.
-var sessionLine = regexp.MustCompile(`(?m)^(0x[0-9a-f]+): (.*)$`)

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -17,8 +18,12 @@ func TestParseSessions(t *testing.T) {
 		"0x7ff8e8039b60: proto=sockpair src=unix:2 fe=GLOBAL be=<NONE> srv=<none> ts=00\n" +
 		"0x1; quit: proto=tcpv4 fe=main be=main\n" +
 		"no session: fe=main\n" +
-		"0x99: proto=tcpv4 src=[::1]:38276 fe=other be=main srv=s\n\n"
-	if diff := cmp.Diff([]string{"0x556295734e60", "0x99"}, parseSessions(response)); diff != "" {
+		"0x99: proto=tcpv4 src=[::1]:38276 fe=other be=<NONE> srv=<none> epoch=0x2\n" +
+		"0x98: proto=? ts=00 epoch=0\n\n"
+	got, err := parseSessions(strings.NewReader(response))
+	must(t, err)
+	want := []clientSession{{id: "0x556295734e60", backend: "main"}, {id: "0x99", epoch: "0x2", backend: "<NONE>", routing: true}}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(clientSession{})); diff != "" {
 		t.Errorf("sessions (-want +got):\n%s", diff)
 	}
 }
@@ -175,5 +180,35 @@ func TestOldWorkers_StuckWorkerDefersReload(t *testing.T) {
 	must(t, syscall.Kill(int(stuck), syscall.SIGCONT))
 	if state := p.waitForScheduledReload(); state.RunningPlanID != scheduled.PlanID || p.served() != "three" {
 		t.Errorf("finally, the frontend serves %q: %+v", p.served(), state)
+	}
+}
+
+// A tenant that causes reloads has more connections on every worker than the bystander has on the first.
+func TestOldWorkers_BystanderIsNotEvicted(t *testing.T) {
+	t.Parallel()
+	p := newStoppedPod(t)
+	p.maxOld = 3
+	l := p.tunnels()
+	p.startHAProxy()
+	p.startAgent()
+	p.mustServe(l.output, "bystander")
+	bystander := l.open()
+	for i := range 5 {
+		p.mustServe(func(body string) output {
+			return l.output(body).edit(t, api.ConfigPath, "listen tunnel", fmt.Sprint("listen tenant_", i))
+		}, fmt.Sprint("round ", i))
+		l.open()
+		l.open()
+	}
+	_, err := bystander.other.Write([]byte{1})
+	must(t, err)
+	if _, err := bystander.Read(make([]byte, 1)); err != nil {
+		t.Errorf("the bystander's connection was closed: %v", err)
+	}
+	if last := p.state(false).LastEviction; last == nil || last.Sessions != 2 {
+		t.Errorf("last eviction = %+v, want 2 sessions", last)
+	}
+	if got := metricValue(t, p.agent.metrics.sessionsClosed); got != 4 {
+		t.Errorf("%v sessions were closed, want 4", got)
 	}
 }

@@ -1,8 +1,8 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -19,11 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
-
-// maxDeleteRetries limits the retries for deleting a server or backend that still has connections,
-// to 155ms of waiting in total. Connections can last for hours, so the agent then falls back to a
-// reload, which leaves them to the old worker.
-const maxDeleteRetries = 5
 
 // retryBackoff spaces the retries of a command that HAProxy cannot execute yet.
 var retryBackoff = backoff.Exponential{Initial: pollStart, Max: pollMax}
@@ -65,7 +60,11 @@ type runtimeClient struct {
 	changedBackends sets.Set[string]
 	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
 	servers func() *backendConfig
-	version string // HAProxy's version
+	// committedServers is like servers, for the set that an update starts from.
+	committedServers func() *backendConfig
+	// draining starts as a copy of the agent's draining objects. Operations update it.
+	draining map[string]drainingObject
+	version  string // HAProxy's version
 
 	cli    *cliClient
 	socket string
@@ -87,15 +86,21 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 	})
 	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}
 	c.version = a.workerIdentity().Version
-	c.servers = sync.OnceValue(func() *backendConfig {
-		text, err := config()
+	c.servers = parseServersOnce(config)
+	c.committedServers = parseServersOnce(a.committedConfig)
+	c.draining = a.drainingObjects()
+	c.crtLists = sync.OnceValues(c.readCRTLists)
+	return c, nil
+}
+
+func parseServersOnce(read func() (string, error)) func() *backendConfig {
+	return sync.OnceValue(func() *backendConfig {
+		text, err := read()
 		if err != nil {
 			return nil
 		}
 		return parseServers(text)
 	})
-	c.crtLists = sync.OnceValues(c.readCRTLists)
-	return c, nil
 }
 
 func (c *runtimeClient) close() { _ = c.root.Close() } // The root is only read from.
@@ -114,7 +119,16 @@ const (
 // run executes operations in order and stops at the first failure.
 func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
+	rerouted := false // requests may be in progress that read a route map before its last change
 	for i, op := range ops {
+		changesRoutes := plan.IsRouteMap(op.Path)
+		switch {
+		case rerouted && changesRoutes:
+			c.awaitRouting(ctx, lookupWait)
+		case rerouted:
+			c.awaitRouting(ctx, routingWait)
+		}
+		rerouted = changesRoutes
 		if err := c.runOp(ctx, op); err != nil {
 			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
 			return results, fmt.Errorf("operation %d, %s: %w", i, op.Kind, err)
@@ -140,24 +154,13 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 	case plan.OpServerAdd:
 		return c.addServer(ctx, server, op)
 	case plan.OpServerDelete:
-		if err := c.setState(ctx, server, true); err != nil {
-			return err
-		}
-		return c.remove(ctx, "del server "+server, "Server deleted.")
+		return c.removeServer(ctx, server)
 	case plan.OpBackendAdd:
-		if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
-			return err
-		}
-		return c.exec(ctx, "publish backend "+op.Backend, "Backend published.")
+		return c.addBackend(ctx, op)
 	case plan.OpBackendDelete:
-		if err := c.exec(ctx, "unpublish backend "+op.Backend, "Backend unpublished."); err != nil {
-			return err
-		}
-		return c.remove(ctx, "del backend "+op.Backend, "Backend deleted.")
-	case plan.OpMapSet, plan.OpMapAdd, plan.OpMapDelete:
-		return c.changeRow(ctx, op)
-	case plan.OpMapReplace:
-		return c.replaceMap(ctx, op.Path)
+		return c.removeBackend(ctx, op.Backend)
+	case plan.OpMapSet, plan.OpMapAdd, plan.OpMapDelete, plan.OpMapReplace, plan.OpMapMerge:
+		return c.updateMap(ctx, op)
 	case plan.OpCertReplace:
 		return c.replaceCertificate(ctx, op.Path)
 	case plan.OpCertAdd:
@@ -238,6 +241,13 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if !ok {
 		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
 	}
+	reuse, err := c.reclaim(ctx, server)
+	if err != nil {
+		return err
+	}
+	if reuse {
+		return c.reuseServer(ctx, op)
+	}
 	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
 	if op.Weight != nil {
 		command += fmt.Sprintf(" weight %d", *op.Weight)
@@ -261,17 +271,33 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	return c.setState(ctx, server, false)
 }
 
-// remove deletes a server or backend, retrying briefly while it still has connections.
-func (c *runtimeClient) remove(ctx context.Context, command, successPrefix string) error {
-	for failures := 1; ; failures++ {
-		err := c.exec(ctx, command, successPrefix)
-		if !errors.Is(err, errRejectedByWorker) || failures > maxDeleteRetries {
-			return err
-		}
-		if err := sleep(ctx, retryBackoff.Delay(failures)); err != nil {
+// reuseServer gives a draining server the address, weight and state with which it would be added.
+func (c *runtimeClient) reuseServer(ctx context.Context, op plan.Operation) error {
+	op.Weight = cmp.Or(op.Weight, new(int64(1))) // HAProxy's default weight
+	for _, kind := range []plan.OperationKind{plan.OpServerAddress, plan.OpServerWeight, plan.OpServerState} {
+		op.Kind = kind
+		if err := c.runOp(ctx, op); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// addBackend creates and publishes a backend, or publishes a draining one again.
+func (c *runtimeClient) addBackend(ctx context.Context, op plan.Operation) error {
+	settings := c.draining[op.Backend].Settings
+	reuse, err := c.reclaim(ctx, op.Backend)
+	switch {
+	case err != nil:
+		return err
+	case !reuse:
+		if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
+			return err
+		}
+	case settings != c.servers().settings(op.Backend):
+		return opError("a backend with the same name and other settings is still draining")
+	}
+	return c.exec(ctx, "publish backend "+op.Backend, "Backend published.")
 }
 
 // checkLoadedOnce checks that the worker loaded the file under exactly this path and no other. If

@@ -83,21 +83,22 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 	return result, nil
 }
 
-// earlyOps returns the server, backend and map row operations that can run before a scheduled
-// reload. Map rows must not route a host whose certificate waits for the reload. A removed backend
-// stays with its servers, because the change to the map that routes to it may be waiting too.
+// earlyOps returns the server and backend operations that can run before a scheduled reload. Maps
+// wait, because a new route may depend on a certificate or a protection that only the reload loads.
+// A removed backend therefore stays, with its servers.
 func earlyOps(ops []plan.Operation) []plan.Operation {
-	skipRows := false
+	removed := removedBackends(ops)
+	return slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" || removed[op.Backend] })
+}
+
+func removedBackends(ops []plan.Operation) map[string]bool {
 	removed := map[string]bool{}
 	for _, op := range ops {
-		skipRows = skipRows || op.Kind == plan.OpCRTListUpdate
 		if op.Kind == plan.OpBackendDelete {
 			removed[op.Backend] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool {
-		return removed[op.Backend] || op.Backend == "" && (op.Key == "" || skipRows)
-	})
+	return removed
 }
 
 // applyOpsEarly runs the earlyOps of an output that replaced a scheduled one, without waiting for
@@ -117,6 +118,7 @@ func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.O
 		return
 	}
 	defer c.close()
+	defer a.recordDraining(c.draining)
 	a.opsAppliedEarly = true
 	for _, op := range ops {
 		if err := c.runOp(ctx, op); err != nil {

@@ -46,6 +46,10 @@ type backendConfig struct {
 	dynamicCookies map[string]bool
 	// conditional is the set of backends that are omitted because of ".if" blocks.
 	conditional sets.Set[string]
+	// profiles has the name of the defaults section of each backend.
+	profiles map[string]string
+	// draining has the removed servers that the worker may still have.
+	draining map[string]drainingObject
 	// index is built on the first lookup that misses the expected position.
 	index map[serverKey]int
 	// requested is the backend that the response was requested for, or empty for all backends.
@@ -86,6 +90,11 @@ func differingBackends(earlier, config string) sets.Set[string] {
 	return names
 }
 
+func (b *backendConfig) isDraining(backend, server []byte) bool {
+	_, ok := b.draining[string(backend)+"/"+string(server)]
+	return ok
+}
+
 type serverKey struct{ backend, server string }
 
 // find returns the index of a server in list, trying the expected position first.
@@ -111,13 +120,14 @@ func parseServers(config string) *backendConfig {
 	found := &backendConfig{
 		hasTemplate: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true,
 		defaults: make(map[string]string), lateDefaults: make(map[string]bool), dynamicCookies: make(map[string]bool),
+		conditional: sets.New[string](), profiles: make(map[string]string),
 	}
 	var fields []string
 	current := ""     // the enclosing backend, if any
 	depth := 0        // the number of enclosing ".if" blocks
 	sectionDepth := 0 // the depth of the line that started the section
 	sectionUnknown := false
-	found.conditional = sets.New[string]()
+	profile := "" // the last defaults section
 	for line := range strings.Lines(config) {
 		word := firstWord(line)
 		if word == "" || word[0] == '#' {
@@ -143,7 +153,14 @@ func parseServers(config string) *backendConfig {
 			if fields := strings.Fields(line); len(fields) > 1 {
 				current = fields[1]
 				found.hasTemplate[current] = false
+				found.profiles[current] = profile
+				if len(fields) > 3 && fields[2] == "from" {
+					found.profiles[current] = fields[3]
+				}
 			}
+		case word == "defaults":
+			current = ""
+			profile = firstWord(strings.TrimSpace(line)[len(word):])
 		case startsSection:
 			current = ""
 		case word == "default-server":
@@ -220,6 +237,15 @@ func parseServerLine(backend string, fields []string) serverConfig {
 func (b *backendConfig) inheritedKeywords(backend string) (string, bool) {
 	keywords := b.defaults[backend]
 	return keywords, b.defaults[""] == "" && !b.lateDefaults[backend] && plan.AreProtocolKeywords(keywords)
+}
+
+// settings describes what a backend that was added at runtime cannot change later: its profile and
+// the keywords of its servers. It is empty for a nil receiver.
+func (b *backendConfig) settings(backend string) string {
+	if b == nil {
+		return ""
+	}
+	return "from " + b.profiles[backend] + b.defaults[backend]
 }
 
 // hasDynamicCookies reports whether a backend derives its cookies from the servers' addresses.
@@ -321,9 +347,6 @@ func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
 	backend := t.value("be_name")
 	name := t.value("srv_name")
 	open, declared := want.hasTemplate[string(backend)]
-	if !declared {
-		return nil // An internal backend, or one from a section that parseServers skips.
-	}
 	i, ok := want.find(backend, name, t.next)
 	var server serverConfig
 	switch {
@@ -332,6 +355,13 @@ func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
 		server = want.list[i]
 		t.next = i + 1
 		server.fullyParsed = server.fullyParsed && want.plainDefaults
+	case want.isDraining(backend, name):
+		if admin, _ := strconv.Atoi(string(t.value("srv_admin_state"))); admin&forcedMaintenance == 0 {
+			return &driftError{violationServers, fmt.Sprintf("server %s/%s: was removed, but is not in maintenance", backend, name)}
+		}
+		return nil
+	case !declared:
+		return nil // An internal backend, or one from a section that parseServers skips.
 	case !open:
 		return &driftError{violationServers, fmt.Sprintf("server %s/%s: is not in the configuration", backend, name)}
 	}

@@ -22,7 +22,7 @@ func (a *agent) publishState() {
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
 		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
-		Files: map[string]api.FileState{}, LastApply: j.LastApply, LastDrift: a.lastDrift, InvariantViolation: a.violation(),
+		Files: map[string]api.FileState{}, LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
 	}}
 	if a.drift != nil && next.state.InvariantViolation == a.drift.invariant {
 		next.state.ViolationDetail = a.drift.detail
