@@ -67,7 +67,7 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
 	for _, create := range []func(*options) *cobra.Command{
 		newCheckCommand, newStatusCommand, newListCommand, newVerifyCommand, newDrillCommand,
-		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newAnnotationsCommand,
+		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newPreviewCommand,
 		newPublicKeyCommand,
 	} {
 		c := create(newOptions(streams, code))

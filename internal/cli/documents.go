@@ -133,14 +133,7 @@ const (
 // yamlToJSON converts one YAML document to JSON. It rejects aliases: tools that write Kubernetes
 // objects do not use them, and a few bytes of aliases can expand to exhaust memory.
 func yamlToJSON(document []byte, budget *inputBudget) ([]byte, error) {
-	marks := 0
-	for _, mark := range "\n,[{:-" {
-		marks += bytes.Count(document, []byte(string(mark)))
-	}
-	if marks > maxYAMLIndicators {
-		return nil, fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", errTooLarge, maxYAMLIndicators)
-	}
-	if err := budget.yamlIndicators.charge(int64(marks)); err != nil {
+	if err := chargeYAMLIndicators(document, budget); err != nil {
 		return nil, err
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(document))
@@ -155,6 +148,18 @@ func yamlToJSON(document []byte, budget *inputBudget) ([]byte, error) {
 	// Allow duplicate fields here, so that the object decoder can report them by name.
 	err := writeNode(jsontext.NewEncoder(&out, jsontext.AllowDuplicateNames(true)), &root, 0)
 	return out.Bytes(), err
+}
+
+// chargeYAMLIndicators rejects a document whose nodes would take too much memory or time.
+func chargeYAMLIndicators(document []byte, budget *inputBudget) error {
+	marks := 0
+	for _, mark := range "\n,[{:-" {
+		marks += bytes.Count(document, []byte(string(mark)))
+	}
+	if marks > maxYAMLIndicators {
+		return fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", errTooLarge, maxYAMLIndicators)
+	}
+	return budget.yamlIndicators.charge(int64(marks))
 }
 
 // yamlError strips quoted text from a parser error, because that text comes from the input and may

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/preview"
+)
+
+const previewHelp = `Show what would happen to each Ingress of a class if Holdfast served it instead
+of ingress-nginx. The command runs the routing decision of the plugin's own
+release on a cluster or on files. It changes nothing, and Holdfast need not be
+installed. It covers all namespaces unless -n is set.
+
+  works    no difference was found, apart from the defaults that differ
+  differs  all paths are served, but some requests are treated differently
+  refused  at least one host or path does not reach its Service
+
+It reads Ingresses, IngressClasses, Services, the Secrets that Ingresses name,
+and the workload and the ConfigMap of ingress-nginx. Services and Secrets that
+are forbidden, or absent from the files, are listed and assumed to be valid.
+
+Exit codes:
+  0  everything works
+  1  an Ingress or a setting of ingress-nginx differs or is refused
+  2  no difference was found, but an input is forbidden or had to be skipped
+  3  invalid usage, unreadable input, or no Ingress has the class`
+
+const previewExamples = `  # Check a cluster before you move from ingress-nginx
+  %[1]s preview --class nginx
+
+  # Check manifests against the values with which you install the chart
+  %[1]s preview -f ingresses.yaml --values values.yaml -o json`
+
+func newPreviewCommand(o *options) *cobra.Command {
+	var request preview.Request
+	var valuesFile string
+	cmd := &cobra.Command{
+		Use:     "preview",
+		Short:   "Show which Ingresses would work with Holdfast",
+		Long:    previewHelp,
+		Example: previewExamples,
+		Args:    cobra.NoArgs,
+		PreRunE: rejectEmpty("class", "values"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.validate(cmd.Context()); err != nil {
+				return err
+			}
+			if valuesFile != "" {
+				content, err := os.ReadFile(valuesFile)
+				if err != nil {
+					return err
+				}
+				request.Settings, err = cli.PreviewSettings(content)
+				if err != nil {
+					return fmt.Errorf("reading %s: %w", valuesFile, err)
+				}
+			}
+			if !o.allNamespaces {
+				request.Namespace = *o.config.Namespace
+			}
+			request.Now = time.Now()
+			in, err := o.previewInput(cmd.Context(), &request)
+			if err != nil {
+				return err
+			}
+			report, err := preview.Run(in, request)
+			if err != nil {
+				return err
+			}
+			switch {
+			case !report.AllWork():
+				*o.exitCode = 1
+			case report.Incomplete:
+				*o.exitCode = 2
+			}
+			return cli.PrintPreview(o.Out, report, o.output)
+		},
+	}
+	o.addFlags(cmd, "Check", "table", "json")
+	cmd.Flag("all-namespaces").Usage = "Check all namespaces. This is the default unless -n is set."
+	flags := cmd.Flags()
+	flags.StringVar(&request.Class, "class", "nginx", "Check the Ingresses of this IngressClass.")
+	flags.BoolVar(&request.IsDefaultClass, "default-class", false, "Assume that the class is the cluster's default, so that Ingresses without a class are checked too.")
+	flags.StringVar(&valuesFile, "values", "", "Read the operator's settings from this file, which has the chart's values or an HAProxyTemplateConfig.")
+	return cmd
+}
+
+func (o *options) previewInput(ctx context.Context, request *preview.Request) (*preview.Input, error) {
+	if o.fromFiles() {
+		return (&cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}).PreviewInput()
+	}
+	cluster, err := o.cluster()
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	return cluster.PreviewInput(ctx, request)
+}

@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/preview"
+)
+
+// PreviewInput reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads
+// all namespaces if it may, because they compete for hosts.
+func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*preview.Input, error) {
+	options, err := request.Options()
+	if err != nil {
+		return nil, err
+	}
+	in := &preview.Input{}
+	everywhere := &Cluster{client: c.client}
+	optional := func(err error, subject string) error {
+		if apierrors.IsForbidden(err) {
+			in.Unread = append(in.Unread, subject+", because reading them is forbidden")
+			return nil
+		}
+		return err
+	}
+
+	// 1. List the Ingresses, their Services and the workloads among which ingress-nginx is.
+	scope := everywhere
+	err = listInto(ctx, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
+	if apierrors.IsForbidden(err) && request.Namespace != "" {
+		scope = &Cluster{client: c.client, namespace: request.Namespace}
+		err = errors.Join(optional(err, "the Ingresses of other namespaces, which may own the same hosts"),
+			listInto(ctx, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses))
+	}
+	if err != nil {
+		return nil, err
+	}
+	servicesErr := listInto(ctx, scope, corev1.SchemeGroupVersion, "services", &in.Services)
+	err = errors.Join(
+		optional(servicesErr, "Services"),
+		optional(listInto(ctx, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
+		optional(listInto(ctx, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
+		optional(listInto(ctx, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
+
+	// 2. Read the ConfigMap of ingress-nginx.
+	configMaps := in.ConfigMapNames(request.Class)
+	if len(configMaps) == 0 {
+		err = errors.Join(err, optional(listInto(ctx, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps"))
+	}
+	for _, name := range configMaps {
+		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// 3. Read the referenced Secrets. One denial per namespace is enough for the audit log.
+	tried := sets.New[ingress.Object]()
+	denied := sets.New[string]()
+	for _, d := range ingress.Dependencies(in.Select(request), &options) {
+		isOthers := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
+		if d.Kind != "Secret" || isOthers || tried.Has(d.Object) || denied.Has(d.Namespace) {
+			continue
+		}
+		err := getInto(ctx, c, "secrets", d.Object, &in.Secrets)
+		if apierrors.IsForbidden(err) {
+			denied.Insert(d.Namespace)
+		} else {
+			tried.Insert(d.Object)
+		}
+		if err := optional(err, "the Secrets of namespace "+d.Namespace); err != nil {
+			return nil, err
+		}
+	}
+	in.IsUnknown = func(o ingress.Object) bool {
+		if o.Kind == "Secret" {
+			return !tried.Has(o)
+		}
+		return servicesErr != nil || scope.namespace != "" && o.Namespace != scope.namespace
+	}
+	return in, nil
+}
+
+func listInto[T any](ctx context.Context, c *Cluster, version schema.GroupVersion, resource string, into *[]*T) error {
+	items, err := c.list(ctx, version, resource, metav1.ListOptions{Limit: pageSize})
+	for i := 0; err == nil && i < len(items); i++ {
+		err = decodeInto(items[i], into)
+	}
+	if err != nil {
+		return fmt.Errorf("listing %s: %w", resource, err)
+	}
+	return nil
+}
+
+// getInto appends an object of the core API group, if it exists.
+func getInto[T any](ctx context.Context, c *Cluster, resource string, name ingress.Object, into *[]*T) error {
+	raw, err := bodyOf(c.request(corev1.SchemeGroupVersion, name.Namespace, resource).Name(name.Name).Do(ctx))
+	if err == nil {
+		err = decodeInto(raw, into)
+	}
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("reading %s: %w", name, err)
+	}
+	return nil
+}
+
+func decodeInto[T any](raw []byte, into *[]*T) error {
+	object := new(T)
+	if err := json.Unmarshal(raw, object); err != nil {
+		return decodeError(err)
+	}
+	*into = append(*into, object)
+	return nil
+}

@@ -1,0 +1,255 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	sigsyaml "sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/preview"
+)
+
+// manifestReader reads manifests that people wrote. Unlike stored objects, they can have YAML aliases, lack a
+// namespace, and lie among templates and encrypted Secrets.
+type manifestReader struct {
+	in        preview.Input
+	namespace string
+	budget    inputBudget
+	seen      map[ingress.Object][]byte
+}
+
+// PreviewInput reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
+func (f *Files) PreviewInput() (*preview.Input, error) {
+	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: newInputBudget(), seen: map[ingress.Object][]byte{}}
+	r.in.IsUnknown = func(ingress.Object) bool { return true }
+	for _, name := range f.Paths {
+		tree, err := openTree(name, f.Stdin, &r.budget)
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range tree.names() {
+			if !tree.single && !hasExtension(file, extensions) {
+				continue
+			}
+			content, err := tree.read(file)
+			if err == nil {
+				err = r.readFile(content, path.Join(tree.name, file), tree.single)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return &r.in, nil
+}
+
+var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
+
+// readFile reads all documents. An invalid one is an error only if the user named the file.
+func (r *manifestReader) readFile(content []byte, source string, isNamed bool) error {
+	documents := utilyaml.NewYAMLReader(bufio.NewReader(bytes.NewReader(content)))
+	for number := 1; ; number++ {
+		document, err := documents.Read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		where := fmt.Sprintf("%s, document %d", printable(source), number)
+		if err != nil {
+			document = content
+			err = errors.New("has text after a document separator")
+		} else if !isBlank(document) {
+			err = r.readDocument(document, where)
+		}
+		switch {
+		case err == nil:
+		case isNamed || errors.Is(err, errTooLarge):
+			return fmt.Errorf("%s %w", where, err)
+		case mentionsPreviewedKind.Match(document):
+			r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s, which %v", where, err))
+		}
+	}
+}
+
+func (r *manifestReader) readDocument(document []byte, where string) error {
+	values, err := decodeManifest(document, &r.budget)
+	for i := 0; err == nil && i < len(values); i++ {
+		err = r.readValue(values[i], metav1.TypeMeta{}, where, 0)
+	}
+	return err
+}
+
+// decodeManifest decodes a sequence of JSON objects, or one YAML document.
+func decodeManifest(document []byte, budget *inputBudget) (values []map[string]any, err error) {
+	if err := chargeYAMLIndicators(document, budget); err != nil {
+		return nil, err
+	}
+	for decoder := json.NewDecoder(bytes.NewReader(document)); err == nil; {
+		var value map[string]any
+		if err = decoder.Decode(&value); err == nil {
+			values = append(values, value)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return values, nil
+	}
+	if len(values) > 0 {
+		return nil, fmt.Errorf("is not valid JSON: %w", decodeError(err))
+	}
+	var root yaml.Node
+	if err := yaml.Unmarshal(document, &root); err != nil {
+		return nil, yamlError(err)
+	}
+	// Aliases may multiply the size of a document only by a small factor.
+	const maxExpansion = 8
+	if err := chargeExpanded(&root, &allowance{limit: maxExpansion*int64(len(document)) + 1<<16, unit: "bytes after expanding YAML aliases"}, 0); err != nil {
+		return nil, err
+	}
+	var value map[string]any
+	if sigsyaml.Unmarshal(document, &value) != nil {
+		return nil, errors.New("is not an object; render templates first") // the error can quote a Secret
+	}
+	return []map[string]any{value}, nil
+}
+
+func chargeExpanded(n *yaml.Node, size *allowance, depth int) error {
+	if depth > maxNesting {
+		return fmt.Errorf("has values that are nested more than %d deep", maxNesting)
+	}
+	if n.Alias != nil {
+		return chargeExpanded(n.Alias, size, depth+1)
+	}
+	err := size.charge(int64(1 + len(n.Value)))
+	for i := 0; err == nil && i < len(n.Content); i++ {
+		err = chargeExpanded(n.Content[i], size, depth+1)
+	}
+	return err
+}
+
+// readValue reads an object or a List. implied is the type of the items of a typed List.
+func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta, where string, depth int) error {
+	if err := r.budget.entries.charge(1); err != nil {
+		return err
+	}
+	o := &unstructured.Unstructured{Object: value}
+	version := cmp.Or(o.GetAPIVersion(), implied.APIVersion)
+	kind, isList := strings.CutSuffix(cmp.Or(o.GetKind(), implied.Kind), "List")
+	if !isList {
+		return r.readObject(o, version, kind, where)
+	}
+	if depth >= maxLists {
+		return fmt.Errorf("has Lists that are nested more than %d deep", maxLists)
+	}
+	items, _ := value["items"].([]any)
+	for _, item := range items {
+		object, _ := item.(map[string]any)
+		if err := r.readValue(object, metav1.TypeMeta{APIVersion: version, Kind: kind}, where, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind, where string) error {
+	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
+	id := ingress.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
+	skip := func(why string) error {
+		r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s in %s, because %s", printable(id.String()), where, why))
+		return nil
+	}
+	decode := r.decoderFor(version + " " + kind)
+	if decode == nil && kind == "Ingress" {
+		return skip("its apiVersion is not networking.k8s.io/v1")
+	}
+	if decode == nil || kind == "Secret" && o.Object["sops"] != nil {
+		return nil
+	}
+	raw, err := json.Marshal(o.Object)
+	if err := errors.Join(err, r.budget.consume(len(raw))); err != nil {
+		return err
+	}
+	if first, seen := r.seen[id]; seen && version != "apps/v1" {
+		if bytes.Equal(first, raw) {
+			return nil
+		}
+		return skip("an earlier object has the same name")
+	}
+	r.seen[id] = raw
+	if err := decode(raw); err != nil {
+		return skip(err.Error())
+	}
+	return nil
+}
+
+// decoderFor returns nil for the types that a preview does not need.
+func (r *manifestReader) decoderFor(versionAndKind string) func([]byte) error {
+	switch versionAndKind {
+	case "networking.k8s.io/v1 Ingress":
+		return func(raw []byte) error { return decodeInto(raw, &r.in.Ingresses) }
+	case "networking.k8s.io/v1 IngressClass":
+		return func(raw []byte) error { return decodeInto(raw, &r.in.Classes) }
+	case "v1 Service":
+		return func(raw []byte) error { return decodeInto(raw, &r.in.Services) }
+	case "v1 ConfigMap":
+		return func(raw []byte) error { return decodeInto(raw, &r.in.ConfigMaps) }
+	case "apps/v1 Deployment", "apps/v1 DaemonSet":
+		return func(raw []byte) error { return decodeInto(raw, &r.in.Workloads) }
+	case "v1 Secret":
+		return r.decodeSecret
+	}
+	return nil
+}
+
+// decodeSecret applies the defaults of the API server.
+func (r *manifestReader) decodeSecret(raw []byte) error {
+	if err := decodeInto(raw, &r.in.Secrets); err != nil {
+		return err
+	}
+	s := r.in.Secrets[len(r.in.Secrets)-1]
+	s.Type = cmp.Or(s.Type, corev1.SecretTypeOpaque)
+	if s.Data == nil {
+		s.Data = map[string][]byte{}
+	}
+	for key, value := range s.StringData {
+		s.Data[key] = []byte(value)
+	}
+	return nil
+}
+
+// PreviewSettings returns the extraContext from the values of the Helm chart, or from an HAProxyTemplateConfig.
+func PreviewSettings(content []byte) (map[string]any, error) {
+	var file struct {
+		Ingress struct{ ExtraContext map[string]any }
+		Proxy   struct{ ProxyProtocol *bool }
+		Spec    struct {
+			TemplatingSettings struct{ ExtraContext map[string]any }
+		}
+	}
+	if err := sigsyaml.Unmarshal(content, &file); err != nil {
+		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
+	}
+	settings := map[string]any{}
+	if file.Proxy.ProxyProtocol != nil {
+		settings["proxyProtocol"] = *file.Proxy.ProxyProtocol
+	}
+	maps.Copy(settings, file.Ingress.ExtraContext)
+	maps.Copy(settings, file.Spec.TemplatingSettings.ExtraContext)
+	if len(settings) == 0 {
+		return nil, errors.New("found neither ingress.extraContext nor spec.templatingSettings.extraContext")
+	}
+	return settings, nil
+}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/preview"
+)
+
+// PrintPreview prints a preview as text, or as JSON if format is "json".
+func PrintPreview(out io.Writer, r *preview.Report, format string) error {
+	if format == "json" {
+		return printJSON(out, r)
+	}
+	var text strings.Builder
+	for _, i := range r.Ingresses {
+		fmt.Fprintf(&text, "%-8s %s\n", i.Verdict, printable(i.Namespace+"/"+i.Name))
+		printFindings(&text, "         ", i.Findings)
+		if len(i.Assumed) > 0 {
+			fmt.Fprintf(&text, "         not checked: %s\n", printable(strings.Join(i.Assumed, ", ")))
+		}
+	}
+	if len(r.Controller) > 0 {
+		text.WriteString("\nWarnings about the controller's configuration:\n")
+		printFindings(&text, "  ", r.Controller)
+	}
+	if len(r.NotChecked) > 0 {
+		text.WriteString("\nNot checked:\n")
+	}
+	for _, subject := range r.NotChecked {
+		fmt.Fprintf(&text, "  - %s\n", printable(subject))
+	}
+	if len(r.SuggestedSettings) > 0 {
+		values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": map[string]any{"ingress": r.SuggestedSettings}}})
+		if err != nil {
+			return fmt.Errorf("encoding the suggested values: %w", err)
+		}
+		fmt.Fprintf(&text, "\nThese chart values would admit more. Each extends what tenants may do, so review them before you add them to --values:\n\n%s", values)
+	}
+	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",
+		printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func printFindings(text *strings.Builder, indent string, findings []preview.Finding) {
+	for _, f := range findings {
+		label := f.Reason
+		if f.Verdict == preview.Works {
+			label = "note"
+		}
+		fmt.Fprintf(text, "%s%s: %s\n", indent, label, printable(f.Message))
+		if f.Fix != "" {
+			fmt.Fprintf(text, "%s  fix: %s\n", indent, printable(f.Fix))
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package preview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// Workload is the part of a Deployment or a DaemonSet that identifies ingress-nginx.
+type Workload struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		Template struct {
+			Spec struct {
+				Containers []struct{ Command, Args []string }
+			}
+		}
+	}
+}
+
+// flags returns the flags of ingress-nginx, or nil if the workload runs something else.
+func (w *Workload) flags() map[string]string {
+	for _, c := range w.Spec.Template.Spec.Containers {
+		args := slices.Concat(c.Command, c.Args)
+		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, "/nginx-ingress-controller") }) {
+			continue
+		}
+		flags := map[string]string{}
+		for i, arg := range args {
+			name, value, hasValue := strings.Cut(arg, "=")
+			if !hasValue {
+				value = "true"
+				if i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+					value = args[i+1]
+				}
+			}
+			flags[name] = strings.ReplaceAll(value, "$(POD_NAMESPACE)", w.Namespace)
+		}
+		return flags
+	}
+	return nil
+}
+
+// controllers returns the flags of each installation of ingress-nginx that may serve the class.
+func (in *Input) controllers(class string) (out []map[string]string) {
+	at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
+	for _, w := range in.Workloads {
+		flags := w.flags()
+		if flags != nil && (at < 0 || cmp.Or(flags["--ingress-class"], "nginx") == class ||
+			cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller) {
+			out = append(out, flags)
+		}
+	}
+	return out
+}
+
+// ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
+func (in *Input) ConfigMapNames(class string) (out []ingress.Object) {
+	for _, flags := range in.controllers(class) {
+		if namespace, name, ok := strings.Cut(flags["--configmap"], "/"); ok {
+			out = append(out, ingress.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
+		}
+	}
+	return out
+}
+
+// mayConfigureIngressNginx recognizes the ConfigMap if no workload names it.
+func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
+	text := c.Namespace + " " + c.Name + " " + c.Labels["app.kubernetes.io/name"]
+	if strings.Contains(text, "nginx") && strings.Contains(text, "ingress") && strings.HasSuffix(c.Name, "controller") {
+		return true
+	}
+	return slices.ContainsFunc(globalSettings, func(s globalSetting) bool {
+		return (s.protects || strings.Contains(text, "nginx") || strings.Contains(text, "ingress")) && len(s.keysIn(c)) > 0
+	})
+}
+
+// compareController reports the flags and settings of ingress-nginx that Holdfast does not read.
+func (p *preview) compareController() {
+	controllers := p.in.controllers(p.Class)
+	if len(controllers) == 0 {
+		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
+	}
+	for _, flags := range controllers {
+		p.compareFlags(flags)
+	}
+	p.reportClassless(slices.ContainsFunc(controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
+	if p.Settings["redirectToHTTPS"] == false {
+		p.addGlobal(Finding{Works, reasonSetting, "redirectToHTTPS is false, but ingress-nginx redirects the hosts in spec.tls by default", ""})
+	}
+
+	named := p.in.ConfigMapNames(p.Class)
+	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
+	if len(configMaps) == 0 {
+		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })
+	}
+	if len(configMaps) < max(1, len(named)) {
+		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
+	}
+	for _, c := range configMaps {
+		p.compareConfigMap(c)
+	}
+}
+
+func configMapObject(c *corev1.ConfigMap) ingress.Object {
+	return ingress.Object{Kind: "ConfigMap", Namespace: c.Namespace, Name: c.Name}
+}
+
+func (p *preview) addGlobal(f Finding) {
+	if !slices.Contains(p.report.Controller, f) {
+		p.report.Controller = append(p.report.Controller, f)
+	}
+}
+
+func (p *preview) compareFlags(flags map[string]string) {
+	const onlyHTTP = "expose those ports with Services of their own"
+	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
+	for _, flag := range []struct {
+		name, fix string
+		replaced  bool
+	}{
+		{"--default-ssl-certificate", "set defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
+		{"--default-backend-service", "set defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Service != ""},
+		{"--tcp-services-configmap", onlyHTTP, false},
+		{"--udp-services-configmap", onlyHTTP, false},
+		{"--watch-namespace", allNamespaces, false},
+		{"--watch-namespace-selector", allNamespaces, false},
+		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
+	} {
+		if flags[flag.name] != "" && !flag.replaced {
+			p.addGlobal(Finding{Differs, reasonSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
+		}
+	}
+}
+
+// reportClassless reports the Ingresses without a class that Holdfast would not serve.
+func (p *preview) reportClassless(servedBefore bool) {
+	skipped := 0
+	for _, i := range p.in.Ingresses {
+		switch {
+		case classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace):
+		case servedBefore:
+			p.resultOf(i).add(Finding{Refused, reasonClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
+				"set spec.ingressClassName, or make the IngressClass the default"})
+		default:
+			skipped++
+		}
+	}
+	if skipped > 0 {
+		p.notChecked("the Ingresses without a class (%d), which are served only if the class is the default; --default-class includes them", skipped)
+	}
+}

@@ -1,0 +1,142 @@
+package preview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+func annotation(i *networkingv1.Ingress, name string) string {
+	return strings.TrimSpace(i.Annotations["nginx.ingress.kubernetes.io/"+name])
+}
+
+func isTrue(value string) bool {
+	parsed, err := strconv.ParseBool(value)
+	return err == nil && parsed
+}
+
+// location is a path of an Ingress. ingress-nginx merges the locations of all Ingresses of a host.
+type location struct {
+	networkingv1.HTTPIngressPath
+	owner *networkingv1.Ingress
+}
+
+// needsRegex reports whether the location makes ingress-nginx read all paths of its host as regular expressions.
+func (l location) needsRegex() bool {
+	target := annotation(l.owner, "rewrite-target")
+	return isTrue(annotation(l.owner, "use-regex")) || target != "" && target != l.Path
+}
+
+// compareHosts reports where ingress-nginx treats the paths of a host differently.
+func (p *preview) compareHosts() {
+	byHost := map[string][]location{}
+	for _, i := range p.ingresses {
+		for _, rule := range i.Spec.Rules {
+			host := ingress.RuleHost(rule.Host)
+			for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
+				byHost[host] = append(byHost[host], location{rule.HTTP.Paths[at], i})
+			}
+		}
+	}
+	certified := sets.New[string]()
+	for _, c := range p.decision.Certificates {
+		certified.Insert(c.Hosts...)
+	}
+	for _, host := range slices.Sorted(maps.Keys(byHost)) {
+		locations := byHost[host]
+		p.comparePaths(host, locations)
+		p.compareCanaries(host, locations)
+		p.compareHostWide(host, locations)
+		_, domain, _ := strings.Cut(host, ".")
+		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" {
+			p.reportNoCertificate(host, locations)
+		}
+	}
+}
+
+func (p *preview) comparePaths(host string, locations []location) {
+	if slices.ContainsFunc(locations, location.needsRegex) {
+		p.compareRegexPaths(host, locations)
+		return
+	}
+	for _, l := range locations {
+		if ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) != networkingv1.PathTypeImplementationSpecific || l.Path == "" || l.Path == "/" {
+			continue
+		}
+		message := fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments", l.Path+"x")
+		switch {
+		case strings.HasPrefix(l.Path, "/.well-known/acme-challenge/"):
+			continue
+		case strings.ContainsAny(l.Path, `*()[]|$`):
+			message = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
+		case strings.HasSuffix(l.Path, "/"):
+			message = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
+		}
+		p.resultOf(l.owner).add(Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
+			"use the path type Prefix, or set use-regex"})
+	}
+}
+
+func (p *preview) compareRegexPaths(host string, locations []location) {
+}
+
+func (p *preview) compareCanaries(host string, locations []location) {
+	canaries := map[string]*networkingv1.Ingress{}
+	for _, l := range locations {
+		if isTrue(annotation(l.owner, "canary")) {
+			canaries[l.Path] = l.owner
+		}
+	}
+	for _, l := range locations {
+		if canary := canaries[l.Path]; canary != nil {
+			p.resultOf(l.owner).add(Finding{Differs, reasonCanary, fmt.Sprintf("host %s: requests are not split with the canary %s", host, objectOf(canary)),
+				"finish the rollout and delete the canary, or let one Service select the pods of both versions"})
+		}
+	}
+}
+
+// compareHostWide reports the annotations that ingress-nginx takes from the oldest Ingress for the whole host.
+func (p *preview) compareHostWide(host string, locations []location) {
+	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough"} {
+		at := slices.IndexFunc(locations, func(l location) bool { return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false" })
+		if at < 0 {
+			continue
+		}
+		source := locations[at].owner
+		for _, l := range locations {
+			if annotation(l.owner, name) != annotation(source, name) {
+				p.resultOf(l.owner).add(Finding{Differs, reasonHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
+					"give all Ingresses of the host the same annotation, or remove it"})
+			}
+		}
+	}
+}
+
+// reportNoCertificate reports the Ingresses that expect HTTPS on a host without a certificate, unless they have a
+// finding that explains it.
+func (p *preview) reportNoCertificate(host string, locations []location) {
+	for _, l := range locations {
+		result := p.resultOf(l.owner)
+		explained := slices.ContainsFunc(result.Findings, func(f Finding) bool {
+			return f.Verdict == Refused || f.Reason == string(ingress.ReasonSecretNotFound) || f.Reason == string(ingress.ReasonCertificateInvalid)
+		})
+		switch {
+		case explained:
+		case len(l.owner.Spec.TLS) > 0:
+			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
+			result.add(Finding{Differs, reasonNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
+				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
+		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !p.isSet("trustedProxies"):
+			result.add(Finding{Differs, reasonNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
+				"set defaultCertificate or, if a load balancer terminates TLS, add it to trustedProxies"})
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package preview
+
+import "slices"
+
+// Verdict says what happens to an Ingress if Holdfast replaces ingress-nginx.
+type Verdict string
+
+// The verdicts, from best to worst.
+const (
+	// Works means that no difference was found, apart from the defaults that differ for all Ingresses.
+	Works Verdict = "works"
+	// Differs means that all paths are served, but that some requests are treated differently.
+	Differs Verdict = "differs"
+	// Refused means that at least one host or path does not reach its Service.
+	Refused Verdict = "refused"
+)
+
+func (v Verdict) rank() int { return slices.Index([]Verdict{Works, Differs, Refused}, v) }
+
+// Report is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
+type Report struct {
+	Class string `json:"class"`
+	// Ingresses are sorted by namespace and name.
+	Ingresses []*Ingress `json:"ingresses"`
+	// Controller has the findings about the configuration of ingress-nginx itself.
+	Controller []Finding `json:"controller"`
+	// NotChecked names the inputs that were not given or could not be read.
+	NotChecked []string `json:"notChecked"`
+	// Incomplete is true if an input exists but could not be read.
+	Incomplete bool `json:"incomplete"`
+	// SuggestedSettings has, for some lists in extraContext.ingress, the entries that refused Ingresses need.
+	SuggestedSettings map[string][]string `json:"suggestedSettings"`
+	// Summary counts the Ingresses by verdict.
+	Summary map[Verdict]int `json:"summary"`
+}
+
+// AllWork reports whether nothing that was checked differs or is refused.
+func (r *Report) AllWork() bool {
+	return r.Summary[Works] == len(r.Ingresses) && !slices.ContainsFunc(r.Controller, func(f Finding) bool { return f.Verdict != Works })
+}
+
+// Ingress is the result for one Ingress. Its verdict is the worst of its findings.
+type Ingress struct {
+	Namespace string    `json:"namespace"`
+	Name      string    `json:"name"`
+	Verdict   Verdict   `json:"verdict"`
+	Findings  []Finding `json:"findings"`
+	// Assumed names the Services and Secrets that were not available, and that the verdict assumes to be valid.
+	Assumed []string `json:"assumed,omitempty"`
+}
+
+func (i *Ingress) add(f Finding) {
+	if !slices.Contains(i.Findings, f) {
+		i.Findings = append(i.Findings, f)
+	}
+	if f.Verdict.rank() > i.Verdict.rank() {
+		i.Verdict = f.Verdict
+	}
+}
+
+// Finding is one observation. With the verdict Works, it is only a note.
+type Finding struct {
+	Verdict Verdict `json:"verdict"`
+	// Reason is the reason of the event that the controller would emit, or one of the constants below.
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	Fix     string `json:"fix,omitempty"`
+}
+
+// The reasons of findings that are not problems of package ingress.
+const (
+	reasonCapacity      = "CapacityExceeded"
+	reasonClass         = "ClassMissing"
+	reasonPathMatching  = "PathMatching"
+	reasonCanary        = "Canary"
+	reasonHostWide      = "HostWideAnnotation"
+	reasonNoCertificate = "NoCertificate"
+	reasonProtection    = "GlobalProtection"
+	reasonSetting       = "GlobalSetting"
+)

@@ -1,0 +1,107 @@
+package preview
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
+// valid stand-in, so that its absence hides no other finding.
+func (p *preview) withStandIns() (*ingress.Input, error) {
+	out := &ingress.Input{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services), Now: p.Now}
+	given := sets.New[ingress.Object]()
+	for _, s := range p.in.Services {
+		given.Insert(ingress.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
+	}
+	for _, s := range p.in.Secrets {
+		parsed := ingress.ParseSecret(s)
+		given.Insert(parsed.Object)
+		out.Secrets = append(out.Secrets, parsed)
+	}
+	needed := map[ingress.Object][]ingress.Dependency{}
+	shown := map[string]sets.Set[ingress.Object]{"Service": {}, "Secret": {}}
+	for _, d := range ingress.Dependencies(p.ingresses, &p.options) {
+		if given.Has(d.Object) || p.in.IsUnknown == nil || !p.in.IsUnknown(d.Object) {
+			continue
+		}
+		needed[d.Object] = append(needed[d.Object], d)
+		result := p.results[d.Ingress]
+		if result == nil || p.shows(result.Namespace) {
+			shown[d.Kind].Insert(d.Object)
+		}
+		if result != nil && !slices.Contains(result.Assumed, d.String()) {
+			result.Assumed = append(result.Assumed, d.String())
+		}
+	}
+	if count := len(shown["Service"]); count > 0 {
+		p.notChecked("the type, ports and annotations of the Services that are not in the input (%d); they are assumed to be valid", count)
+	}
+	if count := len(shown["Secret"]); count > 0 {
+		p.notChecked("the certificates and passwords of the Secrets that are not in the input (%d); they are assumed to be valid", count)
+	}
+	for name, uses := range needed {
+		meta := metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name}
+		if name.Kind == "Service" {
+			out.Services = append(out.Services, standInService(meta, uses))
+			continue
+		}
+		secret, err := p.standInSecret(meta, uses)
+		if err != nil {
+			return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
+		}
+		out.Secrets = append(out.Secrets, ingress.ParseSecret(secret))
+	}
+	return out, nil
+}
+
+func standInService(meta metav1.ObjectMeta, uses []ingress.Dependency) *corev1.Service {
+	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: "192.0.2.1", Selector: map[string]string{"app": meta.Name}}}
+	for _, use := range uses {
+		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: use.Port.Name, Port: use.Port.Number})
+	}
+	return s
+}
+
+// standInSecret returns a password file, or a certificate for the hosts that use it, which is also a CA.
+func (p *preview) standInSecret(meta metav1.ObjectMeta, uses []ingress.Dependency) (*corev1.Secret, error) {
+	const hash = "$apr1$stand.in$AAAAAAAAAAAAAAAAAAAAA."
+	switch uses[0].PasswordFormat {
+	case "auth-file":
+		return &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"auth": []byte("user:" + hash)}}, nil
+	case "auth-map":
+		return &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"user": []byte(hash)}}, nil
+	}
+	hosts := sets.New[string]()
+	for _, use := range uses {
+		hosts.Insert(use.Hosts...)
+	}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", ingress.AnyHost)), NotBefore: p.Now.Add(-time.Hour), NotAfter: p.Now.Add(time.Hour),
+		IsCA: true, BasicConstraintsValid: true,
+	}
+	// Ed25519 needs no randomness. The key is never served.
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	certificate, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
+	if err != nil {
+		return nil, err
+	}
+	encodedKey, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, err
+	}
+	certificate = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
+	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeTLS, Data: map[string][]byte{
+		corev1.TLSCertKey: certificate, "ca.crt": certificate, corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey}),
+	}}, nil
+}
