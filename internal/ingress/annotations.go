@@ -17,11 +17,15 @@ const maxListedKeys = 8
 // annotations is the classified annotations of one Ingress or Service. The lists are sorted.
 type annotations struct {
 	settings
-	// ignored has the keys that are safe to ignore or waived.
-	ignored     []string
-	unsupported []string
+	// ignored has the keys that are safe to ignore, and undefined those that ingress-nginx ignores too.
+	ignored, undefined []string
+	// noticeable and waived have the other keys without which the routes are served.
+	noticeable, waived []string
+	unsupported        []string
 	// invalid has a message for each implemented annotation with an invalid value.
 	invalid []string
+	// invalidForHost is true if other controllers apply one of these to the whole host.
+	invalidForHost bool
 }
 
 // parseAnnotations classifies the annotations of the Ingress i, or of a Service if i is nil.
@@ -35,15 +39,20 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 		value := strings.TrimSpace(all[key])
 		switch {
 		case key == AnnotationWaiver, group == nil && !hasVendorPrefix(key):
+		case group == nil && isUndefined(key) && (waived.Has(key) || !resemblesProtection(key)):
+			a.undefined = append(a.undefined, key)
 		case waived.Has(key):
-			a.ignored = append(a.ignored, key)
+			a.waived = append(a.waived, key)
 		case group == nil, group.support == unsupported, group.restrictsAccess && i == nil, group.onlyIf != nil && !group.onlyIf(value, i):
 			a.unsupported = append(a.unsupported, key)
-		case group.support == ignorable, i == nil:
+		case group.support == noticeable && (group.harmlessIf == nil || !group.harmlessIf(value, i)):
+			a.noticeable = append(a.noticeable, key)
+		case group.support != implemented, i == nil:
 			a.ignored = append(a.ignored, key)
 		default:
 			if err := group.parse(&a.settings, value); err != nil {
 				a.invalid = append(a.invalid, fmt.Sprintf("annotation %s is invalid: %v", key, err))
+				a.invalidForHost = a.invalidForHost || appliesToHost(key)
 			}
 		}
 	}
@@ -68,12 +77,26 @@ func (a *annotations) problems(subject, source Object) (out []Problem) {
 	add := func(reason Reason, format string, args ...any) {
 		out = append(out, Problem{Object: subject, Reason: reason, Message: fmt.Sprintf(format, args...)})
 	}
-	if len(a.unsupported) > 0 {
+	if misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) }); len(misspelled) > 0 {
+		add(ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; correct their names, or remove them",
+			source, formatKeys(misspelled))
+	}
+	if others := slices.DeleteFunc(slices.Clone(a.unsupported), isUndefined); len(others) > 0 {
 		add(ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
-			source, formatKeys(a.unsupported), AnnotationWaiver)
+			source, formatKeys(others), AnnotationWaiver)
 	}
 	for _, message := range a.invalid {
 		add(ReasonAnnotationInvalid, "requests get 403 because %s", message)
+	}
+	if len(a.waived) > 0 {
+		add(ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
+	}
+	for _, key := range a.noticeable {
+		add(ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
+		out[len(out)-1].Annotation = key
+	}
+	if len(a.undefined) > 0 {
+		add(ReasonAnnotationIgnored, "these annotations of %s have no effect, and ingress-nginx does not define them either: %s", source, formatKeys(a.undefined))
 	}
 	if len(a.ignored) > 0 {
 		add(ReasonAnnotationIgnored, "these annotations of %s have no effect: %s", source, formatKeys(a.ignored))
@@ -91,30 +114,6 @@ func formatKeys(keys []string) string {
 
 // splitList splits a value at commas and white space.
 func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
-
-// ClosingProblems returns a Problem for each annotation of an Ingress, or of one of its Services,
-// that makes requests get 403. It needs no template. It checks the Ingresses of the given class,
-// or all Ingresses if class is empty.
-func ClosingProblems(in *Input, class string) []Problem {
-	d := newDecision(in, &Options{Class: class})
-	var selected []*ingressInfo
-	for _, i := range in.Ingresses {
-		if class == "" || d.matchesClass(i) {
-			selected = append(selected, &ingressInfo{Ingress: i, accepted: i})
-		}
-	}
-	slices.SortFunc(selected, byAge)
-	for _, c := range selected {
-		d.applyAnnotations(c)
-		for _, b := range backendsOf(c.Ingress) {
-			if b.Service != nil {
-				d.serviceCloses(c.object(), Object{"Service", c.Namespace, b.Service.Name})
-			}
-		}
-	}
-	d.sortResult()
-	return slices.DeleteFunc(d.result.Problems, func(p Problem) bool { return p.Reason == ReasonAnnotationIgnored })
-}
 
 // serviceCloses reports whether the annotations of a Service close the routes to it, and reports the resulting
 // problems on subject.

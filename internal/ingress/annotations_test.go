@@ -30,20 +30,28 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 	const (
 		open    = "x.example/ a_web_80"
 		ignored = open + "; AnnotationIgnored a/a"
+		differs = open + "; AnnotationNotApplied a/a"
 		closed  = "x.example/ closed_route; AnnotationUnsupported a/a"
 		invalid = "x.example/ closed_route; AnnotationInvalid a/a"
 	)
 	tests := []struct{ ingress, service, want string }{
 		{ingress: "cert-manager.io/cluster-issuer=x & meta.helm.sh/release-name=x & notnginx.org/x=y", want: open},
 		{ingress: "whitelist-source-range=0.0.0.0/0,::/0", want: open},
-		{ingress: "proxy-body-size=0", want: ignored},
+		{ingress: "proxy-buffering=off & proxy-buffer-size=16k & service-upstream=false", want: ignored},
+		{ingress: "service-upstream=true", want: differs},
+		{ingress: "proxy-buffer-size=128k", want: differs},
+		{ingress: "server-alias=y.example", want: differs},
+		{ingress: haproxyTech + "cors-enable=true", want: differs},
+		{ingress: zalando + "skipper-filter=x", want: closed},
+		{ingress: zalando + "owner=x", want: open},
 		{ingress: "rewrite-target=/", want: ignored},
 		{ingress: "ssl-passthrough=false", want: ignored},
 		{ingress: traefik + "router.entrypoints=web, websecure", want: ignored},
-		{ingress: "auth-url=x & " + AnnotationWaiver + "=a, " + ingressNginx + "auth-url", want: ignored},
+		{ingress: "auth-url=x & " + AnnotationWaiver + "=a, " + ingressNginx + "auth-url", want: differs},
 		{ingress: "auth-url=x & " + AnnotationWaiver + "=*", want: closed},
 		{ingress: "auth-type=basic", want: closed},
-		{ingress: "added-next-year=x", want: closed},
+		{ingress: "set-real-ip-from=x", want: ignored},
+		{ingress: "whitelist-source-ranges=x", want: closed},
 		{ingress: "NGINX.ingress.kubernetes.io/Auth-URL=x", want: closed},
 		{ingress: "rewrite-target=/public", want: closed},
 		{ingress: "ssl-passthrough=true", want: closed},
@@ -60,7 +68,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{service: "whitelist-source-range=10.0.0.0/8", want: closed},
 		{service: "traefik.frontend.auth.basic=x", want: closed},
 		{service: "proxy-read-timeout=5", want: ignored},
-		{service: haproxyTech + "auth-type=x & " + AnnotationWaiver + "=" + haproxyTech + "auth-type", want: ignored},
+		{service: haproxyTech + "auth-type=x & " + AnnotationWaiver + "=" + haproxyTech + "auth-type", want: differs},
 		{ingress: "whitelist-source-range=", want: invalid},
 		{ingress: "whitelist-source-range=10.0.0.0/8,10.0.0.0/88", want: invalid},
 		{ingress: "whitelist-source-range=10.0.0.0/8 & allowlist-source-range=0.0.0.0/0", want: invalid},
@@ -79,9 +87,6 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 			in.Services[0].Annotations = annotationsOf(tc.service)
 			if diff := cmp.Diff(tc.want, summary(decide(t, in, Options{}))); diff != "" {
 				t.Errorf("result (-want +got):\n%s", diff)
-			}
-			if got := ClosingProblems(in, "holdfast"); (len(got) > 0) != strings.Contains(tc.want, Forbidden) {
-				t.Errorf("ClosingProblems() = %v, but the result is %s", got, tc.want)
 			}
 		})
 	}

@@ -22,6 +22,7 @@ const (
 	legacy         = "ingress.kubernetes.io/"
 	awsALB         = "alb.ingress.kubernetes.io/"
 	kong           = "konghq.com/"
+	zalando        = "zalando.org/"
 )
 
 // vendor is an ingress controller. Keys with one of its prefixes are unsupported unless
@@ -40,6 +41,10 @@ var vendors = []vendor{
 	{"Traefik", []string{traefik, "traefik.io/", "traefik.frontend.", "traefik.backend."}},
 	{"Older releases of these, and cloud load balancers", []string{legacy}},
 	{"Kong, APISIX, Pomerium and OpenShift", []string{kong, "apisix.apache.org/", "ingress.pomerium.io/", "router.openshift.io/"}},
+	{"Skipper", []string{zalando + "skipper-", zalando + "ratelimit", zalando + "aws-waf-", zalando + "aws-load-balancer-scheme", zalando + "aws-load-balancer-security-group"}},
+	{"Citrix, Voyager, Higress, ngrok, BunkerWeb, Tyk and IBM Cloud", []string{
+		"ingress.citrix.com/", "ingress.appscode.com/", "higress.io/", "k8s.ngrok.com/", "bunkerweb.io/", "tyk.io/", "ingress.bluemix.net/",
+	}},
 }
 
 func hasVendorPrefix(key string) bool {
@@ -61,8 +66,10 @@ type support int
 const (
 	// unsupported annotations close the routes that they apply to.
 	unsupported support = iota
-	// ignorable annotations can be ignored without exposing anything.
+	// ignorable annotations can be ignored without any application noticing.
 	ignorable
+	// noticeable annotations can be ignored without exposing anything, but requests are then treated differently.
+	noticeable
 	implemented
 )
 
@@ -80,6 +87,8 @@ type annotationGroup struct {
 	// onlyIf limits an ignorable annotation to some uses. All others are unsupported. i is nil
 	// for the annotations of a Service.
 	onlyIf func(value string, i *networkingv1.Ingress) bool
+	// harmlessIf selects the uses of a noticeable annotation that are ignorable.
+	harmlessIf func(value string, i *networkingv1.Ingress) bool
 }
 
 // keys prefixes each of the space-separated names.
@@ -92,100 +101,17 @@ func keys(prefix, names string) (out []string) {
 
 // annotationTable classifies the annotations of other ingress controllers. docs/reference/annotations.md is
 // generated from it. register appends the implemented annotations.
-var annotationTable = []annotationGroup{
-	{
-		support: ignorable, description: "Buffers and size limits. HAProxy streams bodies of any size.",
-		keys: slices.Concat(
-			keys(ingressNginx, `proxy-body-size client-max-body-size client-body-buffer-size proxy-buffering proxy-buffer-size proxy-buffers-number
-				proxy-busy-buffers-size proxy-max-temp-file-size proxy-request-buffering`),
-			keys(nginx, "client-max-body-size client-body-buffer-size proxy-buffering proxy-buffers proxy-buffer-size proxy-busy-buffers-size proxy-max-temp-file-size"),
-			keys(haproxyIngress, "proxy-body-size"), keys(legacy, "proxy-body-size proxy-buffering proxy-buffer-size proxy-request-buffering")),
-	},
-	{
-		support: ignorable, description: "Timeouts, retries and connection handling. The template's settings apply, and WebSockets work without an annotation.",
-		keys: slices.Concat(
-			keys(ingressNginx, `proxy-connect-timeout proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries proxy-http-version
-				connection-proxy-header http2-push-preload websocket-services enable-websocket enable-websocket-upgrade send-timeout client-body-timeout`),
-			keys(nginx, "proxy-connect-timeout proxy-read-timeout proxy-send-timeout keepalive max-fails fail-timeout websocket-services"),
-			keys(haproxyTech, "timeout-check timeout-client timeout-connect timeout-http-request timeout-http-keep-alive timeout-queue timeout-server timeout-server-fin timeout-tunnel forwarded-for"),
-			keys(haproxyIngress, "timeout-client timeout-client-fin timeout-connect timeout-http-request timeout-keep-alive timeout-queue timeout-server timeout-server-fin timeout-tunnel"),
-			keys(haptic, "timeout-check timeout-connect timeout-http-request timeout-keep-alive timeout-queue timeout-server timeout-tunnel"),
-			keys(legacy, "proxy-connect-timeout proxy-read-timeout proxy-send-timeout timeout-connect timeout-queue timeout-server timeout-tunnel"),
-			keys(kong, "connect-timeout read-timeout write-timeout retries")),
-	},
-	{
-		support: ignorable, description: "Load balancing, affinity and health checks. Requests go to the ready endpoints in turn, unless the implemented `affinity` annotation is set.",
-		keys: slices.Concat(
-			keys(ingressNginx, `load-balance service-upstream upstream-hash-by upstream-hash-by-subset upstream-hash-by-subset-size affinity-mode
-				affinity-canary-behavior session-cookie-hash session-cookie-domain session-cookie-change-on-failure session-cookie-conditional-samesite-none`),
-			keys(nginx, "lb-method use-cluster-ip"), keys("nginx.com/", "health-checks health-checks-mandatory slow-start sticky-cookie-services"),
-			keys(haproxyTech, "load-balance check check-http check-interval cookie-persistence cookie-persistence-no-dynamic scale-server-slots standalone-backend"),
-			keys(haproxyIngress, `balance-algorithm affinity session-cookie-name session-cookie-strategy session-cookie-dynamic dynamic-scaling service-upstream
-				backend-check-interval backend-server-slots-increment slots-min-free health-check-uri health-check-interval health-check-port`),
-			keys(haptic, "load-balance affinity session-cookie-name"),
-			keys(traefik, "affinity session-cookie-name service.nativelb service.sticky.cookie service.sticky.cookie.name service.sticky.cookie.secure service.sticky.cookie.httponly service.sticky.cookie.samesite"),
-			keys(legacy, "affinity session-cookie-name session-cookie-hash balance-algorithm"),
-			keys(awsALB, "target-type healthcheck-path healthcheck-port healthcheck-protocol healthcheck-interval-seconds success-codes")),
-	},
-	{
-		support: ignorable, description: "CORS. No headers are added, so browsers block cross-origin requests unless the application allows them.",
-		keys: slices.Concat(
-			keys(ingressNginx, "enable-cors "+corsOptions), keys(haproxyTech, "cors-enable "+corsOptions), keys(haproxyIngress, "cors-enable "+corsOptions),
-			keys(haptic, "cors-enable "+corsOptions), keys(legacy, "enable-cors cors-enable "+corsOptions)),
-	},
-	{
-		support: ignorable, description: "Logs, traces, error pages, and the status that other controllers write.",
-		keys: slices.Concat(
-			keys(ingressNginx, "enable-access-log enable-rewrite-log enable-opentracing enable-opentelemetry opentracing-trust-incoming-span opentelemetry-trust-incoming-span default-backend"),
-			keys(nginx, "server-tokens"), keys(haproxyTech, "request-capture request-capture-len"),
-			keys(legacy, "backends url-map forwarding-rule https-forwarding-rule target-proxy https-target-proxy ssl-cert static-ip")),
-	},
-	{
-		support: ignorable, description: "Routing and redirect details. Paths are matched as the Ingress API defines, and the `Host` header is passed on. A path that is a regular expression is not served.",
-		keys: slices.Concat(
-			keys(ingressNginx, "use-regex app-root from-to-www-redirect preserve-trailing-slash use-port-in-redirects satisfy"),
-			keys(haproxyTech, "ssl-redirect-code ssl-redirect-port"), keys(haproxyIngress, "app-root"), keys(haptic, "root-redirect"),
-			keys(traefik, "router.priority priority app-root service.passhostheader"), keys(legacy, "app-root"), keys(kong, "preserve-host")),
-	},
-	{
-		support: ignorable, onlyIf: isOneOf("false", "off"), description: "Only with the value `false` or `off`.",
-		keys: slices.Concat(
-			keys(ingressNginx, `ssl-passthrough canary enable-modsecurity enable-owasp-core-rules enable-global-auth proxy-ssl-verify secure-backends
-				proxy-redirect-from proxy-redirect-to add-base-url`),
-			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"), keys(nginx, "hsts"),
-			keys(legacy, "ssl-passthrough secure-backends"), keys(kong, "strip-path")),
-	},
-	{
-		support: ignorable, onlyIf: isOneOf("http", "h1"), description: "Only with the value `http` or `h1`. For other protocols, set `appProtocol` on the Service.",
-		keys: []string{traefik + "service.serversscheme", haproxyIngress + "backend-protocol", legacy + "protocol", awsALB + "backend-protocol", kong + "protocol"},
-	},
-	{
-		support: ignorable, onlyIf: isFalseOrHasTLS,
-		description: "Only with the value `false`, or if `spec.tls` covers every host of the Ingress, because the Ingress library redirects those hosts by default.",
-		keys: slices.Concat(
-			keys(nginx, "redirect-to-https ssl-redirect"), keys(haproxyTech, "ssl-redirect"), keys(haproxyIngress, "ssl-redirect"), keys(haptic, "https-redirect"),
-			keys(traefik, "router.tls"), keys(legacy, "ssl-redirect force-ssl-redirect")),
-	},
-	{
-		support: ignorable, onlyIf: allowsHTTPOrHasTLS, keys: []string{"kubernetes.io/ingress.allow-http"},
-		description: "Only with the value `true`, or if `spec.tls` covers every host of the Ingress.",
-	},
-	{
-		support: ignorable, onlyIf: usesPublicEntryPoints, keys: keys(traefik, "router.entrypoints frontend-entry-points"),
-		description: "Only for the entry points `web`, `http`, `websecure` and `https`, because others may be private. Without one of the first two, `spec.tls` must cover every host.",
-	},
-	{
-		support: ignorable, onlyIf: isOneOf("internet-facing"), keys: keys(awsALB, "scheme"), description: "Only with the value `internet-facing`.",
-	},
-	{
-		support: ignorable, onlyIf: rewritesNothing, keys: []string{ingressNginx + "rewrite-target", haproxyIngress + "rewrite-target", legacy + "rewrite-target"},
-		description: "Only if the value equals every path of the Ingress, as with the target `/` for the path `/`.",
-	},
+var annotationTable = slices.Concat(ignorableAnnotations, noticeableAnnotations, unsupportedAnnotations)
 
+var unsupportedAnnotations = []annotationGroup{
+	{
+		support: unsupported, description: "Web application firewalls, TLS policies, client certificates toward pods, and headers from a ConfigMap.",
+		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret custom-headers"),
+	},
 	{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",
 		keys: slices.Concat(
-			keys(ingressNginx, "auth-type auth-secret auth-url auth-signin auth-tls-secret auth-tls-verify-client"), keys(nginx, "basic-auth-secret"),
+			keys(nginx, "basic-auth-secret"),
 			keys("nginx.com/", "jwt-key"), keys(haproxyTech, "auth-type auth-secret"), keys(haproxyIngress, "auth-secret auth-url auth-tls-secret oauth"),
 			keys(haptic, "auth-type auth-secret"), keys(legacy, "auth-type auth-secret auth-url")),
 	},
@@ -198,20 +124,19 @@ var annotationTable = []annotationGroup{
 	{
 		support: unsupported, description: "Snippets, middlewares and plugins, which can contain access rules.",
 		keys: slices.Concat(
-			keys(ingressNginx, "configuration-snippet server-snippet auth-snippet modsecurity-snippet"), keys(nginx, "location-snippets server-snippets"),
-			keys(haproxyTech, "backend-config-snippet"), keys(haproxyIngress, "config-backend"), keys(traefik, "router.middlewares"), keys(kong, "plugins")),
+			keys(nginx, "location-snippets server-snippets"),
+			keys(haproxyTech, "backend-config-snippet"), keys(haproxyIngress, "config-backend"), keys(traefik, "router.middlewares"), keys(kong, "plugins"),
+			keys(zalando, "skipper-filter skipper-predicate skipper-routes")),
 	},
 	{
 		support: unsupported, description: "Rate limits.",
-		keys: slices.Concat(keys(ingressNginx, "limit-rps limit-rpm limit-connections"), keys(haproxyTech, "rate-limit-requests"), keys(haproxyIngress, "limit-rps limit-connections")),
+		keys: slices.Concat(keys(haproxyTech, "rate-limit-requests"), keys(haproxyIngress, "limit-rps limit-connections")),
 	},
 	{
 		support: unsupported, description: "Rewrites and redirects. Ignoring them would expose other paths of the application.",
-		keys: slices.Concat(keys(ingressNginx, "permanent-redirect temporal-redirect upstream-vhost"), keys(nginx, "rewrites"), keys(haproxyTech, "path-rewrite request-redirect")),
+		keys: slices.Concat(keys(nginx, "rewrites"), keys(haproxyTech, "path-rewrite request-redirect")),
 	},
 }
-
-const corsOptions = "cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials cors-expose-headers cors-max-age"
 
 // annotationsByKey indexes annotationTable.
 var annotationsByKey = indexAnnotations()

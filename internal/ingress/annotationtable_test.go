@@ -34,12 +34,13 @@ func referenceTables() string {
 	}{
 		{implemented, "## Implemented\n\nThese are read from Ingresses. On a Service, the source lists are unsupported and the others are ignored."},
 		{ignorable, "## Safe to ignore\n\nThese have no effect. If a row has a condition, all other uses are unsupported."},
-		{unsupported, "## Unsupported\n\nThese are common examples. Every key with [a checked prefix](#checked-prefixes) that is not listed above is unsupported too."},
+		{noticeable, "## Served differently\n\nThese have no effect either, but applications or their clients can notice that. A value that asks for what Holdfast does anyway is safe to ignore."},
+		{unsupported, "## Unsupported\n\nThese are common examples. Every key with [a checked prefix](#checked-prefixes) that is not listed above is unsupported too, unless [ingress-nginx does not define it](#keys-that-ingress-nginx-does-not-define)."},
 	} {
 		fmt.Fprintf(&out, "\n%s\n\n| Annotations | Notes |\n|---|---|\n", section.heading)
 		for _, group := range annotationTable {
 			if group.support == section.support {
-				fmt.Fprintf(&out, "| %s | %s |\n", formatByPrefix(group.keys), group.description)
+				fmt.Fprintf(&out, "| %s | %s |\n", formatByPrefix(group.keys), asSentence(group.description))
 			}
 		}
 	}
@@ -48,6 +49,10 @@ func referenceTables() string {
 		fmt.Fprintf(&out, "| %s | `%s` |\n", v.name, strings.Join(v.prefixes, "`, `"))
 	}
 	return out.String()
+}
+
+func asSentence(text string) string {
+	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }
 
 // formatByPrefix prints one line for each run of keys with the same prefix.

@@ -110,7 +110,7 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 			*routes = append(*routes, d.routes[key])
 		}
 	}
-	hostWide := slices.ContainsFunc(a.unsupported, appliesToHost)
+	hostWide := a.invalidForHost || slices.ContainsFunc(a.unsupported, appliesToHost)
 	for _, rule := range i.Spec.Rules {
 		if protected && i.Spec.DefaultBackend != nil {
 			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {

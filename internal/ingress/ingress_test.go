@@ -251,7 +251,7 @@ func TestDecide_IngressClass(t *testing.T) {
 // The input triggers each of the common messages once.
 func TestDecide_ProblemMessages(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/ x.example/a tls:gone:x.example; 2 b/b x.example/ x.example/b y..example/ y.example/ ~y.example/.*; 3 b/c y.example/external y.example/ /; 4 b/d z.example tls::z.example")
-	in.Ingresses[0].Annotations = map[string]string{"nginx.ingress.kubernetes.io/proxy-body-size": "8m", "note": "x"}
+	in.Ingresses[0].Annotations = map[string]string{"nginx.ingress.kubernetes.io/proxy-buffering": "8m", "note": "x"}
 	in.Ingresses[0].Spec.Rules[0].HTTP.Paths[0].Backend.Service.Name = "absent"
 	in.Ingresses[0].Spec.Rules[1].HTTP.Paths[0].Backend.Service.Port.Number = 8080
 	in.Ingresses[2].Spec.Rules[0].HTTP.Paths[0].Backend.Service.Name = "external"
@@ -263,7 +263,7 @@ func TestDecide_ProblemMessages(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Message))
 	}
 	want := []string{
-		`Ingress a/a: AnnotationIgnored: these annotations of Ingress a/a have no effect: nginx.ingress.kubernetes.io/proxy-body-size`,
+		`Ingress a/a: AnnotationIgnored: these annotations of Ingress a/a have no effect: nginx.ingress.kubernetes.io/proxy-buffering`,
 		`Ingress a/a: SecretNotFound: Secret a/gone of type kubernetes.io/tls does not exist`,
 		`Ingress a/a: ServiceNotFound: Service a/absent does not exist`,
 		`Ingress a/a: ServiceNotFound: Service a/web has no TCP port 8080; its TCP ports are [80]`,

@@ -194,8 +194,11 @@ const (
 	// certificate is still served. The message has that certificate's expiry time.
 	ReasonRenewalHeldBack Reason = "RenewalHeldBack"
 	// ReasonAnnotationIgnored means that the annotations in the message have no effect, because
-	// they are safe to ignore or were waived.
+	// they are safe to ignore or ingress-nginx does not define them.
 	ReasonAnnotationIgnored Reason = "AnnotationIgnored"
+	// ReasonAnnotationNotApplied means that routes are served without an annotation whose absence
+	// applications can notice, or that was waived.
+	ReasonAnnotationNotApplied Reason = "AnnotationNotApplied"
 	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
 	// has an unsupported annotation.
 	ReasonAnnotationUnsupported Reason = "AnnotationUnsupported"
@@ -220,6 +223,8 @@ type Problem struct {
 	// Host is the contested host if the Ingress is not served there because another namespace owns
 	// it.
 	Host string
+	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
+	Annotation string
 }
 
 func (p Problem) String() string { return p.Object.String() + ": " + p.Message }

@@ -15,7 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -39,8 +38,8 @@ type Input struct {
 type Request struct {
 	// Class is the IngressClass that Holdfast would serve.
 	Class string
-// IsDefaultClass makes it the default class, whatever the IngressClasses say.
-IsDefaultClass bool
+	// IsDefaultClass makes it the default class, whatever the IngressClasses say.
+	IsDefaultClass bool
 	// Namespace, if set, restricts the report. Ingresses of other namespaces still compete for hosts.
 	Namespace string
 	// Settings are the operator's changes to the extraContext of the Ingress library.
@@ -75,13 +74,13 @@ type preview struct {
 func Run(in *Input, request Request) (*Report, error) {
 	options, err := request.Options()
 	if err != nil {
- return nil, err
-}
+		return nil, err
+	}
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[ingress.Object]*Ingress{},
 		report: &Report{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
-			SuggestedSettings: map[string][]string{}, Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0},
+			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0},
 		},
 	}
 	for _, i := range p.ingresses {
@@ -106,6 +105,7 @@ func Run(in *Input, request Request) (*Report, error) {
 	p.compareController()
 
 	// 3. Summarize.
+	p.report.SuggestedSettings = p.decision.MissingEntries(p.Namespace)
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
 			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })
@@ -116,7 +116,9 @@ func Run(in *Input, request Request) (*Report, error) {
 	if len(p.report.Ingresses) == 0 {
 		return nil, p.noMatchError()
 	}
-	slices.SortFunc(p.report.Ingresses, func(a, b *Ingress) int { return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(p.report.Ingresses, func(a, b *Ingress) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
 	return p.report, nil
 }
 
@@ -226,10 +228,6 @@ func (p *preview) addProblem(problem ingress.Problem) {
 		return
 	}
 	result.add(f)
-	if needs := problem.Needs; needs.Option != "" && p.shows(result.Namespace) {
-		suggested := p.report.SuggestedSettings
-		suggested[needs.Option] = sets.List(sets.New(suggested[needs.Option]...).Insert(needs.Entry))
-	}
 }
 
 // verdictOf classifies a problem. A reason that it does not know is never harmless.

@@ -2,9 +2,7 @@ package render
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,41 +20,12 @@ import (
 // ingressValue is the key in extraContext that holds the options of the "ingress" function.
 const ingressValue = "ingress"
 
-// ingressOptions decodes and validates the options. It rejects unknown fields, because a
-// misspelled option would silently change how hosts are served.
-func ingressOptions(context map[string]any) (options ingress.Options, err error) {
-	raw, err := json.Marshal(context[ingressValue])
-	if err == nil {
-		decoder := json.NewDecoder(bytes.NewReader(raw))
-		decoder.DisallowUnknownFields()
-		err = decoder.Decode(&options)
-	}
-	if err == nil {
-		err = options.Complete()
-	}
+func ingressOptions(context map[string]any) (ingress.Options, error) {
+	options, err := ingress.OptionsFrom(context)
 	if err != nil {
 		return options, templateInvalid("", "templatingSettings.extraContext.%s: %w", ingressValue, err)
 	}
-	options.SetTrustedProxies(trustedProxies(context))
 	return options, nil
-}
-
-// trustedProxies returns the entries of the Ingress library's setting of that name. The library
-// prints them as the lines of a pattern file, which can have comments.
-func trustedProxies(context map[string]any) (entries []string) {
-	value := context["trustedProxies"]
-	list, isList := value.([]any)
-	if !isList && value != nil {
-		list = []any{value}
-	}
-	for _, item := range list {
-		for line := range strings.Lines(fmt.Sprint(item)) {
-			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-				entries = append(entries, line)
-			}
-		}
-	}
-	return entries
 }
 
 // ingresses implements the "ingress" template function. The result is computed once per render and

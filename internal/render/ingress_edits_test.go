@@ -16,6 +16,7 @@ var annotationEdits = [][]string{
 	{"backend-protocol: GRPC"},
 	{"backend-protocol: HTTP"},
 	{"backend-protocol: HTTPS"},
+	{"configuration-snippet: 'add_header A b; proxy_set_header C $host;'"},
 	{"denylist-source-range: '192.0.2.1, 2001:db8::/32'"},
 	{"force-ssl-redirect: 'true'"},
 	{"proxy-read-timeout: '5'"},

@@ -102,6 +102,7 @@ spec:
         http-request deny unless { var(txn.flags) -m beg , }
         {{ include "clientAddress" . }}
         {{ include "clientCertificates" . }}
+        {{ include "headerSettings" . }}
         {{ include "sourceLists" . }}
         {{ include "rateLimits" . }}
         {{ include "redirects" . }}
@@ -206,10 +207,37 @@ spec:
     authentication:
       template: |
         {{- "" -}}
-    # Snippets that set or hide headers.
+    # Loads the header edits early, so that they also apply to redirects and denials.
+    headerSettings:
+      template: |
+        http-request deny if {{ include "has" "headers" }} !{ {{ include "setting" "headers" }},set-var(txn.headers) -m found }
+        # Store each variable as ;name= followed by its length and its value, both percent-encoded.
+        http-request set-var-fmt(txn.variables) '
+        {{- range $name, $value := dict "id" "req.fhdr(X-Request-ID)" "client" "req.fhdr(X-Real-IP)" "host" "var(txn.host)" "authority" "req.fhdr(Host)"
+            "scheme" "req.hdr(X-Forwarded-Proto,1)" "method" "method,concat()" "origin" "req.fhdr(Origin)" -}}
+        ;{{ $name }}=%%%[{{ $value }},bytes(0,239),length,hex,bytes(14)]%[{{ $value }},bytes(0,239),url_enc]
+        {{- end }}' if {{ include "has" "header-variables" }}
+    # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
     headers:
       template: |
-        {{- "" -}}
+        .if version_atleast(3.4)
+        {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}
+        {{- $expand := print `concat(,txn.variables),regsub("<([^:]*):([a-z]+)>(?=.*;\2=(%[0-9A-F]{2}[^;]+))","\1\3",g),`
+            `regsub("<[^>]*>|;.*",,g),url_dec,base64,regsub(=,A,g),concat(AAAA),b64dec` }}
+        {{- $success := "{ status 200 201 204 206 301 302 303 304 307 308 }" }}
+        # A rule does nothing if txn.headers is not set.
+        http-request del-headers-bin var(txn.headers),field(1,|),b64dec
+        http-request add-headers-bin var(txn.headers),field(4,|),b64dec
+        http-request add-headers-bin 'var(txn.headers),field(5,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-response del-headers-bin var(txn.headers),field(2,|),b64dec
+        http-after-response del-headers-bin var(txn.headers),field(3,|),b64dec
+        http-after-response add-headers-bin var(txn.headers),field(6,|),b64dec
+        http-after-response add-headers-bin 'var(txn.headers),field(7,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-after-response add-headers-bin var(txn.headers),field(8,|),b64dec if {{ $success }}
+        http-after-response add-headers-bin 'var(txn.headers),field(9,|),{{ $expand }}' if { var(txn.variables) -m found } {{ $success }}
+        .else
+        http-request deny if {{ include "has" "headers" }}
+        .endif
     # rewrite-target, x-forwarded-prefix and upstream-vhost
     rewrite:
       template: |
