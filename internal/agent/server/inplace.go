@@ -48,7 +48,7 @@ func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
 	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m) {
 		return false
 	}
-	known := supportedOps(a.workerIdentity().Version)
+	known := api.SupportedOps(a.workerIdentity().Version)
 	return !slices.ContainsFunc(m.Ops, func(op plan.Operation) bool { return !slices.Contains(known, string(op.Kind)) })
 }
 

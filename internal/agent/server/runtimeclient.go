@@ -13,7 +13,6 @@ import (
 	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -22,30 +21,6 @@ import (
 
 // retryBackoff spaces the retries of a command that HAProxy cannot execute yet.
 var retryBackoff = backoff.Exponential{Initial: pollStart, Max: pollMax}
-
-// The oldest HAProxy versions that support runtime operations. Adding and deleting backends needs
-// minBackendOpsVersion; all other operations need minOpsVersion.
-var (
-	minOpsVersion        = version.MustParseGeneric("2.6")
-	minBackendOpsVersion = version.MustParseGeneric("3.4")
-)
-
-// supportedOps returns the kinds of runtime operations that an HAProxy version supports. It
-// returns none for an unparsable version.
-func supportedOps(running string) []string {
-	has, err := version.ParseGeneric(running)
-	ops := []string{}
-	for _, kind := range plan.OperationKinds() {
-		first := minOpsVersion
-		if kind == plan.OpBackendAdd || kind == plan.OpBackendDelete {
-			first = minBackendOpsVersion
-		}
-		if err == nil && has.AtLeast(first) {
-			ops = append(ops, string(kind))
-		}
-	}
-	return ops
-}
 
 // runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.

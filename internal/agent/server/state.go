@@ -17,7 +17,7 @@ func (a *agent) publishState() {
 	j := a.journal
 	next := &snapshot{journal: *j, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: supportedOps(a.workerIdentity().Version),
+		AgentOps: api.SupportedOps(a.workerIdentity().Version),
 		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,

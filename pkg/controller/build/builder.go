@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -133,6 +134,15 @@ func IsEndpointChange(c render.Change) bool {
 	}
 	kind := object.GetKind()
 	return kind == "EndpointSlice" || kind == "Endpoints"
+}
+
+// MayWait reports whether a change can be deferred without harm. That is known only for Ingresses.
+func MayWait(c render.Change) bool {
+	if !isIngressChange(c) {
+		return false
+	}
+	newest := typed[networkingv1.Ingress](c.New)
+	return newest != nil && ingress.MayWait(typed[networkingv1.Ingress](c.Old), newest)
 }
 
 // logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it

@@ -131,8 +131,11 @@ func (m *Machine) onCandidateBuilt(r *round, checked *build.Output, result build
 	c.waiting = false
 	c.failure = result.Failure
 	c.needsServed = result.NeedsServed
+	if result.Output != nil {
+		c.failure = m.deferReload(r, c.validated, result.Output)
+	}
 	switch {
-	case result.Output != nil:
+	case result.Output != nil && c.failure == nil:
 		c.validated = result.Output
 		c.step = stepGate
 	case result.Failure != nil && !r.newTemplate && !result.Failure.Undecided:

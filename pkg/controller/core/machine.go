@@ -44,6 +44,7 @@ type Machine struct {
 	// podFailure is set while pods reject an output. See pods.go.
 	podFailure *setback
 
+	reloads  reloadBudget
 	schedule schedule
 }
 
@@ -120,7 +121,7 @@ func New(stored Stored) *Machine {
 	}
 	return &Machine{
 		stored: &stored, proven: restored, intended: restored, canary: restoreCanary(stored.Canary),
-		failedUpkeep: map[Key]*Object{}, retries: map[Key]*retry{},
+		failedUpkeep: map[Key]*Object{}, retries: map[Key]*retry{}, reloads: reloadBudget{byNamespace: map[string]time.Time{}},
 	}
 }
 

@@ -142,7 +142,7 @@ func (m *Machine) isOutputExpired() bool {
 // sortChanges adds the changes of objects that are not quarantined to the round's suspects. It returns the
 // quarantined objects whose retry is due, most urgent first, with the Undecided ones apart.
 func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
-	var noRoom []Entry
+	var noRoom, deferred []Entry
 	for key, change := range r.changes {
 		e, quarantined := m.intended.quarantined[key]
 		if !quarantined || e.UID != change.New.GetUID() {
@@ -161,6 +161,8 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 			// A served revision may have been too large to store. See build.Attempt.Intended.
 			r.suspects = append(r.suspects, key)
 			r.onlyEndpoints = false
+		case e.Reason == ReasonReloadDeferred && retry.isDue(m.now):
+			deferred = append(deferred, e)
 		case e.Reason == build.ReasonCapacityExceeded:
 			noRoom = append(noRoom, e)
 		case !retry.isDue(m.now):
@@ -190,7 +192,7 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 	if slices.ContainsFunc(noRoom, func(e Entry) bool { return m.retryOf(e).isDue(m.now) }) {
 		due = append(due, noRoom...)
 	}
-	return due, undecided
+	return append(due, deferred...), undecided // deferred changes share one reload
 }
 
 // retryOf returns the retry of a quarantined object. One that the machine has not tried itself is due at once,
@@ -311,6 +313,7 @@ func (m *Machine) acceptRound(r *round) {
 	if r.candidate.overridden != "" {
 		next.override = m.in.Policy.Override
 	}
+	m.chargeReload(r)
 	m.scheduleRetries(next.objects.Diff(before.objects))
 	m.noteFailures(r, next.quarantined)
 	if r.newTemplate {
@@ -364,6 +367,10 @@ func (m *Machine) noteFailures(r *round, entries map[Key]Entry) {
 				m.templateFailure.retrySoon() // this object may be what the newest template failed on
 			}
 			retry.fail(m.now)
+			retry.deadline = r.failures[key].RetryAt
+			if e.Reason == ReasonReloadDeferred && (retry.failures == 1 || !retry.deadline.After(m.now)) {
+				retry.raise(soon) // another change may have needed the reload, or the wait ended during the round
+			}
 			if e.Undecided() {
 				retry.raise(later)
 			}

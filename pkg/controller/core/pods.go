@@ -60,6 +60,8 @@ func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
 }
 
 func (m *Machine) onPodsReported(pods []fleet.PodResult) {
+	m.reloads.enforced = slices.ContainsFunc(pods, func(pod fleet.PodResult) bool { return pod.ManyOldWorkers })
+
 	// 1. Valid: a pod has returned a receipt.
 	var loaded uint64
 	for _, pod := range pods {

@@ -44,6 +44,8 @@ type retry struct {
 	compared *Object
 	// timedOut means that the last attempt was part of a round without a verdict.
 	timedOut bool
+	// deadline, unless it is zero, is when the retry is due whatever its urgency.
+	deadline time.Time
 }
 
 // immediately is a retry that is always due.
@@ -63,7 +65,13 @@ func (r *retry) raise(u urgency) { r.urgency = max(r.urgency, u) }
 
 // dueAt returns the time of the next attempt. ok is false if none is scheduled.
 func (r *retry) dueAt() (at time.Time, ok bool) {
-	return r.failedAt.Add(retryBackoff[r.urgency].Delay(r.failures)), r.urgency != never
+	if r.urgency != never {
+		at = r.failedAt.Add(retryBackoff[r.urgency].Delay(r.failures))
+	}
+	if r.deadline.After(r.failedAt) && (r.urgency == never || r.deadline.Before(at)) {
+		return r.deadline, true
+	}
+	return at, r.urgency != never
 }
 
 func (r *retry) isDue(now time.Time) bool {

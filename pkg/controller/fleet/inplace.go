@@ -52,7 +52,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	}
 	// Compute the operations once for all pods that run the same plan.
 	composed, _ := o.composed.LoadOrStore(current.AppliedPlanProof, sync.OnceValues(func() ([]plan.Operation, bool) {
-		return plan.DiffOperations(from, o.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))...)
+		return o.OperationsFrom(from)
 	}))
 	ops, ok := composed.(func() ([]plan.Operation, bool))()
 	if !ok || !current.SupportsOps(ops) {
@@ -66,6 +66,12 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 		return
 	}
 	*m = extended
+}
+
+// OperationsFrom returns the runtime operations that lead from a plan to the output. It returns false if there are none
+// that cover the whole difference.
+func (o *Prepared) OperationsFrom(from *plan.Plan) ([]plan.Operation, bool) {
+	return plan.DiffOperations(from, o.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))...)
 }
 
 // runsAppliedPlan reports whether the pod's worker is known to run its applied plan, or will after
