@@ -92,7 +92,9 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 	if protected {
 		for _, b := range backendsOf(i) {
 			if b.Service != nil {
-				d.protectedServices[Object{"Service", i.Namespace, b.Service.Name}] = true
+				service := Object{"Service", i.Namespace, b.Service.Name}
+				d.protectedServices[service] = true
+				d.enforcedServices[service] = d.enforcedServices[service] || !rejected && a.protects()
 			}
 		}
 	}
@@ -132,32 +134,54 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 			if !protected && (p.Backend.Service == nil || !d.serviceCloses(subject, Object{"Service", i.Namespace, p.Backend.Service.Name})) {
 				continue
 			}
-			host, ok := d.usableHost(i.Namespace, rule.Host)
-			if !ok {
-				continue
+			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
+				d.protectPath(subject, a, host, p, closePath)
 			}
-			path, exact, err := canonicalPath(p)
-			if err != nil {
-				path = literalPrefix(p.Path)
-				d.addShadow(host, shadow{subject, path, len(p.Path)})
-				d.report(subject, ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", host, quoteTruncated(p.Path))
-			} else if !exact && path != "/" && ptr.Deref(p.PathType, "") != networkingv1.PathTypePrefix && !strings.HasSuffix(strings.TrimSuffix(p.Path, "*"), "/") {
-				// Other controllers match an ImplementationSpecific /admin against /admin.php too.
-				closePath(host, strings.TrimSuffix(path, "/"), false)
-			}
-			closePath(host, path, exact)
-			if !exact {
-				d.addProtectedPrefix(host+path, subject)
-			}
-			for _, prefix := range respelledPrefixes(path) {
-				closePath(host, prefix, false)
-			}
+		}
+	}
+}
+
+// protectPath implements closeRevision for one path.
+func (d *decision) protectPath(subject Object, a *annotations, host string, p *networkingv1.HTTPIngressPath, closePath func(host, path string, exact bool)) {
+	e, expressionErr := a.expressionOf(p)
+	if e != nil {
+		if _, served := d.routes[expressionMatch(host, e.pattern)]; served {
+			d.addProtectedPrefix(host+escape(cleanPrefix(e.prefix+"/")), subject)
+			d.addProtectedTarget(host, rewriteFeature.of(&a.settings).targetPrefix(e), p, subject)
+			return
+		}
+	}
+	path, exact, err := canonicalPath(p)
+	if e != nil || expressionErr != nil || err != nil {
+		// The expression is not served, so close everything that it could match.
+		path = literalPrefix(p.Path)
+		exact = false
+		d.addShadow(host, shadow{subject, path, len(p.Path)})
+		d.report(subject, ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", host, quoteTruncated(p.Path))
+	} else if !exact && path != "/" && ptr.Deref(p.PathType, "") != networkingv1.PathTypePrefix && !strings.HasSuffix(strings.TrimSuffix(p.Path, "*"), "/") {
+		// Other controllers match an ImplementationSpecific /admin against /admin.php too.
+		closePath(host, strings.TrimSuffix(path, "/"), false)
+	}
+	closePath(host, path, exact)
+	key, _ := d.routeKey(host+path, exact)
+	if _, routed := d.routes[key]; routed {
+		d.addProtectedTarget(host, ordinaryRow(Route{}, path, exact).prefix, p, subject)
+	}
+	if !exact {
+		d.addProtectedPrefix(host+path, subject)
+	}
+	for _, prefix := range respelledPrefixes(path) {
+		routes := len(d.routes)
+		closePath(host, prefix, false)
+		if len(d.routes) > routes {
+			d.respellings[host+prefix] = true
 		}
 	}
 }
 
 // addProtectedPrefix records a prefix, unless an older Ingress protects it too.
 func (d *decision) addProtectedPrefix(match string, ingress Object) {
+	match = strings.ToLower(match)
 	if _, ok := d.protectedPrefixes[match]; !ok {
 		d.protectedPrefixes[match] = ingress
 	}
@@ -188,8 +212,8 @@ func respelledPrefixes(path string) (out []string) {
 	return out
 }
 
-// shadow selects routes to close because the Ingress named in it restricts access to them with a regular expression or
-// a host-wide annotation. It matches the routes of other Ingresses in the same namespace whose path starts with prefix
+// shadow selects routes to close because the Ingress named in it restricts access to them with a regular expression that
+// is not served, or with a host-wide annotation. It matches the routes of other Ingresses in the same namespace whose path starts with prefix
 // and has at most length bytes. Longer paths stay open, because ingress-nginx tries them first.
 type shadow struct {
 	ingress Object
@@ -225,21 +249,23 @@ func (d *decision) closeShadowed(routes []Route) []Route {
 	routes = slices.Clone(routes)
 	for i, route := range routes {
 		slash := strings.Index(route.Match, "/")
-		host := route.Match[:slash]
-		path := route.Match[slash:]
-		if route.Backend == Forbidden || strings.HasPrefix(path, acmePath+"/") {
-			continue
-		}
-		for _, s := range d.shadows[namespaceHost{route.Ingress.Namespace, host}] {
-			if s.ingress != route.Ingress && strings.HasPrefix(path, s.prefix) && len(path) <= s.length {
-				routes[i] = Route{Match: route.Match, Backend: d.addForbidden(), Ingress: route.Ingress}
-				d.report(route.Ingress, ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
-					host, quoteTruncated(path), s.ingress)
-				break
-			}
-		}
+		routes[i] = d.closeIfShadowed(route, route.Match[:slash], route.Match[slash:], len(route.Match)-slash)
 	}
 	return routes
+}
+
+func (d *decision) closeIfShadowed(route Route, host, path string, length int) Route {
+	if route.Backend == Forbidden || strings.HasPrefix(path, acmePath+"/") {
+		return route
+	}
+	for _, s := range d.shadows[namespaceHost{route.Ingress.Namespace, host}] {
+		if s.ingress != route.Ingress && length <= s.length && strings.HasPrefix(lowerASCII(path), lowerASCII(s.prefix)) {
+			d.report(route.Ingress, ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
+				host, quoteTruncated(path), s.ingress)
+			return Route{Match: route.Match, Backend: d.addForbidden(), Ingress: route.Ingress}
+		}
+	}
+	return route
 }
 
 // guardProtectedServices marks all routes to the Services that have a protected route. The Ingress library rejects
@@ -250,6 +276,7 @@ func (d *decision) guardProtectedServices() {
 	}
 	guard := func(route *Route, path string) {
 		route.guarded = d.protectedServices[route.service]
+		route.needsGuard = d.enforcedServices[route.service]
 		if route.guarded {
 			route.literalSegments = d.exceptionDepth(route.Ingress, path)
 		}
@@ -272,6 +299,7 @@ func (d *decision) guardProtectedServices() {
 // such as an open /healthz below a protected /, and otherwise 0. These segments must be spelled literally. Otherwise an
 // application that does not recognize /healthz;x would pass it to its protected handler for /.
 func (d *decision) exceptionDepth(ingress Object, match string) int {
+	match = strings.ToLower(match)
 	for at := range len(match) {
 		if match[at] != '/' {
 			continue

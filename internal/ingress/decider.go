@@ -63,6 +63,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 		d.result.Exact = d.closeShadowed(d.result.Exact)
 		d.result.Prefixes = d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
+		d.buildRegexMaps()
 	}
 	if !incremental || len(created) > 0 || secretsChanged {
 		// 4. Choose certificates for the hosts that now have an owner. A newer Ingress can resolve

@@ -70,6 +70,15 @@ type decision struct {
 	shadows                 map[namespaceHost][]shadow
 	// protectedServices are the Services that a protected Ingress routes to.
 	protectedServices map[Object]bool
+	// protectedTargets has the Ingress that protects each target.
+	protectedTargets map[protectedTarget]Object
+	// enforcedServices are the protectedServices that do not depend on a quarantined revision.
+	enforcedServices map[Object]bool
+	// respellings has Route.Match for the results of respelledPrefixes.
+	respellings map[string]bool
+	// expressions has the regular expressions by host. expressionSteps counts toward maxHostSteps.
+	expressions     map[string][]scanRow
+	expressionSteps map[namespaceHost]int
 	// protectedPrefixes maps each protected host and prefix to the Ingress that protects it.
 	protectedPrefixes map[string]Object
 	// terminating has the names of the namespaces that are being deleted.
@@ -112,8 +121,9 @@ func (c *ingressInfo) object() Object { return Object{"Ingress", c.Namespace, c.
 func newDecision(in *Input, options *Options) *decision {
 	size := len(in.Ingresses)
 	d := &decision{
-		rowKeys: map[string]bool{},
-		in:      in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
+		rowKeys: map[string]bool{}, protectedTargets: map[protectedTarget]Object{}, enforcedServices: map[Object]bool{},
+		respellings: map[string]bool{}, expressions: map[string][]scanRow{}, expressionSteps: map[namespaceHost]int{},
+		in: in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
 		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
 		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size), below: map[namespaceHost][]string{}}, createdAt: in.Now,
@@ -254,8 +264,13 @@ func (d *decision) reportHostTaken(c *ingressInfo, host, owner string) {
 }
 
 func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngressPath) {
+	e, expressionErr := c.parsed.expressionOf(p)
+	if e != nil {
+		d.addExpression(c, host, p, e)
+		return
+	}
 	path, exact, err := canonicalPath(p)
-	if err != nil {
+	if err := cmp.Or(expressionErr, err); err != nil {
 		d.report(c.object(), ReasonPathUnsupported, "host %s, path %s: %v", host, quoteTruncated(p.Path), err)
 		return
 	}
@@ -297,6 +312,7 @@ func (d *decision) routeKey(match string, exact bool) (string, *[]Route) {
 func (d *decision) resolveTarget(r *routeConfig, b *networkingv1.IngressBackend) *target {
 	c := r.ingress
 	r.d = d
+	r.backend = b
 	r.id = settingsID(c.object())
 	if !c.closed {
 		for _, f := range c.parsed.features {

@@ -27,10 +27,17 @@ func (r *Result) Map(name string) (string, error) {
 		writeRoutes(&out, r.Prefixes)
 	case "settings":
 		writeRows(&out, r.settings)
+		writeRows(&out, r.regexHosts)
 	case "sources":
 		writeRows(&out, r.sources)
+		writeRows(&out, r.protectedTargets)
 	default:
-		return "", fmt.Errorf("unknown map %q", name)
+		number, isRegex := strings.CutPrefix(name, "regex-")
+		at, err := strconv.ParseUint(number, 10, 8)
+		if !isRegex || err != nil || at >= regexMaps {
+			return "", fmt.Errorf("unknown map %q", name)
+		}
+		writeRows(&out, r.regexMaps[at])
 	}
 	return strings.TrimSuffix(out.String(), "\n"), nil
 }
@@ -69,8 +76,11 @@ func (r Route) value() string {
 // NeedsRules returns an Ingress that is served correctly only by a template that has the maps and rules of the
 // Ingress library.
 func (r *Result) NeedsRules() (Object, bool) {
+	if len(r.expressions) > 0 {
+		return r.expressions[0].Ingress, true
+	}
 	for route := range r.allRoutes {
-		if route.settings != "" || route.guarded {
+		if route.settings != "" || route.needsGuard {
 			return route.Ingress, true
 		}
 	}
@@ -79,7 +89,7 @@ func (r *Result) NeedsRules() (Object, bool) {
 
 // allRoutes yields the paths and the default backends.
 func (r *Result) allRoutes(yield func(*Route) bool) {
-	for _, routes := range [][]Route{r.Exact, r.Prefixes} {
+	for _, routes := range [][]Route{r.Exact, r.Prefixes, r.expressions} {
 		for i := range routes {
 			if !yield(&routes[i]) {
 				return

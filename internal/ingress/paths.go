@@ -34,7 +34,7 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 		regexpChars = `|^*{}\` // ordinary paths can contain parentheses
 	}
 	if strings.ContainsAny(path, regexpChars) || regexpChars != "" && strings.Contains(path, ".+") {
-		return "", false, errors.New("regular expressions are not supported; use a prefix")
+		return "", false, errors.New("the path looks like a regular expression; set the annotation " + ingressNginx + "use-regex to true, or use a prefix")
 	}
 	if strings.ContainsAny(path, "?#") {
 		return "", false, errors.New("the path must not contain a query (?) or a fragment (#)")

@@ -11,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/routing"
 )
 
 // CertificateDir is the directory of an output's certificate files.
@@ -42,6 +43,10 @@ type Result struct {
 	Report
 	// settings and sources are the rows of the maps with these names.
 	settings, sources []plan.MapEntry
+	// These fields are set by buildRegexMaps. regexHosts are further rows of settings, and protectedTargets of sources.
+	expressions                  []Route
+	regexMaps                    [regexMaps][]plan.MapEntry
+	regexHosts, protectedTargets []plan.MapEntry
 }
 
 // Report is the information that the controller publishes as Ingress events and status.
@@ -100,6 +105,8 @@ type Route struct {
 	// guarded and literalSegments are set by guardProtectedServices.
 	guarded         bool
 	literalSegments int
+	// needsGuard is false if only a quarantined revision makes the route guarded. That must not fail a render.
+	needsGuard bool
 }
 
 // String returns the route as a map entry that has only the backend.
@@ -175,7 +182,7 @@ const (
 	// closed because another Ingress protects it. It also reports a defaultBackend that is ignored
 	// because the host already has one or belongs to another namespace.
 	ReasonPathTaken Reason = "PathTaken"
-	// ReasonPathUnsupported means that a path is a regular expression or is invalid, or that a rule
+	// ReasonPathUnsupported means that a path is an unsupported regular expression or is invalid, or that a rule
 	// has no paths and the Ingress has no defaultBackend.
 	ReasonPathUnsupported Reason = "PathUnsupported"
 	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
@@ -239,7 +246,7 @@ func (r *Result) Origins(word string) (out []Object) {
 	id, _, _ := strings.Cut(word, "|")
 	for route := range r.allRoutes {
 		hasRow := route.settings != "" && strings.HasPrefix(id+"/", settingsID(route.Ingress)+"/")
-		if (route.Match == word || hasRow) && route.Ingress.Name != "" && !slices.Contains(out, route.Ingress) {
+		if (route.Match == strings.TrimPrefix(word, routing.IgnoreCase) || hasRow) && route.Ingress.Name != "" && !slices.Contains(out, route.Ingress) {
 			out = append(out, route.Ingress)
 		}
 	}

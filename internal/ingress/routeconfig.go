@@ -9,6 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -32,8 +34,12 @@ type routeConfig struct {
 	d *decision
 	// ingress is nil for the operator's default backend.
 	ingress *ingressInfo
-	// host and path are canonical.
+	// host and path are canonical. For a regular expression, path is its literalPrefix.
 	host, path string
+	// expression is nil for an ordinary path. rewrite is the part of its row in which HAProxy expands the groups.
+	expression *expression
+	rewrite    string
+	backend    *networkingv1.IngressBackend
 	// key distinguishes the routes of one Ingress.
 	key string
 	// profile is the defaults section of the route's backend. It is empty for a route that needs no rules.

@@ -50,6 +50,11 @@ func (s Serving) routes(key string) bool {
 
 // Path reports whether a path is routed to the namespace or is closed. host is a result of RuleHost.
 func (s Serving) Path(host string, p *networkingv1.HTTPIngressPath) bool {
+	if s.Table.HasRow(routing.SettingsMap, host+"|regex") {
+		if e, err := parsePathExpression(p); err == nil && s.routes(expressionMatch(host, e.pattern)) {
+			return true
+		}
+	}
 	path, _, err := canonicalPath(p)
 	if err != nil {
 		return s.Table.Routes(host+literalPrefix(p.Path), func(backend string) bool { return backend == Forbidden })

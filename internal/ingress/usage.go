@@ -66,6 +66,7 @@ func (u *Usage) LargestNamespace() (largest string) {
 // Matches returns the map keys by which requests reach the backends of an Ingress: Route.Match for
 // each valid path, and each host that gets the default backend.
 func Matches(i *networkingv1.Ingress) (matches []string) {
+	a := parseAnnotations(i.Annotations, i)
 	for _, rule := range i.Spec.Rules {
 		host, err := canonicalHost(rule.Host)
 		if err != nil {
@@ -78,7 +79,9 @@ func Matches(i *networkingv1.Ingress) (matches []string) {
 			matches = append(matches, host)
 		}
 		for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
-			if path, _, err := canonicalPath(&rule.HTTP.Paths[at]); err == nil {
+			if e, _ := a.expressionOf(&rule.HTTP.Paths[at]); e != nil {
+				matches = append(matches, expressionMatch(host, e.pattern))
+			} else if path, _, err := canonicalPath(&rule.HTTP.Paths[at]); err == nil {
 				matches = append(matches, host+path)
 			}
 		}

@@ -16,6 +16,9 @@ const (
 	// ReasonTemplateInvalid means that Validated is False, because a template or a setting is
 	// malformed.
 	ReasonTemplateInvalid Reason = "TemplateInvalid"
+	// ReasonTemplateOutdated means that Validated is False, because an Ingress needs maps and rules of the
+	// Ingress library that the template lacks.
+	ReasonTemplateOutdated Reason = "TemplateOutdated"
 	// ReasonRenderFailed means that Validated is False, because a template failed on its input
 	// data.
 	ReasonRenderFailed Reason = "RenderFailed"

@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"time"
 
@@ -52,7 +53,8 @@ func (r *renderState) validateRouteSettings() error {
 	}
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {
-			return templateInvalid(configTemplate, "%s needs the rules for annotations, which this template lacks; update it from the current Ingress library", object)
+			return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{object},
+				Err: errors.New("the template lacks the rules for annotations; update it from the current Ingress library")}
 		}
 		return nil
 	}

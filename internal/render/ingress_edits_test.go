@@ -21,7 +21,9 @@ var annotationEdits = [][]string{
 	{"force-ssl-redirect: 'true'"},
 	{"proxy-read-timeout: '5'"},
 	{"proxy-read-timeout: '7200'", "backend-protocol: HTTPS"},
+	{"rewrite-target: /x", "x-forwarded-prefix: /app", "upstream-vhost: inner.example"},
 	{"ssl-redirect: 'false'"},
+	{"use-regex: 'true'"},
 }
 
 func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {

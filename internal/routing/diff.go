@@ -18,7 +18,7 @@ func (c Changes[T]) sort(compare func(a, b T) int) {
 
 // Difference is the result of Diff.
 type Difference struct {
-	// Routes are changed if they lead to another backend, and are listed with the new one.
+	// Routes are changed if they lead to another backend or have other settings. They are listed with the new backend.
 	Routes Changes[Route]
 	// Backends are changed if their number of servers differs.
 	Backends Changes[string]
@@ -36,6 +36,14 @@ func (d Difference) IsEmpty() bool {
 func Diff(before, after *Table) Difference {
 	before = before.orEmpty()
 	after = after.orEmpty()
+	d := diffTargets(before, after)
+	d.Routes.Changed = append(d.Routes.Changed, reconfigured(before, after)...)
+	slices.SortFunc(d.Routes.Changed, compareRoutes)
+	return d
+}
+
+// diffTargets is Diff without the settings of routes.
+func diffTargets(before, after *Table) Difference {
 	return Difference{Routes: diffRoutes(before, after), Backends: diffBackends(before, after), TLSNames: diffTLSNames(before.tls, after.tls)}
 }
 

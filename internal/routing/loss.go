@@ -36,7 +36,7 @@ type Loss struct {
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
-	d := Diff(before, after)
+	d := diffTargets(before, after)
 	loss := Loss{
 		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != ClosedBackend }),
 		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 }),

@@ -21,6 +21,10 @@ const (
 	SourcesMap  = "maps/sources.map"
 )
 
+// IgnoreCase can start a key that is a regular expression. It is not part of the route's key, because other
+// Ingresses decide whether a route has it.
+const IgnoreCase = "(?i)"
+
 // Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
 type Route struct{ Map, Key, Backend string }
 
@@ -122,7 +126,7 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	for _, entry := range slices.Backward(entries) {
 		isSetting := (path == SettingsMap || path == SourcesMap) && strings.Contains(entry.Key, "|")
 		if backend, _, _ := strings.Cut(entry.Value, "|"); !isSetting && t.hasBackend(backend) {
-			m.backends[entry.Key] = backend
+			m.backends[strings.TrimPrefix(entry.Key, IgnoreCase)] = backend
 		}
 	}
 	m.keys = sync.OnceValue(func() sets.Set[string] {

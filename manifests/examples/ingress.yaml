@@ -238,10 +238,53 @@ spec:
         .else
         http-request deny if {{ include "has" "headers" }}
         .endif
+    # The ACL scan_paths looks up txn.subject in the host's map of regular expressions, and stores the value
+    # in txn.match. It is false if the path is too long. The converter field skips the other maps.
+    scanPaths:
+      template: |
+        {{- range until 8 }}
+        acl scan_paths var(txn.regex_map),field(2,{{ . }}),concat(,txn.site,|),concat(,txn.subject),map_regm({{ mapPath (printf "regex-%d.map" .) }},-),set-var(txn.match) -m reg ^[^!]
+        {{- end }}
+    # Replaces txn.route on hosts with regular expressions. The ACLs set variables, so that other hosts
+    # pay for only two rules.
+    regexPaths:
+      template: |
+        acl has_expressions var(txn.site),concat(|regex),map_str({{ mapPath "settings.map" }}),set-var(txn.regex_map) -m found
+        # Expressions match the decoded path. Invalid escapes, NUL and newline stay as they are.
+        acl decode_path 'var(txn.path),regsub("%(?![0-9A-F]{2}(?<!00|0A))",%25,g),url_dec,set-var(txn.subject)' -m found
+        {{- include "scanPaths" . }}
+        http-request deny deny_status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
+        http-request set-var(txn.route) var(txn.match),field(1,>),ltrim(=) if { var(txn.match) -m sub | }
     # rewrite-target, x-forwarded-prefix and upstream-vhost
     rewrite:
       template: |
-        {{- "" -}}
+        acl rewrites var(txn.target) -m found
+        # The lines of txn.target are the path, the query, the prefix header, and the length of the fixed part of the path.
+        http-request set-var(txn.target) var(txn.match),field(2,>,0) if {{ include "has" "rewrite" }}
+        http-request deny deny_status 400 if rewrites { var(txn.path) -m reg '%(?![0-9A-F]{2}(?<!00|0A))' }
+        # Routing ignores path parameters. Keep them if the path has the same route with them.
+        {{- include "scanPaths" . }}
+        acl has_parameters path,set-var(txn.subject) -m reg '^(?!.*(%|//)).*;'
+        http-request set-var(txn.target) var(txn.match),field(2,>,0) if rewrites has_parameters scan_paths { var(txn.match),field(1,>),strcmp(txn.route) eq 0 }
+        # A group can complete a dot segment, or a path that another Ingress protects.
+        http-request set-var(txn.target) var(txn.target),regsub(^/*,/) if rewrites
+        http-request deny deny_status 400 if rewrites { var(txn.target) -m reg '^.*[/\\][.][.]?[/\\;\n]' }
+        acl guarded_rewrite var(txn.route),field(8,|) -m reg .
+        http-request set-var-fmt(txn.protected) "%[var(txn.site)]|%[var(txn.route),field(2,|)]|%[var(txn.route),field(4,|)]|%[var(txn.target),field(1,\n),regsub(';[^/]*',,g),concat(/),regsub('[/\\x5c]+',/,g),bytes(0,512),lower,hex]" if rewrites guarded_rewrite
+        acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),strcmp(txn.id),bool eq 1
+        http-request deny if protected_target { "var(txn.target),field(4,\n),set-var(txn.fixed)" -m found } { var(txn.protected),field(1,|),sub(txn.fixed) gt 0 }
+        # Encode the path again, except for the characters that need no escape.
+        http-request set-var(txn.target) "var(txn.target),url_enc,regsub(%0A,?,g)
+        {{- range $code, $char := dict "21" "!" "24" `\$` "26" "&" "28" "(" "29" ")" "2A" "*" "2B" "+" "2C" "," "2F" "/" "3A" ":" "3D" "=" "40" "@" }},regsub(%{{ $code }},'{{ $char }}',g){{ end }}" if rewrites { var(txn.path) -m sub % }
+        http-request set-var(txn.target) "var(txn.target),regsub(\n,?,g)" if rewrites
+        # The last line is missing if the result did not fit into a buffer.
+        http-request deny deny_status 414 if {{ include "has" "rewrite" }} !{ var(txn.target),field(4,?) -m reg ^[0-9]+$ }
+        http-request set-var(txn.query) query if rewrites !{{ include "has" "drop-query" }}
+        http-request set-pathq %[var(txn.target),field(1,?,2),concat(&,txn.query),regsub(\'[?]&$|&$|(?<=[?])&\',)] if rewrites
+        http-request redirect location %[{{ include "setting" "rewrite-origin" }}]%[pathq] code 302 if rewrites {{ include "has" "rewrite-redirect" }}
+        http-request set-header X-Forwarded-Prefix %[var(txn.target),field(3,?)] if { var(txn.target),field(3,?) -m reg . }
+        http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
+        http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
     # Services of type ExternalName.
     externalName:
       template: |
@@ -275,6 +318,15 @@ spec:
     prefix.map:
       template: |
         {{ (ingress).Map "prefix" }}
+    # The paths of hosts with regular expressions. A request is compared with the rows of only one map.
+    regex-0.map: {template: "{{ (ingress).Map `regex-0` }}\n"}
+    regex-1.map: {template: "{{ (ingress).Map `regex-1` }}\n"}
+    regex-2.map: {template: "{{ (ingress).Map `regex-2` }}\n"}
+    regex-3.map: {template: "{{ (ingress).Map `regex-3` }}\n"}
+    regex-4.map: {template: "{{ (ingress).Map `regex-4` }}\n"}
+    regex-5.map: {template: "{{ (ingress).Map `regex-5` }}\n"}
+    regex-6.map: {template: "{{ (ingress).Map `regex-6` }}\n"}
+    regex-7.map: {template: "{{ (ingress).Map `regex-7` }}\n"}
     # The values of annotations, and the networks of source lists.
     settings.map:
       template: |
@@ -491,6 +543,7 @@ spec:
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.route) -m found }
           http-request set-var(txn.route) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.route) -m found }
+          {{- include "regexPaths" . | trim | nindent 4 }}
           http-request set-var(txn.backend) var(txn.route),field(1,|)
           {{- include "ambiguousPath" . | trim | nindent 4 }}
           acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,

@@ -433,7 +433,8 @@ func (r *round) resetBase() {
 // searchUnchanged widens the search to all objects, or fails the round if that has been tried.
 func (r *round) searchUnchanged() {
 	r.phase = failed
-	if r.anyObject {
+	// Omitting the Ingresses that an outdated template cannot protect would close their routes.
+	if r.anyObject || r.failure.Reason == string(render.ReasonTemplateOutdated) {
 		return
 	}
 	r.anyObject = true
