@@ -85,7 +85,7 @@ var ignorableAnnotations = []annotationGroup{
 		support: ignorable, onlyIf: isOneOf("internet-facing"), keys: keys(awsALB, "scheme"), description: "Only with the value `internet-facing`.",
 	},
 	{
-		support: ignorable, onlyIf: rewritesNothing, keys: []string{ingressNginx + "rewrite-target", haproxyIngress + "rewrite-target", legacy + "rewrite-target"},
+		support: ignorable, onlyIf: rewritesNothing, keys: []string{haproxyIngress + "rewrite-target", legacy + "rewrite-target"},
 		description: "Only if the value equals every path of the Ingress, as with the target `/` for the path `/`.",
 	},
 }

@@ -147,7 +147,9 @@ func (d *decision) protectPath(subject Object, a *annotations, host string, p *n
 	if e != nil {
 		if _, served := d.routes[expressionMatch(host, e.pattern)]; served {
 			d.addProtectedPrefix(host+escape(cleanPrefix(e.prefix+"/")), subject)
-			d.addProtectedTarget(host, rewriteFeature.of(&a.settings).targetPrefix(e), p, subject)
+			for _, prefix := range rewriteFeature.of(&a.settings).targetPrefixes(e) {
+				d.addProtectedTarget(host, prefix, p, subject)
+			}
 			return
 		}
 	}

@@ -34,7 +34,9 @@ type expression struct {
 	// pattern is printed from the parsed source. It has no white space, and is safe to append to another pattern.
 	pattern string
 	// prefix starts every path that matches, if a slash is appended to the path. It is in lower case.
-	prefix   string
+	prefix string
+	// starts is the result of startsOf.
+	starts   []string
 	captures []*syntax.Regexp
 	// steps bounds the work for a path of up to maxPathBytes. If that is 0, the work does not depend on the path.
 	steps, maxPathBytes int
@@ -62,8 +64,8 @@ func parseExpression(source string, exact bool) (*expression, error) {
 	if strings.Count(e.pattern, "(") > maxGroups || len(e.pattern) > 4*maxExpressionBytes {
 		return nil, errors.New("the regular expression has too many groups or classes; split it into several paths")
 	}
-	prefix, _ := commonPrefix(tree)
-	e.prefix = cleanPrefix(prefix)
+	e.starts, _ = startsOf(tree)
+	e.prefix = cleanPrefix(commonPrefix(e.starts))
 	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
 		e.steps = steps
 		return e, nil
@@ -230,42 +232,72 @@ func quoteLiteral(text string) string {
 	return out.String()
 }
 
-// commonPrefix returns the text that starts every match, and whether that is the whole match. The end of the path
+// maxStarts bounds the result of startsOf.
+const maxStarts = 16
+
+// startsOf returns texts of which one starts every match, and whether they are whole matches. The end of the path
 // counts as a slash.
-func commonPrefix(re *syntax.Regexp) (prefix string, complete bool) {
+func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
 	switch re.Op {
 	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpWordBoundary:
-		return "", true
+		return []string{""}, true
 	case syntax.OpLiteral:
-		return string(re.Rune), true
+		return []string{string(re.Rune)}, true
 	case syntax.OpEndText:
-		return "/", false
+		return []string{"/"}, false
 	case syntax.OpCapture:
 		if re.Name == lookaheadName {
-			return "", true
+			return []string{""}, true
 		}
-		return commonPrefix(re.Sub[0])
+		return startsOf(re.Sub[0])
 	case syntax.OpConcat:
-		for _, sub := range re.Sub {
-			next, whole := commonPrefix(sub)
-			prefix += next
-			if !whole {
-				return prefix, false
-			}
-		}
-		return prefix, true
+		return startsOfSequence(re.Sub)
 	case syntax.OpAlternate:
-		prefix, _ = commonPrefix(re.Sub[0])
-		for _, sub := range re.Sub[1:] {
-			other, _ := commonPrefix(sub)
-			for !strings.HasPrefix(other, prefix) {
-				prefix = prefix[:len(prefix)-1]
+		complete = true
+		for _, sub := range re.Sub {
+			more, whole := startsOf(sub)
+			starts = append(starts, more...)
+			complete = complete && whole
+		}
+		if len(starts) > maxStarts {
+			return []string{commonPrefix(starts)}, false
+		}
+		return starts, complete
+	default:
+		return []string{""}, false
+	}
+}
+
+func startsOfSequence(parts []*syntax.Regexp) (starts []string, complete bool) {
+	starts = []string{""}
+	for _, part := range parts {
+		next, whole := startsOf(part)
+		if len(starts)*len(next) > maxStarts {
+			return starts, false
+		}
+		var longer []string
+		for _, start := range starts {
+			for _, text := range next {
+				longer = append(longer, start+text)
 			}
 		}
-		return prefix, false
-	default:
-		return "", false
+		if !whole {
+			return longer, false
+		}
+		starts = longer
 	}
+	return starts, true
+}
+
+// commonPrefix needs at least one text.
+func commonPrefix(texts []string) string {
+	prefix := texts[0]
+	for _, other := range texts[1:] {
+		for !strings.HasPrefix(other, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+	return prefix
 }
 
 var repeatedSlashes = regexp.MustCompile(`//+`)

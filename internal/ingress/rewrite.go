@@ -42,7 +42,9 @@ var rewriteFeature = register(feature[rewrite]{
 
 const (
 	maxTargetBytes = 512
-	targetText     = `(?:[-A-Za-z0-9/._~!&*+,=:@]|\$[1-9])*`
+	// maxProtectedTargetBytes bounds the key of a row. A shorter prefix only denies more.
+	maxProtectedTargetBytes = 64
+	targetText              = `(?:[-A-Za-z0-9/._~!&*+,=:@]|\$[1-9])*`
 )
 
 var (
@@ -112,7 +114,7 @@ func (s *rewrite) apply(r *routeConfig) {
 			return ""
 		}
 		return `\` + reference[1:]
-	}) + `\x0a` + strconv.Itoa(len(s.targetPrefix(e)))
+	}) + `\x0a` + strconv.Itoa(len(commonPrefix(s.targetPrefixes(e))))
 	if strings.HasSuffix(s.target, "?") {
 		r.flag("drop-query")
 	}
@@ -122,20 +124,23 @@ func (s *rewrite) apply(r *routeConfig) {
 	}
 }
 
-// targetPrefix is like expression.prefix for the paths that the application receives. s may be nil.
-func (s *rewrite) targetPrefix(e *expression) string {
-	if !s.rewrites(e.source) {
-		return e.prefix
+// targetPrefixes returns results of cleanPrefix, of which one starts every path that the application receives.
+// s may be nil.
+func (s *rewrite) targetPrefixes(e *expression) (prefixes []string) {
+	fixed := ""
+	starts := e.starts
+	if s.rewrites(e.source) {
+		var rest string
+		fixed, rest, _ = strings.Cut(s.path+"/", "$")
+		starts = []string{""}
+		if rest != "" && int(rest[0]-'1') < len(e.captures) {
+			starts, _ = startsOf(e.captures[rest[0]-'1'])
+		}
 	}
-	prefix, rest, hasReference := strings.Cut(s.path, "$")
-	if !hasReference {
-		return cleanPrefix(prefix + "/")
+	for _, start := range starts {
+		prefixes = append(prefixes, cleanPrefix(fixed+start))
 	}
-	if group := int(rest[0] - '1'); group < len(e.captures) {
-		captured, _ := commonPrefix(e.captures[group])
-		prefix += captured
-	}
-	return cleanPrefix(prefix)
+	return prefixes
 }
 
 // protectedTarget is a prefix of the paths that a Service receives through a protected route.
@@ -148,7 +153,7 @@ func (d *decision) addProtectedTarget(host, prefix string, p *networkingv1.HTTPI
 	if p.Backend.Service == nil || prefix == "/" {
 		return
 	}
-	key := protectedTarget{host, prefix[:min(len(prefix), maxExpressionBytes)], Object{"Service", subject.Namespace, p.Backend.Service.Name}}
+	key := protectedTarget{host, prefix[:min(len(prefix), maxProtectedTargetBytes)], Object{"Service", subject.Namespace, p.Backend.Service.Name}}
 	if _, ok := d.protectedTargets[key]; !ok {
 		d.protectedTargets[key] = subject
 	}
@@ -156,7 +161,7 @@ func (d *decision) addProtectedTarget(host, prefix string, p *networkingv1.HTTPI
 
 // protectedTargetRows returns the rows with which the Ingress library denies a request that another Ingress has
 // rewritten to a protectedTarget. For example, /public/(.*) with the target /$1 must not serve a protected /admin.
-// The request passes if the rewrite's own targetPrefix is as long, because its author then named that path.
+// The request passes if the fixed part of the rewrite is as long, because its author then named that path.
 func (d *decision) protectedTargetRows() (rows []plan.MapEntry) {
 	rewritten := map[protectedTarget]bool{}
 	for host, expressions := range d.expressions {
@@ -170,7 +175,7 @@ func (d *decision) protectedTargetRows() (rows []plan.MapEntry) {
 		if rewritten[protectedTarget{host: t.host, service: t.service}] {
 			rows = append(rows, plan.MapEntry{
 				Key:   fmt.Sprintf("%s|%s|%s|%X", t.host, t.service.Namespace, t.service.Name, t.prefix),
-				Value: fmt.Sprintf("%d|%s", len(t.prefix), settingsID(owner)),
+				Value: fmt.Sprintf("%d|%s", len(t.prefix), owner.Name),
 			})
 		}
 	}

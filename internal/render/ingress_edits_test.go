@@ -1,10 +1,15 @@
 package render
 
 import (
+	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // annotationEdits are the states of one Ingress. Each has the arguments of annotatedYAML. Add a row for each feature.
@@ -41,6 +46,74 @@ func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {
 				t.Errorf("the edit from %q to %q needs a reload", from, to)
 				break
 			}
+		}
+	}
+}
+
+func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
+	render := func(annotations ...string) *Output {
+		return renderObjects(t, servingYAML(8000, "{addresses: [192.0.2.1]}")+annotatedYAML("/app", annotations...))
+	}
+	for _, tc := range []struct {
+		key, from, to string
+		checked       bool
+	}{
+		{"proxy-read-timeout", "'5'", "'6'", false},
+		{"allowlist-source-range", "192.0.2.1", "192.0.2.2", false},
+		{"upstream-vhost", "a.example", "shop_web_80", false}, // the name of a backend
+		{"rewrite-target", "/a", "/b", true},
+	} {
+		before := render(tc.key + ": " + tc.from)
+		after := render(tc.key + ": " + tc.to)
+		table := routing.Of(after.Output, nil)
+		changes := routing.Diff(routing.Of(before.Output, nil), table).Routes
+		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != len(routing.Of(before.Output, nil).Keys()) {
+			t.Errorf("%s: changes = %+v, want one changed route", tc.key, changes)
+		}
+		if plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) == tc.checked {
+			t.Errorf("%s: needs a check = %t, want %t", tc.key, !tc.checked, tc.checked)
+		}
+	}
+}
+
+func TestIngressLibrary_MissingRowsDeny(t *testing.T) {
+	objects := startApp(t, respondOK) + annotatedYAML("/allow", "allowlist-source-range: 127.0.0.1") + annotatedYAML("/deny", "denylist-source-range: 192.0.2.1")
+	address := serveOnTCP(t, objects, func(template *v1alpha1.HAProxyTemplateConfig) {
+		template.Spec.Maps["sources.map"] = v1alpha1.Template{Template: "\n"}
+	})
+	for path, want := range map[string]int{"/": 200, "/allow": 403, "/deny": 403} {
+		if got := getFrom(t, "127.0.0.1", address, path).status; got != want {
+			t.Errorf("%s: status = %d, want %d", path, got, want)
+		}
+	}
+}
+
+func TestIngressLibrary_EditsTakeEffectInPlace(t *testing.T) {
+	p := startProtocolPod(t)
+	site := startApp(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RequestURI) })
+	const strip = "rewrite-target: /$2"
+	// Older versions of HAProxy reload for new backends, so keep one of each profile.
+	site += annotatedYAML("/timeout", "proxy-read-timeout: '5'") + annotatedYAML("/sticky", "affinity: cookie")
+	p.objects = site
+	p.deploy()
+	for _, tc := range []struct {
+		annotations []string
+		want        string
+	}{
+		{[]string{strip}, "200 /x"},
+		{[]string{"rewrite-target: /v2/$2"}, "200 /v2/x"},
+		{[]string{strip, onlyOthers}, "403"},
+		{[]string{strip, "allowlist-source-range: 127.0.0.0/8"}, "200 /x"},
+		{[]string{strip, "affinity: cookie", "session-cookie-name: a.b"}, "200 /x a.b="},
+		{[]string{"use-regex: 'false'"}, "200 /app/x"},
+	} {
+		p.objects = site + strings.Replace(annotatedYAML("/app", tc.annotations...), "path: /app", "path: '/app(/|$)(.*)'", 1)
+		if p.deploy() {
+			t.Errorf("%s: HAProxy was reloaded", tc.annotations)
+		}
+		r := getFrom(t, "127.0.0.1", fmt.Sprint("127.0.0.1:", p.httpPort), "/app/x")
+		if got := fmt.Sprint(r.status, " ", r.body, " ", r.header.Get("Set-Cookie")); !strings.HasPrefix(got, tc.want) {
+			t.Errorf("%s: got %q, want %q", tc.annotations, got, tc.want)
 		}
 	}
 }

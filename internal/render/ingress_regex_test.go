@@ -121,6 +121,7 @@ func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
 	s.add("shop/class a/u/[a-z@]+/key", useRegex, onlyOthers)
 	s.add("shop/closed a/v[0-9]/key", useRegex, "denylist-source-range: x")
 	s.add("shop/unsupported a/app/g/(a+)+", useRegex, onlyOthers)
+	s.add("shop/either a/(metrics|debug)", useRegex, onlyOthers)
 	s.add("shop/loose b/app/?(.*)", "rewrite-target: /$1")
 	s.add("shop/strict b/app/(admin.*)", "rewrite-target: /$1", onlyOthers)
 	s.add("shop/allowed b/ok/(mine.*)", "rewrite-target: /$1", "allowlist-source-range: 127.0.0.1")
@@ -132,7 +133,7 @@ func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
 		"a/app/admin": "403", "a/app/%41dmin/x": "403", "a/app/admin;x": "403", "a/app/admin%3Bx": "403", "a/app/;x/admin": "403", "a/logo/a": "logo /admin/logo/a",
 		"a/c/a/x/b.key": "403", "a/c/a/x/%0a%0d.key": "403", "a/c/a": "root /c/a", "a/c/" + strings.Repeat("x/", 3000) + "b.key": "414",
 		"a/u/a%40b/key": "403", "a/V1/key": "403", "a/v1/other": "root /v1/other", "a/app/G/aa": "403",
-		"b/app/admin": "403", "b/appadmin": "403", "b/app./admin": "400", "b/ok/mine": "allowed /mine",
+		"a/app/debug/x": "403", "b/app/admin": "403", "b/appadmin": "403", "b/app./admin": "400", "b/ok/mine": "allowed /mine",
 		"shared/files/a.secret": "403",
 	})
 }

@@ -213,7 +213,7 @@ func TestIngressLibrary_NonCanonicalHostsAndPaths(t *testing.T) {
 			t.Errorf("%s is routed to %s, want %s", url, got, want)
 		}
 	}
-	if text := fmt.Sprint(out.Problems); !strings.Contains(text, `path "/v1(/|$)(.*)": regular expressions are not supported`) {
+	if text := fmt.Sprint(out.Problems); !strings.Contains(text, `path "/v1(/|$)(.*)": the path looks like a regular expression`) {
 		t.Errorf("no problem names the unsupported path: %s", text)
 	}
 }

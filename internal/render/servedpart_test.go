@@ -37,6 +37,7 @@ func TestServedPart_KeepsWhatIsServedAndGainsNothing(t *testing.T) {
 		{name: "redirect without a certificate", spec: both + ", tls: [{hosts: [own.example], secretName: absent}]", want: "part"},
 		{name: "path on a shared host", spec: "rules: [" + rule("shared.example", "/", "/mine") + "]", want: "part"},
 		{name: "source list", annotations: allow, spec: both, want: "part"},
+		{name: "expressions", annotations: "nginx.ingress.kubernetes.io/rewrite-target: /$1", spec: both, want: "part"},
 		{name: "closed", annotations: snippet, spec: both, want: "part"},
 	}
 	for _, tc := range tests {

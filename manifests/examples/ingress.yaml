@@ -253,7 +253,7 @@ spec:
         # Expressions match the decoded path. Invalid escapes, NUL and newline stay as they are.
         acl decode_path 'var(txn.path),regsub("%(?![0-9A-F]{2}(?<!00|0A))",%25,g),url_dec,set-var(txn.subject)' -m found
         {{- include "scanPaths" . }}
-        http-request deny deny_status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
+        http-request return status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
         http-request set-var(txn.route) var(txn.match),field(1,>),ltrim(=) if { var(txn.match) -m sub | }
     # rewrite-target, x-forwarded-prefix and upstream-vhost
     rewrite:
@@ -271,14 +271,15 @@ spec:
         http-request deny deny_status 400 if rewrites { var(txn.target) -m reg '^.*[/\\][.][.]?[/\\;\n]' }
         acl guarded_rewrite var(txn.route),field(8,|) -m reg .
         http-request set-var-fmt(txn.protected) "%[var(txn.site)]|%[var(txn.route),field(2,|)]|%[var(txn.route),field(4,|)]|%[var(txn.target),field(1,\n),regsub(';[^/]*',,g),concat(/),regsub('[/\\x5c]+',/,g),bytes(0,512),lower,hex]" if rewrites guarded_rewrite
-        acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),strcmp(txn.id),bool eq 1
-        http-request deny if protected_target { "var(txn.target),field(4,\n),set-var(txn.fixed)" -m found } { var(txn.protected),field(1,|),sub(txn.fixed) gt 0 }
+        acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),set-var(txn.protector) -m found
+        acl own_target var(txn.route),field(3,|),strcmp(txn.protector) eq 0
+        http-request deny if protected_target !own_target { "var(txn.target),field(4,\n),set-var(txn.fixed)" -m found } { var(txn.protected),field(1,|),sub(txn.fixed) gt 0 }
         # Encode the path again, except for the characters that need no escape.
         http-request set-var(txn.target) "var(txn.target),url_enc,regsub(%0A,?,g)
         {{- range $code, $char := dict "21" "!" "24" `\$` "26" "&" "28" "(" "29" ")" "2A" "*" "2B" "+" "2C" "," "2F" "/" "3A" ":" "3D" "=" "40" "@" }},regsub(%{{ $code }},'{{ $char }}',g){{ end }}" if rewrites { var(txn.path) -m sub % }
         http-request set-var(txn.target) "var(txn.target),regsub(\n,?,g)" if rewrites
         # The last line is missing if the result did not fit into a buffer.
-        http-request deny deny_status 414 if {{ include "has" "rewrite" }} !{ var(txn.target),field(4,?) -m reg ^[0-9]+$ }
+        http-request return status 414 if {{ include "has" "rewrite" }} !{ var(txn.target),field(4,?) -m reg ^[0-9]+$ }
         http-request set-var(txn.query) query if rewrites !{{ include "has" "drop-query" }}
         http-request set-pathq %[var(txn.target),field(1,?,2),concat(&,txn.query),regsub(\'[?]&$|&$|(?<=[?])&\',)] if rewrites
         http-request redirect location %[{{ include "setting" "rewrite-origin" }}]%[pathq] code 302 if rewrites {{ include "has" "rewrite-redirect" }}
