@@ -37,7 +37,7 @@ const (
 	workers = 2
 )
 
-// Feed reads what an observation lacks. It is implemented by viewfeed.Feed.
+// Feed provides the stored content and the state of the watches, which observations do not carry. It is implemented by viewfeed.Feed.
 type Feed interface {
 	FailingSince(namespace string) time.Time
 	// Content fetches the content that an object stores, up to size bytes.

@@ -24,7 +24,7 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 	}
 	repaired := state.InvariantViolation == "" && state.Phase != api.PhaseDisowned
 	foundAt := last.At.UTC().Truncate(time.Second)
-	// The first state that a term reads can have a finding that an earlier leader has reported.
+	// An agent keeps its last drift indefinitely. A new leader must not report an old, repaired drift again.
 	outdated := repaired && m.driftFoundAt.IsZero() && m.discoveredAt.Sub(foundAt) > driftReportedFor
 	if foundAt.After(m.driftFoundAt) && !outdated {
 		m.driftFoundAt = foundAt

@@ -38,7 +38,7 @@ type Storage struct {
 
 // NewStorage returns a Storage that serves the views in cache. namespaces lists the served namespaces.
 func NewStorage(cache *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord], namespaces []string, log Log) *Storage {
-	// Records of the past stay valid while the watches fail.
+	// A change record never becomes stale, so it is served even while the watches of the fleets fail.
 	valid := func(string) error { return nil }
 	coverage := registry.Coverage{Namespaces: namespaces, CheckFresh: valid, CheckVerified: valid, OmitUnavailable: func() []string { return nil }}
 	return &Storage{log: log, Storage: registry.NewStorage(registry.Resource[views.ChangeRecord]{
