@@ -4,7 +4,7 @@ package checkpoint
 // entries make its list grow.
 const MaxPointers = 16
 
-// minKept is the number of pointers that are always kept: the newest and its predecessor.
+// minKept is the number of pointers that are kept by default: the newest and its predecessor.
 const minKept = 2
 
 // RetentionPolicy selects the pointers to keep in addition to the newest two.
@@ -17,6 +17,8 @@ type RetentionPolicy struct {
 	// Reported holds the checksums that pods report in the status of the template's ordinary
 	// (non-checkpoint) HAProxyCfg.
 	Reported map[string]bool
+	// DropPredecessor keeps the second pointer only if another field selects it.
+	DropPredecessor bool
 }
 
 // NextPointers returns the pointer list after newest is promoted. kept starts with newest,
@@ -31,7 +33,7 @@ type RetentionPolicy struct {
 func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (kept, dropped []Pointer) {
 	kept = []Pointer{newest}
 	for _, p := range previous {
-		if p.Name != newest.Name && (len(kept) < minKept || policy.Reported[p.Checksum] || policy.intends(p)) {
+		if p.Name != newest.Name && (len(kept) < minKept && !policy.DropPredecessor || policy.Reported[p.Checksum] || policy.intends(p)) {
 			kept = append(kept, p)
 		}
 	}

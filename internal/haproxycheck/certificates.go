@@ -20,10 +20,11 @@ import (
 const certificateDir = "ssl"
 
 var (
-	// plainEntry matches a crt-list line that has only a certificate and host names. Options can
+	// plainEntry matches a crt-list line that has only a certificate, a client CA and host names. Other options can
 	// conflict with those of other lines, and the filter "*" selects a default certificate. The suffix
 	// rules out files that HAProxy loads along with another certificate, such as a.pem.key.
-	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
+	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)` +
+		`(?: \[verify optional ca-file ([\w./-]+)(?: crl-file ([\w./-]+))?\])?(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
 	// couplingSetting matches the lines outside backends with which one certificate can depend on
 	// another or on a map, or with which HAProxy opens files that the configuration does not name.
 	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
@@ -44,7 +45,9 @@ type crtListEntry struct {
 	line string
 	// certificate is the path in the line. It is empty for a blank line or a comment.
 	certificate string
-	key         entryKey
+	// caFile and crlFile are the paths in the line's options, if any.
+	caFile, crlFile string
+	key             entryKey
 }
 
 // crtLists holds the lines of an output's crt-lists.
@@ -72,6 +75,7 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 		files[a.RuntimePath] = a.Content
 	}
 	lists = &crtLists{output: output, entries: map[string][]crtListEntry{}, listedOnly: map[string]bool{}}
+	lineFiles := map[string]bool{}
 	for list := range listPaths {
 		content, exists := files[list]
 		if !exists || named[path.Base(list)] {
@@ -85,6 +89,10 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 					return nil, false
 				}
 				entry.certificate = found[1]
+				entry.caFile = found[2]
+				entry.crlFile = found[3]
+				lineFiles[entry.caFile] = true
+				lineFiles[entry.crlFile] = true
 				lists.listedOnly[entry.certificate] = !named[path.Base(entry.certificate)]
 			}
 			lists.entries[list] = append(lists.entries[list], entry)
@@ -93,7 +101,8 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
 	for _, a := range output.Artifacts {
-		if a.Family != checkpoint.Map && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
+		affectsOnlyItsUsers := (lineFiles[a.RuntimePath] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(a.RuntimePath)]
+		if a.Family != checkpoint.Map && !affectsOnlyItsUsers && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
 			hashFields(settings, []byte(a.RuntimePath), a.Content)
 		}
 	}
@@ -103,7 +112,7 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 	for list, entries := range lists.entries {
 		for i, e := range entries {
 			h := sha256.New()
-			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate])
+			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate], files[e.caFile], files[e.crlFile])
 			entries[i].key = entryKey(h.Sum(nil))
 		}
 	}

@@ -70,6 +70,7 @@ func (s site) output() *checkpoint.Output {
 
 func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 	base := newSite("A", "B", "C")
+	verifying := base.replace(crtList, "b.example", "[verify optional ca-file ca/b.crt crl-file ca/b.crl] b.example").with("ca/b.crt", "1").with("ca/b.crl", "1")
 	const config, all = plan.ConfigPath, "all"
 	tests := []struct {
 		name string
@@ -80,6 +81,9 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 	}{
 		{name: "nothing changed", after: base, want: "a"},
 		{name: "renewal", after: base.with("ssl/c.pem", "C2"), want: "a c"},
+		{name: "unchanged client CA", before: verifying, want: "a"},
+		{name: "client CA of a line", before: verifying, after: verifying.with("ca/b.crt", "2"), want: "a b"},
+		{name: "revocation list of a line", before: verifying, after: verifying.with("ca/b.crl", "2"), want: "a b"},
 		{name: "new host", after: base.replace(crtList, "b.example", "b.example d.example"), want: "a b"},
 		{name: "new application", after: base.with("ssl/d.pem", "D").add(crtList, "ssl/d.pem d.example\n").
 			add("maps/hosts.map", "d d\n").add(config, "backend d\n  timeout server 2s\n  server s 127.0.0.1:2 ssl verify none\n"), want: "a d"},

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,6 +27,7 @@ type KeyPair struct {
 	// take several times as much memory.
 	names               []string
 	selfSigned          bool
+	algorithm           x509.PublicKeyAlgorithm
 	notBefore, notAfter time.Time
 }
 
@@ -32,16 +35,21 @@ type KeyPair struct {
 // Errors contain no certificate or key data.
 func ParseKeyPair(text string) (*KeyPair, error) {
 	hasKey := false
-	encoded := []byte(reencodePEM(text, func(kind string) bool {
+	normalized, wellFormed := reencodePEM(text, func(block *pem.Block) bool {
+		block.Headers = nil // the runtime API cannot load them
 		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
 		// would serve a certificate that was not validated.
-		isKey := strings.HasSuffix(kind, "PRIVATE KEY") && !hasKey
+		isKey := strings.HasSuffix(block.Type, "PRIVATE KEY") && !hasKey
 		hasKey = hasKey || isKey
-		return isKey || kind == "CERTIFICATE"
-	}))
+		return isKey || block.Type == "CERTIFICATE"
+	})
+	encoded := []byte(normalized)
 	pair, err := tls.X509KeyPair(encoded, encoded)
 	if err != nil {
 		return nil, err
+	}
+	if !wellFormed {
+		return nil, errors.New("a PEM block is malformed")
 	}
 	leaf := pair.Leaf
 	names := leaf.DNSNames
@@ -54,6 +62,7 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	slices.Sort(names)
 	return &KeyPair{
 		PEM: encoded, names: names, selfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject), notBefore: leaf.NotBefore, notAfter: leaf.NotAfter,
+		algorithm: leaf.PublicKeyAlgorithm,
 	}, nil
 }
 
@@ -61,21 +70,23 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 // normalizes line endings. If a block is malformed, it returns the text unchanged and leaves the
 // error to HAProxy.
 func NormalizePEM(text string) string {
-	return reencodePEM(text, func(string) bool { return true })
+	normalized, _ := reencodePEM(text, func(*pem.Block) bool { return true })
+	return normalized
 }
 
-func reencodePEM(text string, keep func(kind string) bool) string {
+func reencodePEM(text string, keep func(*pem.Block) bool) (_ string, wellFormed bool) {
 	var out strings.Builder
 	blocks := 0
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if blocks++; keep(block.Type) {
+		blocks++
+		if keep(block) {
 			out.Write(pem.EncodeToMemory(block))
 		}
 	}
 	if blocks == 0 || blocks != strings.Count(text, "-----BEGIN ") {
-		return text
+		return text, false
 	}
-	return out.String()
+	return out.String(), true
 }
 
 // covers reports whether the certificate is valid for host.
@@ -161,7 +172,7 @@ func (d *decision) secretsByName() map[Object]*Secret {
 }
 
 // assignCertificates chooses, for each TLS host, the best of the certificates that its owner
-// references (see isBetter). A host without a usable certificate is still listed in Result.Secure,
+// references (see isBetter), and possibly a second one (see addSecondCertificates). A host without a usable certificate is still listed in Result.Secure,
 // so that losing a Secret never exposes the host over plain HTTP.
 func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	// Earlier results share the previous maps.
@@ -169,6 +180,8 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	d.result.RenderAgainAt = time.Time{}
 	secrets := d.secretsByName()
 	chosen := map[string]candidate{}
+	// runnersUp has the other usable certificates of each host.
+	runnersUp := map[string][]candidate{}
 	// unusable has the hosts for which an existing Secret provides no certificate.
 	secure := sets.New[string]()
 	unusable := sets.New[string]()
@@ -198,8 +211,13 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 					}
 				case !own.pair.covers(host):
 					unusable.Insert(host)
-				case before.pair == nil || before.isDefault || own.pair.isBetter(before.pair):
+				case before.pair == nil || before.isDefault:
 					chosen[host] = own
+				case own.pair.isBetter(before.pair):
+					chosen[host] = own
+					runnersUp[host] = append(runnersUp[host], before)
+				case own != before:
+					runnersUp[host] = append(runnersUp[host], own)
 				}
 				if secret != nil && secret.pair != nil && !secret.pair.covers(host) {
 					d.report(c.object(), ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
@@ -210,6 +228,12 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	if generated := secrets[d.options.FallbackCertificate]; fallback.pair == nil && generated != nil {
 		fallback = candidate{secret: generated, pair: generated.pair, isDefault: true}
 	}
+	// A host that verifies clients needs a crt-list line, even if it has no certificate of its own.
+	for key, policy := range d.clients.byHost {
+		if policy.ca != nil && chosen[key.host].pair == nil && fallback.pair != nil {
+			chosen[key.host] = fallback
+		}
+	}
 	d.result.Secure = sets.List(secure)
 	d.result.HasDefaultCertificate = fallback.pair != nil
 	d.result.NamesWithoutCertificate = nil
@@ -218,8 +242,39 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 			d.result.NamesWithoutCertificate = append(d.result.NamesWithoutCertificate, host)
 		}
 	}
-	d.reportHeldRenewals(ingresses, chosen, fallback)
-	d.groupByCertificate(chosen, fallback)
+	all := d.addSecondCertificates(chosen, runnersUp)
+	d.reportHeldRenewals(ingresses, all, fallback)
+	d.groupByCertificate(all, fallback)
+}
+
+// addSecondCertificates gives a host both an RSA and an ECDSA certificate if it has both. Clients then choose, so
+// both must be valid, and either both or neither self-signed.
+func (d *decision) addSecondCertificates(chosen map[string]candidate, runnersUp map[string][]candidate) map[string][]candidate {
+	otherAlgorithm := map[x509.PublicKeyAlgorithm]x509.PublicKeyAlgorithm{x509.RSA: x509.ECDSA, x509.ECDSA: x509.RSA}
+	all := make(map[string][]candidate, len(chosen))
+	for host, first := range chosen {
+		var second candidate
+		for _, c := range runnersUp[host] {
+			switch {
+			case c.pair.algorithm != otherAlgorithm[first.pair.algorithm] || c.pair.selfSigned != first.pair.selfSigned:
+			case d.in.Now.Before(c.pair.notBefore):
+				d.result.renderAgainBy(c.pair.notBefore)
+			case c.pair.isValidAt(d.in.Now) && (second.pair == nil || c.pair.isBetter(second.pair)):
+				second = c
+			}
+		}
+		switch {
+		case second.pair == nil:
+			all[host] = []candidate{first}
+		case d.in.Now.Before(first.pair.notBefore):
+			all[host] = []candidate{second}
+			d.result.renderAgainBy(first.pair.notBefore)
+		default:
+			all[host] = []candidate{first, second}
+			d.result.renderAgainBy(second.pair.notAfter.Add(time.Second))
+		}
+	}
+	return all
 }
 
 // defaultFor returns the default certificate, or the earlier one that the host keeps.
@@ -295,14 +350,24 @@ func (c *Certificate) addFilter(words string) {
 	c.Filters[last] += " " + words
 }
 
-// sniFilter returns host, followed by a negative filter for each matching host that another
-// namespace owns. HAProxy applies negative filters only within one line, so the newest hosts are left out
-// beyond maxFilterBytes. Dropping the line instead would let any tenant take a wildcard's certificate away.
-func (d *decision) sniFilter(host string) string {
+// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate.
+// HAProxy applies negative filters only within one line, so the newest hosts are left out beyond maxFilterBytes.
+// Dropping the line instead would let any tenant take a wildcard's certificate away.
+func (d *decision) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
+	var urgent, foreign []string
+	for _, below := range d.byWildcard[host] {
+		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
+		hasType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.algorithm == c.pair.algorithm })
+		if !hasType && (len(chosen[below]) > 0 || d.clientCAOf(host) != nil) {
+			urgent = append(urgent, below)
+		} else if d.owners.ownerOf(below) != d.owners.ownerOf(host) {
+			foreign = append(foreign, below)
+		}
+	}
 	var out strings.Builder
 	out.WriteString(host)
-	for _, below := range d.byWildcard[host] {
-		if d.owners.ownerOf(below) != d.owners.ownerOf(host) && out.Len()+len(" !")+len(below) <= maxFilterBytes {
+	for _, below := range slices.Concat(urgent, foreign) {
+		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
 			out.WriteString(" !" + below)
 		}
 	}
@@ -311,18 +376,25 @@ func (d *decision) sniFilter(host string) string {
 
 // groupByCertificate sets Result.Certificates and what the Report says about them. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
-func (d *decision) groupByCertificate(chosen map[string]candidate, fallback candidate) {
-	groups := map[candidate]*Certificate{}
+func (d *decision) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
+	// A candidate has one file for each client CA of its hosts.
+	groups := map[candidate][]*Certificate{}
 	var order []candidate
 	add := func(c candidate, host, filter string) {
 		if groups[c] == nil {
-			groups[c] = &Certificate{Secret: c.secret.Object, KeyPair: c.pair}
 			order = append(order, c)
 		}
-		if host != "" {
-			groups[c].Hosts = append(groups[c].Hosts, host)
+		ca := d.clientCAOf(host)
+		at := slices.IndexFunc(groups[c], func(file *Certificate) bool { return file.ClientCA.equal(ca) })
+		if at < 0 {
+			at = len(groups[c])
+			groups[c] = append(groups[c], &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca})
 		}
-		groups[c].addFilter(filter)
+		certificate := groups[c][at]
+		if host != "" {
+			certificate.Hosts = append(certificate.Hosts, host)
+		}
+		certificate.addFilter(filter)
 		if c.kept != nil {
 			d.reportKept(c, host)
 		}
@@ -332,28 +404,32 @@ func (d *decision) groupByCertificate(chosen map[string]candidate, fallback cand
 		add(fallback, "", defaultFilter)
 	}
 	for _, host := range slices.Sorted(maps.Keys(chosen)) {
-		add(chosen[host], host, d.sniFilter(host))
+		for _, c := range chosen[host] {
+			add(c, host, d.sniFilter(host, c, chosen))
+		}
 	}
 
 	suffixed := suffixedFiles(order, fallback)
-	served := &servedCertificates{byHost: make(map[string]*certificateFile, len(chosen))}
+	served := &servedCertificates{byHost: make(map[string][]*certificateFile, len(chosen))}
 	d.result.Certificates = make([]Certificate, 0, len(order))
 	for _, c := range order {
-		certificate := groups[c]
 		hasSuffix := suffixed[c]
 		pair := c.pair
-		certificate.File = c.fileStem() + ".pem"
+		name := c.fileStem() + ".pem"
 		if hasSuffix {
-			certificate.File = c.fileStem() + fileSuffix(pair.PEM)
+			name = c.fileStem() + fileSuffix(pair.PEM)
 		}
-		d.result.Certificates = append(d.result.Certificates, *certificate)
 		file := &certificateFile{pair: func() *KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
 		if c == fallback {
 			served.fallback = file
 		}
-		for _, host := range certificate.Hosts {
-			if !c.isDefault || pair.covers(host) {
-				served.byHost[host] = file
+		for _, certificate := range groups[c] {
+			certificate.File = certificate.ClientCA.certificateFile(name)
+			d.result.Certificates = append(d.result.Certificates, *certificate)
+			for _, host := range certificate.Hosts {
+				if !c.isDefault || pair.covers(host) {
+					served.byHost[host] = append(served.byHost[host], file)
+				}
 			}
 		}
 	}

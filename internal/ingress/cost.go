@@ -158,8 +158,8 @@ func (d *decision) countUsage() {
 			continue
 		}
 		charge(c.Secret.Namespace, 0, max(storedFileBytes, len(c.PEM)/secretBytesPerStoredByte))
-		// Hosts can keep earlier certificates of a Secret beside its current one.
-		if c.KeyPair != secrets[c.Secret].pair && len(c.PEM) >= secretRouteBytes {
+		// Hosts can keep earlier certificates of a Secret beside its current one, and each client CA needs a copy.
+		if (c.KeyPair != secrets[c.Secret].pair || c.ClientCA != nil) && len(c.PEM) >= secretRouteBytes {
 			charge(c.Secret.Namespace, len(c.PEM)/secretRouteBytes, 0)
 		}
 	}

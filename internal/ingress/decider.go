@@ -50,6 +50,9 @@ func (dec *Decider) Decide(in *Input) *Result {
 		// 2. Assign each host to a namespace. Omitted Ingresses count too, unless their namespace
 		//    is being deleted.
 		d.claimHosts(created)
+		if !incremental {
+			d.chooseClientPolicies()
+		}
 		// 3. Add paths and their backends. The older Ingress wins a conflict.
 		for _, c := range created {
 			if c.isServed() {
@@ -132,6 +135,10 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 			c.accepted = added[at]
 			added = slices.Delete(added, at, at+1)
 		}
+	}
+	hasPolicy := func(i *networkingv1.Ingress) bool { return clientAuthOf(i) != nil }
+	if len(added) > 0 && slices.ContainsFunc(slices.Concat(added, in.RejectedIngresses, in.Omitted), hasPolicy) {
+		return nil, false // a policy for client certificates also applies to other Ingresses
 	}
 	next := *d.result
 	next.Backends = slices.Clone(next.Backends)

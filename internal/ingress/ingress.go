@@ -51,6 +51,7 @@ type decision struct {
 	// ingresses are all Ingresses of the served class seen so far, oldest first.
 	ingresses  []*ingressInfo
 	references *secretReferences
+	clients    clientPolicies
 
 	hosts map[string]*Host
 	// byWildcard maps a wildcard to the exact hosts that match it and have an owner: the pinned ones, and then the oldest first.
@@ -103,6 +104,8 @@ type ingressInfo struct {
 	parsed      annotations
 	// closed is true if all requests for the Ingress get 403.
 	closed bool
+	// clientAuthErr explains why the auth-tls annotations cannot be enforced.
+	clientAuthErr error
 	// hasTLS reports whether spec.tls covers a host.
 	hasTLS func(host string) bool
 	// hasHost is true if the Ingress is served for at least one host.
@@ -319,6 +322,7 @@ func (d *decision) resolveTarget(r *routeConfig, b *networkingv1.IngressBackend)
 			f.apply(r)
 		}
 	}
+	d.applyClientPolicy(r)
 	backend := d.resolveBackend(c.object(), b, r)
 	if r.err != nil {
 		d.report(c.object(), ReasonAnnotationInvalid, "requests get 403 because %v", r.err)

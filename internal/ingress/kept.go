@@ -23,7 +23,8 @@ const secretIDPrefix = "#secret-id:"
 type ServedCertificates struct{ *servedCertificates }
 
 type servedCertificates struct {
-	byHost   map[string]*certificateFile
+	// byHost has several files for a name that has both an RSA and an ECDSA certificate.
+	byHost   map[string][]*certificateFile
 	fallback *certificateFile
 }
 
@@ -49,26 +50,39 @@ func CertificatesOf(o *checkpoint.Output) ServedCertificates {
 // With returns a copy of s with those certificates of an output whose paths are selected. They replace the earlier
 // certificates of their TLS names.
 func (s ServedCertificates) With(o *checkpoint.Output, selected func(path string) bool) ServedCertificates {
-	served := &servedCertificates{byHost: map[string]*certificateFile{}, fallback: s.orEmpty().fallback}
+	served := &servedCertificates{byHost: map[string][]*certificateFile{}, fallback: s.orEmpty().fallback}
 	maps.Copy(served.byHost, s.orEmpty().byHost)
-	byPath := map[string]*certificateFile{}
+	// The copies of a certificate for different client CAs count as one file.
+	nameOf := func(file string) string { return trustSuffix.ReplaceAllString(path.Base(file), ".pem") }
+	byName := map[string]*certificateFile{}
 	for _, a := range o.Artifacts {
 		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secretIDPrefix)) || !selected(a.RuntimePath) {
 			continue
 		}
-		name := path.Base(a.RuntimePath)
-		byPath[a.RuntimePath] = &certificateFile{
+		name := nameOf(a.RuntimePath)
+		byName[name] = &certificateFile{
 			pair:      sync.OnceValue(func() *KeyPair { return parseCertificateFile(a.Content) }),
 			isDefault: strings.HasPrefix(name, defaultStem),
 			suffixed:  func() bool { return strings.HasSuffix(name, fileSuffix(a.Content)) },
 		}
 		if name == defaultFile {
-			served.fallback = byPath[a.RuntimePath]
+			served.fallback = byName[name]
 		}
 	}
-	for name, certificate := range routing.Of(o, nil).TLSNames() {
-		if file := byPath[certificate.Path]; file != nil {
-			served.byHost[name] = file
+	table := routing.Of(o, nil)
+	for name := range table.TLSNames() {
+		var files []*certificateFile
+		paths := table.CertificatePaths(name)
+		for _, each := range paths {
+			if file := byName[nameOf(each)]; file != nil {
+				files = append(files, file)
+			}
+		}
+		if len(files) > 0 && len(files) < len(paths) {
+			files = append(files, served.byHost[name]...) // the certificate of the other key type stays
+		}
+		if len(files) > 0 {
+			served.byHost[name] = files
 		}
 	}
 	return ServedCertificates{served}
@@ -96,7 +110,11 @@ func fileSuffix(content []byte) string { return "_" + digest(string(content)) + 
 func (s ServedCertificates) Equal(other ServedCertificates) bool {
 	a := s.orEmpty()
 	b := other.orEmpty()
-	return a.fallback.equal(b.fallback) && maps.EqualFunc(a.byHost, b.byHost, (*certificateFile).equal)
+	return a.fallback.equal(b.fallback) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
+}
+
+func sameFiles(a, b []*certificateFile) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(f *certificateFile) bool { return !slices.ContainsFunc(b, f.equal) })
 }
 
 func (s ServedCertificates) orEmpty() servedCertificates {
@@ -135,18 +153,17 @@ func (d *decision) candidateFor(secret *Secret, host string, isDefault bool) can
 		return current
 	}
 	served := d.in.Served.orEmpty()
-	file := served.byHost[host]
-	if host == "" {
-		file = served.fallback
+	files := served.byHost[host]
+	if host == "" && served.fallback != nil {
+		files = []*certificateFile{served.fallback}
 	}
-	if file == nil || file.isDefault != isDefault {
+	at := slices.IndexFunc(files, func(f *certificateFile) bool {
+		return f.isDefault == isDefault && f.pair() != nil && f.pair().secretID == secret.id
+	})
+	if at < 0 || matches && !files[at].pair().isValidAt(d.in.Now) {
 		return current
 	}
-	pair := file.pair()
-	if pair == nil || pair.secretID != secret.id || matches && !pair.isValidAt(d.in.Now) {
-		return current
-	}
-	return candidate{secret: secret, pair: pair, isDefault: isDefault, kept: file}
+	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
 }
 
 // reportKept records that host keeps an earlier certificate. Only the first host of a Secret is named.

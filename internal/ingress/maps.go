@@ -28,6 +28,8 @@ func (r *Result) Map(name string) (string, error) {
 	case "settings":
 		writeRows(&out, r.settings)
 		writeRows(&out, r.regexHosts)
+	case "subjects":
+		writeRows(&out, r.subjects)
 	case "sources":
 		writeRows(&out, r.sources)
 		writeRows(&out, r.protectedTargets)

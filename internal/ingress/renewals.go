@@ -3,13 +3,11 @@ package ingress
 import (
 	"bytes"
 	"time"
-
-	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // reportHeldRenewals reports a Problem on each Ingress with a TLS host whose certificate is not the newest content
 // of its Secret. The site still works, so without the Problem its owner would notice only when the certificate expires.
-func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[string]candidate, fallback candidate) {
+func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[string][]candidate, fallback candidate) {
 	rejected := make(map[Object]*Secret, len(d.in.RejectedSecrets))
 	for _, s := range d.in.RejectedSecrets {
 		rejected[s.Object] = s
@@ -17,10 +15,12 @@ func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[strin
 	if fallback.pair != nil && fallback.isOutdated(rejected) {
 		d.reportHeldRenewal(fallback.secret.Object, fallback.secret.String(), fallback.pair)
 	}
-	held := sets.New[string]()
-	for host, c := range chosen {
-		if c.isOutdated(rejected) && c.pair.covers(host) {
-			held.Insert(host)
+	held := map[string][]candidate{}
+	for host, all := range chosen {
+		for _, c := range all {
+			if c.isOutdated(rejected) && c.pair.covers(host) {
+				held[host] = append(held[host], c)
+			}
 		}
 	}
 	if len(held) == 0 {
@@ -29,12 +29,12 @@ func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[strin
 	for _, c := range ingresses {
 		for i := range c.Spec.TLS {
 			for _, host := range d.tlsHosts(c, i) {
-				switch served := chosen[host]; {
-				case !held.Has(host):
-				case served.isDefault:
-					d.reportHeldRenewal(c.object(), "the default certificate", served.pair)
-				default:
-					d.reportHeldRenewal(c.object(), served.secret.String(), served.pair)
+				for _, served := range held[host] {
+					source := served.secret.String()
+					if served.isDefault {
+						source = "the default certificate"
+					}
+					d.reportHeldRenewal(c.object(), source, served.pair)
 				}
 			}
 		}

@@ -17,6 +17,9 @@ import (
 // CertificateDir is the directory of an output's certificate files.
 const CertificateDir = "ssl/"
 
+// CADir is the directory of the CA files and revocation lists for client certificates.
+const CADir = "ca/"
+
 // AnyHost is the name of the Host that stands for all hosts without an owner.
 const AnyHost = "*"
 
@@ -38,6 +41,8 @@ type Result struct {
 	HasDefaultCertificate bool
 	// Secure are the hosts whose owner asks for TLS, whether or not they have a usable certificate.
 	Secure []string
+	// subjects are the rows of the map that matches the subjects of client certificates.
+	subjects []plan.MapEntry
 	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
 	SecretFiles map[string][]byte `json:"-"`
 	Report
@@ -68,7 +73,7 @@ type Report struct {
 	// NamesWithoutCertificate are the TLS names whose Secret exists but is unusable for them, and that have no
 	// other certificate. Their Ingresses have a Problem.
 	NamesWithoutCertificate []string `json:"-"`
-	// RenderAgainAt is when a kept certificate is due to be replaced although no object changes, because it expires
+	// RenderAgainAt is when a kept or second certificate is due to be replaced although no object changes, because it expires
 	// or its successor becomes valid. It is zero if there is no such time.
 	RenderAgainAt time.Time `json:"-"`
 	// Usage counts the routes, certificates and servers.
@@ -143,11 +148,13 @@ type Certificate struct {
 	// Filters has the SNI filters for each of the certificate's crt-list lines: Hosts, plus
 	// "!host" for each host that matches one of its wildcards but belongs to another namespace.
 	Filters []string
+	// ClientCA is nil unless the hosts ask for client certificates.
+	ClientCA *ClientCA `json:"-"`
 }
 
 // String returns the certificate's crt-list lines.
 func (c Certificate) String() string {
-	file := CertificateDir + c.File + " "
+	file := CertificateDir + c.File + " " + c.ClientCA.options()
 	return file + strings.Join(c.Filters, "\n"+file)
 }
 
@@ -258,6 +265,9 @@ func (r *Result) Origins(word string) (out []Object) {
 	for i := range r.Certificates {
 		if r.Certificates[i].File == word {
 			out = append(out, r.Certificates[i].Secret)
+		}
+		if ca := r.Certificates[i].ClientCA; ca != nil && strings.Contains(word, ca.id) && !slices.Contains(out, ca.secret.Object) {
+			out = append(out, ca.secret.Object)
 		}
 	}
 	return out

@@ -43,6 +43,10 @@ const (
 	OpCertDelete OperationKind = "cert_delete"
 	// OpCRTListUpdate adds and deletes the lines in which a crt-list differs from its new file.
 	OpCRTListUpdate OperationKind = "crt_list_update"
+	// OpCAAdd loads a new CA file, or a revocation list if its name ends with .crl. An OpCRTListUpdate puts it to use.
+	OpCAAdd OperationKind = "ca_add"
+	// OpCADelete unloads a CA file or a revocation list that is no longer used.
+	OpCADelete OperationKind = "ca_delete"
 )
 
 // OperationKinds returns all operation kinds in declaration order.
@@ -50,6 +54,7 @@ func OperationKinds() []OperationKind {
 	return []OperationKind{
 		OpServerAddress, OpServerWeight, OpServerState, OpServerAdd, OpServerDelete, OpBackendAdd, OpBackendDelete,
 		OpMapSet, OpMapAdd, OpMapDelete, OpMapReplace, OpMapMerge, OpCertReplace, OpCertAdd, OpCertDelete, OpCRTListUpdate,
+		OpCAAdd, OpCADelete,
 	}
 }
 

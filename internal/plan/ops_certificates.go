@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// MaxPEMBytes is the size of the largest certificate file or revocation list that is loaded at runtime. It must fit
+// in one command. HAProxy 3.4.7 accepts payloads beyond its buffer, but sometimes never answers them.
+const MaxPEMBytes = 12 << 10
+
 // diffCertificates adds the operations for certificates and crt-lists, and removes the files that
 // they cover from before and after. A certificate is loaded before a crt-list refers to it, and
 // deleted after the last reference is gone. These operations precede all others, so that a host has
@@ -17,8 +21,12 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 	for name, now := range after {
 		switch was, exists := before[name]; {
 		case was == now:
+		case now.Size > MaxPEMBytes && (now.Kind == FileCert || now.Kind == FileCA && path.Ext(name) == ".crl"):
+			return false
 		case !exists && isRuntimeCertificate(now):
 			loads = append(loads, Operation{Kind: OpCertAdd, Path: name})
+		case !exists && isRuntimeCA(now):
+			loads = append(loads, Operation{Kind: OpCAAdd, Path: name})
 		case isRuntimeCertificate(was) && isRuntimeCertificate(now):
 			loads = append(loads, Operation{Kind: OpCertReplace, Path: name})
 		case d.isCRTListChange(was, now):
@@ -28,6 +36,8 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 	for name, was := range before {
 		if _, exists := after[name]; !exists && isRuntimeCertificate(was) {
 			deletes = append(deletes, Operation{Kind: OpCertDelete, Path: name})
+		} else if !exists && isRuntimeCA(was) {
+			deletes = append(deletes, Operation{Kind: OpCADelete, Path: name})
 		}
 	}
 	for _, ops := range [][]Operation{loads, lists, deletes} {
@@ -40,6 +50,9 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 		if (op.Kind == OpCertAdd || op.Kind == OpCertDelete) && (len(lists) == 0 || path.Ext(op.Path) != ".pem") {
 			return false
 		}
+		if (op.Kind == OpCAAdd || op.Kind == OpCADelete) && len(lists) == 0 {
+			return false
+		}
 		delete(before, op.Path)
 		delete(after, op.Path)
 	}
@@ -47,6 +60,8 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 }
 
 func isRuntimeCertificate(file File) bool { return file.Kind == FileCert && !file.ReloadOnChange }
+
+func isRuntimeCA(file File) bool { return file.Kind == FileCA && !file.ReloadOnChange }
 
 func (d *differ) isCRTListChange(before, after File) bool {
 	return slices.Contains(d.crtLists, after.Path) && before.Kind == after.Kind && (after.Kind == FileCRTList || after.Kind == FileGeneral)

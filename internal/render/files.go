@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -74,7 +75,11 @@ func (r *Renderer) describeFiles(declared, certificates, secrets map[string][]by
 	}
 	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
-		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.Certificate, certificates[path]))
+		family := checkpoint.Certificate
+		if strings.HasPrefix(path, ingress.CADir) {
+			family = checkpoint.CA
+		}
+		output.Artifacts = append(output.Artifacts, newArtifact(path, family, certificates[path]))
 	}
 	for path, content := range secrets {
 		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.SecretFile, content))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -191,12 +192,13 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 }
 
 // certificates implements the "certificates" template function, which calls certificate for each
-// certificate from the "ingress" function.
+// certificate from the "ingress" function, and adds the files of its client CA.
 func (r *renderState) certificates(all []ingress.Certificate) (string, error) {
 	for i := range all {
 		if _, err := r.certificate(all[i].File, all[i].KeyPair); err != nil {
 			return "", err
 		}
+		maps.Copy(r.addedCerts, all[i].ClientCA.Files())
 	}
 	return "", nil
 }

@@ -36,6 +36,15 @@ func (t *Table) Certificate(name string) (Certificate, bool) {
 	return c, ok
 }
 
+// CertificatePaths returns the files of all certificates for a TLS name, such as an RSA and an ECDSA one.
+func (t *Table) CertificatePaths(name string) []string {
+	first, ok := t.Certificate(name)
+	if !ok {
+		return nil
+	}
+	return append([]string{first.Path}, t.tls.furtherPaths[name]...)
+}
+
 // KnowsTLSNames reports whether all certificates could be read. A plan alone names only their files.
 func (t *Table) KnowsTLSNames() bool { return !t.orEmpty().tls.incomplete }
 
@@ -52,6 +61,8 @@ func (t *Table) CertificateFiles() (count int) {
 // tlsTable holds the TLS names of a table, and the parsed files that they were computed from.
 type tlsTable struct {
 	names map[string]Certificate
+	// furtherPaths has the certificates that follow the first one of a name.
+	furtherPaths map[string][]string
 	// incomplete is true if a file could not be read, so there may be more names.
 	incomplete bool
 	// sources is valid only if sourcesKnown is true.
@@ -94,6 +105,7 @@ func newTLSTable(p *plan.Plan, content func(string) []byte, previous *Table) *tl
 
 	// 2. Collect the names. The first certificate for a name wins.
 	t.names = make(map[string]Certificate, len(before.names))
+	t.furtherPaths = map[string][]string{}
 	t.lists = map[plan.File][]plan.CRTListEntry{}
 	t.leaves = make(map[plan.File]leaf, len(before.leaves))
 	b := tlsBuilder{tlsTable: t, plan: p, content: content, before: before, files: indexFiles(p)}
@@ -262,8 +274,12 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 	}
 	b.leaves[file] = l
 	add := func(name string) {
-		if _, taken := b.names[name]; !taken && l.covers(name) {
+		switch first, taken := b.names[name]; {
+		case !l.covers(name):
+		case !taken:
 			b.names[name] = l.Certificate
+		case first.Path != l.Path:
+			b.furtherPaths[name] = append(b.furtherPaths[name], l.Path)
 		}
 	}
 	if slices.ContainsFunc(filters, func(filter string) bool { return !strings.HasPrefix(filter, "!") }) {

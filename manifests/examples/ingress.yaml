@@ -177,7 +177,45 @@ spec:
     # auth-tls-*
     clientCertificates:
       template: |
-        {{- "" -}}
+        # txn.tls_policy is "CA|policy|,option,option,". It stays unset for an ACME challenge.
+        acl tls_challenge var(txn.flags) -m sub ,client-cert-acme,
+        http-request set-var(txn.tls_policy) var(txn.site),concat(|client-cert),map_str({{ mapPath "settings.map" }},missing) if {{ include "has" "client-cert" }}
+        acl tls_checked var(txn.tls_policy) -m found
+        http-request unset-var(txn.tls_policy) if tls_checked tls_challenge METH_GET { pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$' }
+        # Earlier versions resume a session that another CA has verified, or do not tell which CA a handshake has used.
+        .if version_atleast(3.4.4)
+        acl tls_required var(txn.tls_policy) -m sub ,on,
+        acl tls_port ssl_fc
+        acl tls_port dst_port {{ .httpsPort }}
+        http-request deny if { var(txn.tls_policy) -m str missing } || tls_required !tls_port
+        # The handshake must have used this host's name and current CA, whose ID ends the name of the server's
+        # certificate. Otherwise, and for a request from an old worker, 421 asks for a new connection.
+        http-request set-var(txn.tls_ca) var(txn.tls_policy),field(1,|),regsub(^,trust_),concat(.pem) if tls_checked
+        acl tls_same_ca ssl_fc_crtname,field(-1,_,2),strcmp(txn.tls_ca) eq 0
+        acl tls_same_host ssl_fc_sni,lower,strcmp(txn.host) eq 0
+        # No response ends an HTTP/2 connection, and many clients would go on using it.
+        http-request reject if tls_checked { fc_http_major 2 } tls_same_host !tls_same_ca
+        http-request return status 421 hdr Connection close content-type text/plain string "open a new connection for this host\n" if tls_checked tls_port !tls_same_ca || tls_checked tls_port !tls_same_host
+        # These OpenSSL errors mean that the issuer is unknown, which optional_no_ca accepts.
+        acl tls_accepted ssl_c_verify 0
+        acl tls_accepted ssl_c_verify,concat(|,txn.tls_policy) -m reg '^(18|19|20|21|27)[|].*,optional_no_ca,'
+        {{- $refused := "tls_required !{ ssl_c_used } || tls_checked { ssl_c_used } !tls_accepted" }}
+        http-request set-var(txn.tls_refused) var(txn.tls_policy),field(2,|),concat(|client-error-page),map_str({{ mapPath "settings.map" }},none) if {{ $refused }}
+        http-request redirect location %[var(txn.tls_refused)] if { var(txn.tls_refused) -m beg http }
+        http-request return status 400 content-type text/plain string "a valid client certificate is required\n" if {{ $refused }}
+        http-request set-var-fmt(txn.tls_subject) %[var(txn.tls_policy),field(2,|)]%[ssl_c_s_dn(,0,rfc2253)] if { var(txn.tls_policy) -m sub ,subject, }
+        # The length is that of the policy's ID plus 512.
+        http-request deny if { var(txn.tls_subject),length gt 528 } || { var(txn.tls_policy) -m sub ,subject, } !{ var(txn.tls_subject),map_reg({{ mapPath "subjects.map" }}) -m found }
+        # Even a trusted proxy must not supply these headers.
+        http-request del-header ^ssl[-_]client[-_] -m reg if tls_checked
+        http-request add-header ssl-client-verify NONE if tls_checked !{ ssl_c_used }
+        http-request add-header ssl-client-verify "%[ssl_c_verify,iif('FAILED:unable to verify the first certificate',SUCCESS)]" if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-cert '-----BEGIN%%20CERTIFICATE-----%%0A%[ssl_c_der,base64,regsub("(.{1,64})",\1!,g),url_enc,regsub(%21,%0A,g)]-----END%%20CERTIFICATE-----%%0A' if { var(txn.tls_policy) -m sub ,pass, } { ssl_c_used }
+        .else
+        http-request return status 403 content-type text/plain string "client certificates need HAProxy 3.4.4\n" if tls_checked
+        .endif
     # allowlist-source-range and denylist-source-range
     sourceLists:
       template: |
@@ -335,6 +373,10 @@ spec:
     sources.map:
       template: |
         {{ (ingress).Map "sources" }}
+    # The expressions of auth-tls-match-cn.
+    subjects.map:
+      template: |
+        {{ (ingress).Map "subjects" }}
     # Hosts that ask for TLS.
     tls.map:
       template: |
@@ -453,7 +495,8 @@ spec:
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
-          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
+          {{- /* The snippet clientCertificates rejects invalid client certificates, so the handshake does not. */}}
+          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} ca-ignore-err all crt-ignore-err all alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
       {{- end }}
       {{- end }}
           # This socket trusts the client address that it is told. Only the pod's user can open its

@@ -156,3 +156,33 @@ func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 		s.expectServed("192.0.2.0/24", "10.0.0.1")
 	})
 }
+
+func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[{secretName: tls}]")
+		// The fake ignores field selectors, so these would provide every Secret.
+		delete(s.spec.WatchedResources, "certificates")
+		delete(s.spec.WatchedResources, "fallback")
+		certificate := s.setCertificate("shop/tls", true)
+		s.putYAML("Secret", "shop/ca", "data: {ca.crt: "+base64.StdEncoding.EncodeToString(certificates.NewAuthority(t, "clients").PEM)+"}")
+		s.putYAML("Ingress", "shop/clients", `{metadata: {annotations: {nginx.ingress.kubernetes.io/auth-tls-secret: ca}},
+			spec: {ingressClassName: holdfast, rules: [{host: shop.example}]}}`)
+		s.restart()
+		s.expectServed(certificate, "ca-file ca/shop_ca_")
+		checkpoints := len(s.server.Objects("haproxycfgs"))
+		s.restart()
+		if len(s.server.Objects("haproxycfgs")) != checkpoints {
+			t.Error("the new leader has deployed another output")
+		}
+		s.expectServed(certificate, "ca-file ca/shop_ca_")
+		isStored := func() bool { return strings.Contains(fmt.Sprint(s.server.Objects("secrets")), "ssl/shop_tls") }
+		if !isStored() {
+			t.Error("the key is not stored")
+		}
+		s.remove("Secret", "shop/tls")
+		pass(90 * time.Second)
+		if isStored() {
+			t.Error("the deleted key is still stored")
+		}
+	})
+}

@@ -103,7 +103,10 @@ func checkOp(op plan.Operation, files map[string]string) string {
 	case plan.OpCertReplace, plan.OpCertAdd:
 		expected = plan.Operation{Path: op.Path}
 		problem = checkKind(files[op.Path], plan.FileCert)
-	case plan.OpCertDelete:
+	case plan.OpCAAdd:
+		expected = plan.Operation{Path: op.Path}
+		problem = checkKind(files[op.Path], plan.FileCA)
+	case plan.OpCertDelete, plan.OpCADelete:
 		expected = plan.Operation{Path: op.Path}
 		if files[op.Path] != "" || ValidatePath(op.Path) != nil {
 			problem = "path must be a valid path that is not among the files"

@@ -39,6 +39,8 @@ func everyOp() []plan.Operation {
 		{Kind: plan.OpCertAdd, Path: "a.pem"},
 		{Kind: plan.OpCertDelete, Path: "gone.pem"},
 		{Kind: plan.OpCRTListUpdate, Path: "a.txt"},
+		{Kind: plan.OpCAAdd, Path: "ca.pem"},
+		{Kind: plan.OpCADelete, Path: "old.crl"},
 	}
 }
 

@@ -164,7 +164,7 @@ func (c *runtimeClient) checkCertificate(ctx context.Context, file string) ([]st
 	// HAProxy also loads keys, OCSP responses and issuers from files named <certificate>.<suffix>.
 	companion := file + "."
 	for other := range c.files {
-		if strings.HasPrefix(other, companion) {
+		if strings.HasPrefix(other, companion) && !strings.HasSuffix(other, ".pem") {
 			return nil, opError("certificate may depend on another file")
 		}
 	}

@@ -2,7 +2,10 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/pem"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,8 +17,18 @@ import (
 // listing adds line numbers and must fit in maxResponseBytes.
 const maxCRTListBytes = maxResponseBytes / 2
 
-// crtListLine is a certificate's path and its SNI filters, separated by single spaces.
+// crtListLine is a certificate's path, optionally clientOptions, and its SNI filters, separated by single spaces.
 type crtListLine string
+
+// clientOptions matches the options that verify client certificates, spelled as HAProxy reports them.
+var clientOptions = regexp.MustCompile(`^\[verify (?:optional|required) ca-file [\w./-]+(?: crl-file [\w./-]+)?\] `)
+
+// split returns the line's clientOptions, if any, and the words that follow.
+func (l crtListLine) split() (options string, filters []string) {
+	_, rest, _ := strings.Cut(string(l), " ")
+	options = clientOptions.FindString(rest)
+	return options, strings.Split(rest[len(options):], " ")
+}
 
 func (l crtListLine) certificate() string {
 	path, _, _ := strings.Cut(string(l), " ")
@@ -25,7 +38,8 @@ func (l crtListLine) certificate() string {
 // hosts returns the filters that select the certificate, in lower case as HAProxy matches them.
 // Negative filters are omitted, because they affect only their own line.
 func (l crtListLine) hosts() []string {
-	return slices.DeleteFunc(strings.Fields(strings.ToLower(string(l)))[1:], func(filter string) bool { return filter[0] == '!' })
+	_, filters := crtListLine(strings.ToLower(string(l))).split()
+	return slices.DeleteFunc(filters, func(filter string) bool { return filter[0] == '!' })
 }
 
 // isSNIFilter reports whether word is a host or a wildcard, which may be negated. It is false for
@@ -36,7 +50,7 @@ func isSNIFilter(word string) bool {
 
 // parseCRTList parses a crt-list in which each line names a certificate among files and the hosts
 // to serve it for. It returns nil for any other list. HAProxy takes the hosts of a line without
-// filters from the certificate, and does not report a line's options as they were written.
+// filters from the certificate, and does not report most options as they were written.
 func parseCRTList(content string, files map[string]api.File) []crtListLine {
 	var lines []crtListLine
 	for text := range strings.Lines(content) {
@@ -44,32 +58,66 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 		if len(words) == 0 || text[0] == '#' {
 			continue
 		}
+		line := crtListLine(strings.Join(words, " "))
+		_, filters := line.split()
 		if len(text) >= api.MaxLineBytes || files[words[0]].Kind != plan.FileCert || !isPlainPath(words[0]) ||
-			slices.ContainsFunc(words[1:], func(filter string) bool { return !isSNIFilter(filter) }) ||
-			!slices.ContainsFunc(words[1:], func(filter string) bool { return filter[0] != '!' }) {
+			slices.ContainsFunc(filters, func(filter string) bool { return !isSNIFilter(filter) }) ||
+			!slices.ContainsFunc(filters, func(filter string) bool { return filter[0] != '!' }) {
 			return nil
 		}
-		lines = append(lines, crtListLine(strings.Join(words, " ")))
+		lines = append(lines, line)
 	}
 	return lines
 }
 
-// contestedCertificates returns the certificates that share a host with another one. HAProxy prefers the certificate
-// that it loaded first, so a change at runtime could make it serve a different certificate than it would after a
-// reload.
-func contestedCertificates(lines []crtListLine) map[string]bool {
-	contested := map[string]bool{}
-	owners := make(map[string]string, len(lines))
+// contestedCertificates returns the certificates that share a host with another one, unless one is RSA and the other
+// ECDSA. HAProxy prefers the line that it loaded first, so a change at runtime could make it serve a different
+// certificate than it would after a reload.
+func contestedCertificates(lines []crtListLine, keyType func(path string) x509.PublicKeyAlgorithm) map[string]bool {
+	type use struct{ certificate, options string }
+	uses := make(map[string][]use, len(lines))
 	for _, line := range lines {
+		options, _ := line.split()
 		for _, host := range line.hosts() {
-			if owner, taken := owners[host]; taken && owner != line.certificate() {
-				contested[owner] = true
-				contested[line.certificate()] = true
+			if u := (use{line.certificate(), options}); !slices.Contains(uses[host], u) {
+				uses[host] = append(uses[host], u)
 			}
-			owners[host] = line.certificate()
+		}
+	}
+	types := map[string]x509.PublicKeyAlgorithm{}
+	hasType := func(all []use, want x509.PublicKeyAlgorithm) bool {
+		return slices.ContainsFunc(all, func(u use) bool {
+			if _, known := types[u.certificate]; !known {
+				types[u.certificate] = keyType(u.certificate)
+			}
+			return types[u.certificate] == want
+		})
+	}
+	contested := map[string]bool{}
+	for _, all := range uses {
+		if len(all) == 1 || len(all) == 2 && hasType(all, x509.RSA) && hasType(all, x509.ECDSA) {
+			continue
+		}
+		for _, u := range all {
+			contested[u.certificate] = true
 		}
 	}
 	return contested
+}
+
+// keyType returns the key type of the first certificate in a file of the set.
+func (c *runtimeClient) keyType(path string) x509.PublicKeyAlgorithm {
+	content, _ := c.root.ReadFile(path) // An unreadable file has an unknown type.
+	block, rest := pem.Decode(content)
+	for block != nil && block.Type != "CERTIFICATE" {
+		block, rest = pem.Decode(rest)
+	}
+	if block != nil {
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return leaf.PublicKeyAlgorithm
+		}
+	}
+	return x509.UnknownPublicKeyAlgorithm
 }
 
 // crtList is a crt-list of a file set that can be compared with a worker.
@@ -99,7 +147,7 @@ func (c *runtimeClient) readCRTLists() (map[string]crtList, error) {
 			return nil, err
 		}
 		if lines := parseCRTList(string(content), c.files); lines != nil {
-			lists[path] = crtList{use, lines, contestedCertificates(lines)}
+			lists[path] = crtList{use, lines, contestedCertificates(lines, c.keyType)}
 		}
 	}
 	return lists, nil

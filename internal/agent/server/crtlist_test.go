@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -311,7 +312,7 @@ func FuzzCRTList(f *testing.F) {
 	f.Add("# c\n\na.pem a.example !b\n", "# l\na.pem:3 a.example !b\n\n")
 	f.Fuzz(func(t *testing.T, content, response string) {
 		list := crtList{lines: parseCRTList(content, map[string]api.File{"a.pem": {Kind: plan.FileCert}})}
-		contestedCertificates(list.lines)
+		contestedCertificates(list.lines, func(string) x509.PublicKeyAlgorithm { return x509.RSA })
 		loaded, _ := parseLoadedCRTList(response)
 		missing, _ := list.diff(loaded)
 		for _, line := range missing {

@@ -196,9 +196,9 @@ func (a *agent) opsCoverChanges(m *api.Manifest) bool {
 		case was.ReloadOnChange || now.ReloadOnChange:
 			return false
 		case was.Kind == "":
-			return has(plan.OpCertAdd, now.Path)
+			return has(plan.OpCertAdd, now.Path) || has(plan.OpCAAdd, now.Path)
 		case now.Kind == "":
-			return was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path)
+			return was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path) || was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
 		}
 		return was.Kind == now.Kind && (now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert)
 	})

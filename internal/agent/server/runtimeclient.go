@@ -142,6 +142,10 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 		return c.addCertificate(ctx, op.Path)
 	case plan.OpCertDelete:
 		return c.deleteCertificate(ctx, op.Path)
+	case plan.OpCAAdd:
+		return c.addCAFile(ctx, op.Path)
+	case plan.OpCADelete:
+		return c.deleteCAFile(ctx, op.Path)
 	case plan.OpCRTListUpdate:
 		return c.updateCRTList(ctx, op.Path)
 	}

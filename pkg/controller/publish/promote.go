@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
@@ -30,7 +31,9 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	p.mu.Lock()
 	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
 	keep.Bases = maps.Clone(p.bases.pinned)
+	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.bases.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
+	keep.DropPredecessor = settled && p.hasRetiredSecrets(pub)
 	if intent.Delta != nil {
 		keep.Bases[intent.Delta.Base.Checksum] = true
 	}
@@ -64,6 +67,18 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	p.gcPending = false
 	return changed, nil
+}
+
+// retiredSecretGrace is how long the predecessor stays although it has a key that is no longer served. Readers such
+// as the change log need some time to compare it with the newest checkpoint.
+const retiredSecretGrace = verifyInterval / 2
+
+// hasRetiredSecrets reports whether older checkpoints store keys or other secret files that this one does not.
+func (p *Publisher) hasRetiredSecrets(pub *checkpointPublication) bool {
+	current := referencedObjects(pub.checkpoint)
+	return slices.ContainsFunc(pub.files, func(c *storedObject) bool {
+		return c.kind.name == v1alpha1.KindSecret && p.isShared(c) && !current[c.key()] && c.GetDeletionTimestamp() == nil
+	})
 }
 
 // reportedChecksums returns the checksums that pods report, both in the stored entries and in

@@ -138,3 +138,34 @@ func TestSecrets_SecretFileIsStoredInSecretsAndVerified(t *testing.T) {
 		t.Errorf("verdict on a forged file = %s %s, want SealMismatch", verdict.State, verdict.Reason)
 	}
 }
+
+func TestSecrets_RetiredKeyLeavesWithThePredecessor(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		files map[string]string
+		want  int
+	}{
+		"deleted":      {nil, 1},
+		"replaced":     {map[string]string{"ssl/a.pem": "new key"}, 1},
+		"still served": {map[string]string{"ssl/a.pem": "old key"}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startPublisher(t, newAPI(t), &fakeFence{})
+				defer r.stop()
+				r.deploy(newOutput(t, "# a\n", map[string]string{"ssl/a.pem": "old key"}), 1)
+				time.Sleep(15 * time.Second)
+				r.deploy(newOutput(t, "# b\n", tc.files), 2)
+				time.Sleep(verifyInterval + 15*time.Second)
+				if got := verifiedPointers(t, r.api); len(got) != tc.want {
+					t.Errorf("checkpoints = %q, want %d", got, tc.want)
+				}
+				for _, child := range r.api.children() {
+					if child.Text != tc.files[child.Path] {
+						t.Errorf("%s still stores %q", child.Name, child.Text)
+					}
+				}
+			})
+		})
+	}
+}

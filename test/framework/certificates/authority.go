@@ -3,6 +3,7 @@
 package certificates
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -48,7 +49,7 @@ func (a *Authority) certify(name string) {
 	a.certificate = newTemplate(name)
 	a.certificate.IsCA = true
 	a.certificate.BasicConstraintsValid = true
-	a.certificate.KeyUsage = x509.KeyUsageCertSign
+	a.certificate.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	raw := a.sign(a.certificate, &a.key.PublicKey)
 	a.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})
 	var err error
@@ -63,18 +64,23 @@ func (a *Authority) certify(name string) {
 // certificate before signing.
 func (a *Authority) Issue(name string, change func(*x509.Certificate)) (certificate, key []byte) {
 	a.t.Helper()
+	return a.IssueFor(newKey(a.t), name, change)
+}
+
+// IssueFor is like Issue but uses the given key.
+func (a *Authority) IssueFor(private crypto.Signer, name string, change func(*x509.Certificate)) (certificate, key []byte) {
+	a.t.Helper()
 	template := newTemplate(name)
 	template.DNSNames = []string{name}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	if change != nil {
 		change(template)
 	}
-	private := newKey(a.t)
 	encoded, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	raw := a.sign(template, &private.PublicKey)
+	raw := a.sign(template, private.Public())
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})
 }
 
@@ -88,6 +94,28 @@ func (a *Authority) Pair(name string, change func(*x509.Certificate)) *tls.Certi
 	return &pair
 }
 
+// Intermediate returns a CA that this one has signed.
+func (a *Authority) Intermediate(name string) *Authority {
+	a.t.Helper()
+	child := NewAuthority(a.t, name)
+	child.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.sign(child.certificate, child.key.Public())})
+	return child
+}
+
+// Revoke returns a PEM-encoded revocation list for the serial numbers.
+func (a *Authority) Revoke(serials ...*big.Int) []byte {
+	a.t.Helper()
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: a.certificate.NotBefore, NextUpdate: a.certificate.NotAfter}
+	for _, serial := range serials {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: list.ThisUpdate})
+	}
+	raw, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: raw})
+}
+
 // Pool returns a certificate pool that contains only this CA.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
@@ -95,7 +123,7 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-func (a *Authority) sign(template *x509.Certificate, public *ecdsa.PublicKey) []byte {
+func (a *Authority) sign(template *x509.Certificate, public crypto.PublicKey) []byte {
 	a.t.Helper()
 	raw, err := x509.CreateCertificate(rand.Reader, template, a.certificate, public, a.key)
 	if err != nil {
