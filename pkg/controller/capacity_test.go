@@ -19,7 +19,7 @@ import (
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *scenario)) {
 	t.Helper()
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.sizeLimit = 32 << 10
+		s.sizeLimit = 40 << 10
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.spec.Rollout = v1alpha1.Rollout{}
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
