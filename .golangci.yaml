@@ -27,6 +27,7 @@ linters:
           - "**/internal/checkpoint/*.go"
           - "**/internal/fencing/*.go"
           - "**/internal/agent/api/*.go"
+          - "**/internal/auth/policy/*.go"
           - "**/internal/redact/*.go"
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
@@ -92,11 +93,12 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/internal/agent, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/issuer, desc: views are computed from stored objects only}
-        # The agent has no access to the Kubernetes API.
+        # The containers of a proxy pod have no access to the Kubernetes API.
         agent:
           list-mode: lax
           files:
           - "**/internal/agent/**"
+          - "**/internal/auth/**"
           - "!$test"
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/, desc: the agent only talks to HAProxy and the controller}

@@ -7,7 +7,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 [[ -n ${REGISTRY:-} ]] || exit 0
-commands=(cmd/*)
+commands=()
+for command in cmd/*; do
+	# holdfast-auth is in the agent's image.
+	[[ $command == cmd/holdfast-auth ]] || commands+=("$command")
+done
 repositories=("${commands[@]#cmd/}" holdfast-haproxy "$@")
 echo "registry: checking push access to $REGISTRY"
 CGO_ENABLED=0 go -C hack/release build -ldflags=-w -o "$PWD/_output/tools/" ./checkpush

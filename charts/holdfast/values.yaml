@@ -219,6 +219,20 @@ proxy:
     extraEnv: []
     # Additional volume mounts of the agent and the init container.
     extraVolumeMounts: []
+  auth:
+    # Resource requests and limits of the container that authenticates requests. It uses the agent's image.
+    resources:
+      requests: {cpu: 20m, memory: 32Mi}
+      limits: {memory: 512Mi}
+    # The container's security context. If the pod has `runAsUser` and `fsGroup`, its user defaults to the pod's plus one, which cannot read private keys.
+    containerSecurityContext:
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: {drop: [ALL]}
+    # Additional environment variables, such as `SSL_CERT_FILE` for a private CA.
+    extraEnv: []
+    # Additional volume mounts.
+    extraVolumeMounts: []
 
 controller:
   # The number of controllers in each fleet.

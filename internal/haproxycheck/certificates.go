@@ -1,6 +1,7 @@
 package haproxycheck
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"hash"
 	"path"
@@ -27,7 +28,7 @@ var (
 		`(?: \[verify optional ca-file ([\w./-]+)(?: crl-file ([\w./-]+))?\])?(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
 	// couplingSetting matches the lines outside backends with which one certificate can depend on
 	// another or on a map, or with which HAProxy opens files that the configuration does not name.
-	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path|filter spoe)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
+	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
 )
 
 // backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
@@ -72,6 +73,10 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 	// 2. Split the crt-lists into lines.
 	files := make(map[string][]byte, len(output.Artifacts))
 	for _, a := range output.Artifacts {
+		// An SPOE file can load a certificate that the configuration does not name.
+		if a.Family == checkpoint.General && !listPaths[a.RuntimePath] && bytes.Contains(a.Content, []byte(".pem")) {
+			return nil, false
+		}
 		files[a.RuntimePath] = a.Content
 	}
 	lists = &crtLists{output: output, entries: map[string][]crtListEntry{}, listedOnly: map[string]bool{}}

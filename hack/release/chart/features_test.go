@@ -112,6 +112,18 @@ func TestChart_ExtraVolumesReachTheirContainers(t *testing.T) {
 	})
 }
 
+func TestChart_AuthRunsAsAnotherUserWherePossible(t *testing.T) {
+	const restricted = "allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}"
+	for values, user := range map[string]string{
+		"auth: null":                                           ", runAsUser: 65533",
+		"podSecurityContext: {runAsUser: 1000}":                ", runAsUser: 1001",
+		"auth: {containerSecurityContext: {runAsUser: 7}}":     ", runAsUser: 7",
+		"podSecurityContext: {runAsUser: null, fsGroup: null}": "",
+	} {
+		check(t, render(t, "{mode: full, proxy: {"+values+"}}"), map[string]string{proxy + pod + "containers.2.securityContext": "{" + restricted + user + "}"})
+	}
+}
+
 // podOf returns an object's pod template, or nil.
 func podOf(object map[string]any) map[string]any {
 	spec, _ := object["spec"].(map[string]any)

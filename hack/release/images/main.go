@@ -12,6 +12,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -27,6 +28,12 @@ import (
 
 // withHAProxy is the binary whose image also contains HAProxy, to run `haproxy -c`.
 const withHAProxy = "holdfast-controller"
+
+// authBinary has no image of its own. It is in the image of withAuth, together with the public CA certificates.
+const (
+	authBinary = "holdfast-auth"
+	withAuth   = "holdfast-agent"
+)
 
 type options struct {
 	binaries, out, version, registry string
@@ -97,8 +104,17 @@ func (o options) run() error {
 				return err
 			}
 			layers := []v1.Layer{layer}
-			if command == withHAProxy {
+			switch command {
+			case authBinary:
+				continue
+			case withHAProxy:
 				layers = []v1.Layer{haproxy, layer}
+			case withAuth:
+				auth, err := o.authLayers(arch, packages[arch])
+				if err != nil {
+					return fmt.Errorf("%s for %s: %w", authBinary, arch, err)
+				}
+				layers = append(auth, layer)
 			}
 			if err := add(command, arch, layers...); err != nil {
 				return err
@@ -109,6 +125,15 @@ func (o options) run() error {
 		}
 	}
 	return o.write(images)
+}
+
+func (o options) authLayers(arch string, packages []pkg) ([]v1.Layer, error) {
+	bundle, err := o.haproxy(slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return p.name != "ca-certificates" }))
+	if err != nil {
+		return nil, err
+	}
+	binary, err := binaryLayer(filepath.Join(o.binaries, arch, authBinary))
+	return []v1.Layer{bundle, binary}, err
 }
 
 // image builds a non-root image whose entrypoint is the command of the same name.

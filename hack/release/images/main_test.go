@@ -43,6 +43,13 @@ func TestRelease_ImagesRun(t *testing.T) {
 					t.Errorf("version is %q, expected v0.0.1", version)
 				}
 			}
+			if image == withAuth {
+				config.Entrypoint = []string{authBinary}
+				start(t, root, config, "--version")
+				if !strings.Contains(read(t, root, "etc/ssl/certs/ca-certificates.crt"), "BEGIN CERTIFICATE") {
+					t.Error("the image has no CA certificates")
+				}
+			}
 			if image != "holdfast-haproxy" && image != "holdfast-controller" {
 				return
 			}

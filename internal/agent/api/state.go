@@ -244,6 +244,10 @@ type Result struct {
 	At                 time.Time    `json:"at"`
 }
 
+// DrainedFile is created in the agent's directory when RouteDrain has seen HAProxy exit. It tells the containers that
+// cannot open the agent's socket that they may exit too.
+const DrainedFile = "drained"
+
 // DrainReport is the response of RouteDrain.
 type DrainReport struct {
 	// Ended is false if HAProxy was still running at the timeout.

@@ -38,6 +38,9 @@ func initializeDir(ctx context.Context, d *disk, l layout, bootstrap []byte) err
 	if err := os.Chmod(l.run(), 0o700); err != nil {
 		return fmt.Errorf("restricting permissions of %s: %w", l.run(), err)
 	}
+	if err := os.Remove(l.drained()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("removing the marker of an earlier drain: %w", err)
+	}
 	if err := d.relink(nonceTarget, l.nonce()+".tmp", l.nonce()); err != nil {
 		return fmt.Errorf("linking %s: %w", l.nonce(), err)
 	}

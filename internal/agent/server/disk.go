@@ -42,6 +42,7 @@ func (l layout) run() string             { return filepath.Join(l.dir, "run") }
 func (l layout) current() string         { return filepath.Join(l.dir, "current") }
 func (l layout) nonce() string           { return filepath.Join(l.dir, "nonce.cfg") }
 func (l layout) journal() string         { return filepath.Join(l.dir, "journal.json") }
+func (l layout) drained() string         { return filepath.Join(l.dir, api.DrainedFile) }
 func (l layout) masterSocket() string    { return filepath.Join(l.run(), "master.sock") }
 func (l layout) workerSocket() string    { return filepath.Join(l.run(), "worker.sock") }
 func (l layout) agentSocket() string     { return filepath.Join(l.run(), "agent.sock") }
@@ -92,7 +93,7 @@ func (d *disk) step(verb, path string, act func() error) error {
 }
 
 func (d *disk) mkdir(path string) error {
-	return d.step("mkdir", path, func() error { return os.MkdirAll(path, 0o700) })
+	return d.step("mkdir", path, func() error { return os.MkdirAll(path, dirMode) })
 }
 
 // create creates a file and fails if it already exists.

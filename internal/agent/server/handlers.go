@@ -161,7 +161,11 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + commandTimeout)); err != nil {
 		return nil, err
 	}
-	return s.agent.haproxy.drain(r.Context(), bound), nil
+	report := s.agent.haproxy.drain(r.Context(), bound)
+	if !report.Ended {
+		return report, nil
+	}
+	return report, s.agent.disk.write(s.agent.layout.drained(), nil)
 }
 
 // writeError maps an error to an HTTP response.

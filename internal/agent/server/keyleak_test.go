@@ -73,10 +73,10 @@ func TestPrivateKeys_DoNotLeak(t *testing.T) {
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("key file has mode %s", info.Mode())
 	}
-	for _, dir := range []string{p.layout.dir, p.layout.sets(), p.layout.run(), filepath.Join(p.layout.current(), "certs")} {
+	for dir, want := range map[string]os.FileMode{p.layout.dir: 0o700, p.layout.sets(): 0o710, p.layout.run(): 0o700, filepath.Join(p.layout.current(), "certs"): 0o710} {
 		info, err := os.Stat(dir)
 		must(t, err)
-		if info.Mode().Perm() != 0o700 {
+		if info.Mode().Perm() != want {
 			t.Errorf("%s has mode %s", dir, info.Mode())
 		}
 	}

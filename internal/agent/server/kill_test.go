@@ -213,8 +213,10 @@ func (p *pod) checkPermissions(what string) {
 		}
 		limit := os.FileMode(0o640)
 		switch {
-		case entry.IsDir():
+		case name == p.layout.run():
 			limit = 0o700
+		case entry.IsDir():
+			limit = 0o710
 		case strings.HasSuffix(name, ".pem"):
 			limit = 0o600
 		}

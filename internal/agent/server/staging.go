@@ -15,8 +15,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
+// dirMode lets holdfast-auth, which shares only the group, open files whose names it knows.
+const dirMode = 0o710
+
 // fileMode returns the permissions for a kind of file. Only the owner can read certificates, which
-// contain private keys. In addition, all directories have mode 0700.
+// contain private keys.
 func fileMode(kind string) fs.FileMode {
 	if kind == plan.FileCert {
 		return 0o600
@@ -92,7 +95,7 @@ func (st *staging) makeParentDir(file string) error {
 	if dir == "." {
 		return nil
 	}
-	return st.disk.step("mkdir", dir, func() error { return st.root.MkdirAll(dir, 0o700) })
+	return st.disk.step("mkdir", dir, func() error { return st.root.MkdirAll(dir, dirMode) })
 }
 
 // contentError means that a file's content does not match its declared size, digest or proof.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -161,5 +162,18 @@ func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	response.Body.Close()
 	if response.StatusCode != http.StatusNotFound {
 		t.Errorf("apply on the local socket: status %d", response.StatusCode)
+	}
+
+	// holdfast-auth exits when the marker appears.
+	if _, err := os.Stat(p.layout.drained()); err == nil {
+		t.Error("the drain marker exists while HAProxy runs")
+	}
+	must(t, p.haproxy.Process.Signal(syscall.SIGTERM))
+	get(api.RouteDrain+"?bound=1m", nil)
+	_, err = os.Stat(p.layout.drained())
+	must(t, err)
+	must(t, Initialize(t.Context(), p.layout.dir, nil))
+	if _, err := os.Stat(p.layout.drained()); err == nil {
+		t.Error("the drain marker survived a restart")
 	}
 }

@@ -137,8 +137,8 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 	header.Set("X-Forwarded-For", r.Client)
 	header.Set("X-Forwarded-Proto", r.Scheme)
 	header.Set("X-Forwarded-Host", r.Header.Get("Host"))
+	header.Set("X-Forwarded-Method", r.Method)
 	header.Del("X-Forwarded-Uri")
-	header.Del("X-Forwarded-Method")
 	header.Set("X-Sent-From", "nginx-ingress-controller")
 	size := len(host) + len(uri)
 	for name, template := range p.RequestHeaders {

@@ -27,7 +27,7 @@ spec:
         app.kubernetes.io/component: loadbalancer
     spec:
       serviceAccountName: holdfast-proxy
-      # Neither HAProxy nor the agent talks to the API server.
+      # No container talks to the API server.
       automountServiceAccountToken: false
       priorityClassName: holdfast-fleet
       topologySpreadConstraints:
@@ -154,6 +154,9 @@ spec:
         volumeMounts:
         - name: state
           mountPath: /var/lib/holdfast
+        - name: auth
+          mountPath: /var/lib/holdfast-auth
+          readOnly: true
       - name: agent
         image: holdfast-agent
         command: [holdfast-agent, run]
@@ -196,8 +199,37 @@ spec:
         - name: tls
           mountPath: /etc/holdfast/tls
           readOnly: true
+      # Answers basic and external authentication. It has no probes, so that other routes stay in
+      # service if it hangs. After SIGTERM, it waits until the agent has seen HAProxy exit.
+      - name: auth
+        image: holdfast-agent
+        command: [holdfast-auth]
+        env:
+        - name: GOMEMLIMIT
+          value: 384MiB
+        resources:
+          requests:
+            cpu: 20m
+            memory: 32Mi
+          limits:
+            memory: 512Mi
+        securityContext:
+          # As another user, it can neither read private keys nor open HAProxy's sockets.
+          runAsUser: 65533
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        volumeMounts:
+        - name: state
+          mountPath: /var/lib/holdfast
+          readOnly: true
+        - name: auth
+          mountPath: /var/lib/holdfast-auth
       volumes:
       - name: state
+        emptyDir: {}
+      - name: auth
         emptyDir: {}
       - name: tls
         secret:

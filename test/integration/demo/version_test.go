@@ -13,7 +13,7 @@ import (
 )
 
 // binaries are the released binaries.
-var binaries = []string{"holdfast-agent", "holdfast-apiserver", "holdfast-controller", "holdfast-issuer", "kubectl-retained"}
+var binaries = []string{"holdfast-agent", "holdfast-apiserver", "holdfast-auth", "holdfast-controller", "holdfast-issuer", "kubectl-retained"}
 
 // TestBinaries_AreStaticallyLinked matters because most of our images contain only the binary.
 func TestBinaries_AreStaticallyLinked(t *testing.T) {

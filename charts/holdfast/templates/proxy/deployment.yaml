@@ -5,6 +5,13 @@
 {{- if include "holdfast.localMetrics" . }}
 {{- $agentArgs = append $agentArgs "--health-listen=127.0.0.1:9445" }}
 {{- end }}
+{{- /* After "helm upgrade --reuse-values" from an older chart, proxy.auth is missing. */}}
+{{- $auth := merge (dict "image" $v.agent.image) (deepCopy ($v.auth | default (pick $v.agent "resources" "containerSecurityContext"))) }}
+{{- $podContext := $v.podSecurityContext | default dict }}
+{{- if and $podContext.fsGroup (not (kindIs "invalid" $podContext.runAsUser)) }}
+{{- $_ := set $auth "containerSecurityContext" (merge ($auth.containerSecurityContext | default dict) (dict "runAsUser" (add1 $podContext.runAsUser))) }}
+{{- end }}
+{{- $authEnv := list (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $auth "perGiB" 768))) }}
 {{- $isDaemonSet := eq (toString $v.kind) "DaemonSet" }}
 {{- $tolerations := list }}
 {{- if not (kindIs "invalid" $v.nodeFailureTolerationSeconds) }}
@@ -75,6 +82,7 @@ automountServiceAccountToken: false
               seconds: {{ int $v.preStopSleepSeconds }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast}
+        - {name: auth, mountPath: /var/lib/holdfast-auth, readOnly: true}
         {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       - name: agent
         command: [holdfast-agent, run]
@@ -102,8 +110,17 @@ automountServiceAccountToken: false
         - {name: state, mountPath: /var/lib/holdfast}
         - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
         {{- with $v.agent.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
+      - name: auth
+        command: [holdfast-auth]
+        {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" $auth "env" $authEnv) | nindent 8 }}
+        volumeMounts:
+        - {name: state, mountPath: /var/lib/holdfast, readOnly: true}
+        - {name: auth, mountPath: /var/lib/holdfast-auth}
+        {{- with $auth.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
       - name: state
+        emptyDir: {}
+      - name: auth
         emptyDir: {}
       - name: tls
         secret:
