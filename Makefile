@@ -223,6 +223,15 @@ test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=dir
 	for name in holdfast-controller holdfast-agent; do cp '$(FROM)'/$$name $(BIN)/previous-$$name; done
 	$(OUTAGES) -run '^TestUpgrade_' -upgrade
 
+OAUTH2_PROXY ?= $(BIN)/oauth2-proxy
+
+$(BIN)/oauth2-proxy:
+	GOBIN=$(BIN) $(GO) install github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6
+
+.PHONY: test-oauth2-proxy
+test-oauth2-proxy: haproxy $(OAUTH2_PROXY) ## Sign in through a real oauth2-proxy: make test-oauth2-proxy [OAUTH2_PROXY=path].
+	$(GO) test $(GOTESTFLAGS) -count=1 ./internal/render -run OAuth2Proxy -oauth2-proxy $(abspath $(OAUTH2_PROXY))
+
 HAPROXY_VERSIONS ?= installed 3.0 3.2 3.4
 
 .PHONY: haproxy-matrix

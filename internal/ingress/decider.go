@@ -140,6 +140,10 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	if len(added) > 0 && slices.ContainsFunc(slices.Concat(added, in.RejectedIngresses, in.Omitted), hasPolicy) {
 		return nil, false // a policy for client certificates also applies to other Ingresses
 	}
+	// A new Ingress can be the target of an older one's auth-url.
+	if slices.ContainsFunc(added, func(i *networkingv1.Ingress) bool { return d.declaredPaths[i.Namespace] != nil }) {
+		return nil, false
+	}
 	next := *d.result
 	next.Backends = slices.Clone(next.Backends)
 	d.in = in

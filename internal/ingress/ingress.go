@@ -82,6 +82,9 @@ type decision struct {
 	expressionSteps map[namespaceHost]int
 	// protectedPrefixes maps each protected host and prefix to the Ingress that protects it.
 	protectedPrefixes map[string]Object
+	// passwordFiles is keyed by file name, and declaredPaths by namespace and host.
+	passwordFiles map[string]passwordFile
+	declaredPaths map[string]map[string]declaredPaths
 	// terminating has the names of the namespaces that are being deleted.
 	terminating map[string]bool
 	// hasRemovals is true if a quarantined revision removes a path. A new Ingress can change what closeRemoved does then.
@@ -135,6 +138,8 @@ func newDecision(in *Input, options *Options) *decision {
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
 	d.references = newSecretReferences()
+	d.passwordFiles = map[string]passwordFile{}
+	d.declaredPaths = map[string]map[string]declaredPaths{}
 	for _, i := range in.RejectedIngresses {
 		d.rejectedIngresses[Object{"Ingress", i.Namespace, i.Name}] = i
 	}

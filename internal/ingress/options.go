@@ -43,7 +43,11 @@ type Options struct {
 	// NamespaceLimits bounds what each namespace may use. The entry "*" applies to the namespaces
 	// that have no entry of their own, and replaces the default limits.
 	NamespaceLimits map[string]Limits `json:"namespaceLimits"`
+	// AuthURLs are the authentication servers that every namespace may name in auth-url. An entry
+	// without a path, or whose path ends with a slash, also allows the paths below it.
+	AuthURLs []string `json:"authURLs"`
 
+	authURLs          []*authURL
 	trustedProxies    []netip.Prefix
 	trustedProxiesErr error
 }
@@ -101,6 +105,9 @@ func (o *Options) Complete() error {
 		if namespace != "*" && len(validation.IsDNS1123Label(namespace)) > 0 || limits.Routes < 0 || limits.Endpoints < 0 {
 			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
+	}
+	if err := o.parseAuthURLs(); err != nil {
+		return err
 	}
 	o.PublishService.Kind = "Service"
 	o.DefaultCertificate.Kind = "Secret"

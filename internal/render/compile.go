@@ -84,7 +84,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 		{certsDir, checkpoint.Certificate, spec.SSLCertificates},
 	} {
 		for _, name := range slices.Sorted(maps.Keys(group.templates)) {
-			path := group.dir + name
+			path := declaredPath(group.dir, name)
 			if err := validateFileName(path, name); err != nil {
 				return nil, templateInvalid(path, "%w", err)
 			}
@@ -233,4 +233,13 @@ func newCallNode(tree *parse.Tree, at parse.Pos, line int, function string, args
 	command := &parse.CommandNode{NodeType: parse.NodeCommand, Pos: at, Args: args}
 	pipe := &parse.PipeNode{NodeType: parse.NodePipe, Pos: at, Line: line, Cmds: []*parse.CommandNode{command}}
 	return &parse.ActionNode{NodeType: parse.NodeAction, Pos: at, Line: line, Pipe: pipe}
+}
+
+// declaredPath returns the path of a declared file. An SPOE file is beside the configuration, because with
+// "default-path config" HAProxy cannot load one from a subdirectory.
+func declaredPath(dir, name string) string {
+	if dir == filesDir && strings.HasSuffix(name, ".spoe") {
+		return name
+	}
+	return dir + name
 }

@@ -18,6 +18,7 @@ var annotationEdits = [][]string{
 	{"affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "backend-protocol: GRPCS"},
 	{"allowlist-source-range: 192.0.2.0/24"},
 	{"allowlist-source-range: invalid"},
+	{"auth-url: 'http://web/check'", "auth-signin: /login", "auth-response-headers: X-User"},
 	{"backend-protocol: GRPC"},
 	{"backend-protocol: HTTP"},
 	{"backend-protocol: HTTPS"},

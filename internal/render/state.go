@@ -91,10 +91,11 @@ func (r *renderState) functions() template.FuncMap {
 // undeclared names, so that a typo fails the render rather than HAProxy on every pod.
 func (r *renderState) pathFunc(dir string) func(string) (string, error) {
 	return func(name string) (string, error) {
-		if _, declared := r.files[dir+name]; !declared {
+		path := declaredPath(dir, name)
+		if _, declared := r.files[path]; !declared {
 			return "", fmt.Errorf("%q is not declared in the HAProxyTemplateConfig", name)
 		}
-		return dir + name, nil
+		return path, nil
 	}
 }
 

@@ -42,6 +42,8 @@ spec:
         # The generated certificate that is served if there is no usable default certificate. No
         # client trusts it. With an empty name, the TLS handshake fails instead.
         fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}
+        # The authentication servers that every namespace may name in auth-url, besides its own.
+        authURLs: []
         # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
       # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
@@ -221,7 +223,7 @@ spec:
       template: |
         {{- range list "allow" "deny" }}
         {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
-        http-request deny if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }
+        http-request deny if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
         {{- end }}
         # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
         http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
@@ -241,10 +243,30 @@ spec:
     bodySize:
       template: |
         {{- "" -}}
-    # External and basic authentication.
+    # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
     authentication:
       template: |
-        {{- "" -}}
+        {{- $external := include "has" "auth-url" }}
+        http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
+        .if !version_atleast(3.4)
+        http-request deny if {{ $external }}
+        .endif
+        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
+        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
+        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
+        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 }
+        {{- range list 400 500 503 }}
+        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
+        {{- end }}
+        http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
+        http-request del-header Authorization if {{ include "has" "auth-basic" }}
+        .if version_atleast(3.4)
+        http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
+        http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
+        acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
+        acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
+        http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
+        .endif
     # Loads the header edits early, so that they also apply to redirects and denials.
     headerSettings:
       template: |
@@ -382,6 +404,23 @@ spec:
       template: |
         {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
   files:
+    # The message with which HAProxy asks holdfast-auth about a request.
+    auth.spoe:
+      template: |
+        [auth]
+        spoe-agent auth
+            groups auth
+            use-backend holdfast_auth
+            # holdfast-auth gives up after 15s. Since HAProxy 3.1, only the first timeout applies.
+            timeout processing 20s
+            timeout hello 5s
+            timeout idle 30s
+        spoe-group auth
+            messages request
+        spoe-message request
+            args ingress=var(txn.route),field(5,|) policy=var(req.policy)
+            args site=var(txn.site) host=var(txn.host) method=method,concat() uri=pathq headers=req.hdrs_bin
+            args peer=src,concat() client=var(txn.client),concat()
     trusted-proxies.txt:
       template: |
         {{ .trustedProxies | join "\n" }}
@@ -411,6 +450,13 @@ spec:
           expose-experimental-directives
           # Current browsers do not support older versions either.
           ssl-default-bind-options ssl-min-ver TLSv1.2
+
+      # The pod's container "auth". This backend comes first, so that it inherits no HTTP settings.
+      backend holdfast_auth
+          mode tcp
+          timeout connect 1s
+          timeout server 35s
+          server auth /var/lib/holdfast-auth/spoe.sock
 
       # Settings for all frontends and backends.
       defaults services
@@ -619,12 +665,19 @@ spec:
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          # A profile cannot have a filter, so the frontend asks, and the snippet "authentication" enforces.
+          http-request send-spoe-group auth auth if { var(txn.route) -m sub ,auth, } { var(txn.route),field(5,|),concat(|auth),map_str({{ mapPath "settings.map" }}),set-var(req.policy) -m found }
           use_backend current_worker if { var(txn.handover) -m found }
           use_backend %[var(txn.backend)]
           # The Ingress conformance suite expects a Server header in every response.
           http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
           # Disable keep-alive when connections run short.
           http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
+          # Keep this line last. After it, HAProxy finds no files until default-path is set again.
+          filter spoe engine auth config {{ filePath "auth.spoe" }}
+
+      global
+          default-path config
 
       # The profiles of the routes' backends. HAProxy 3.4 adds such backends without a reload.
       {{- range $kind := list "features" "affinity" }}

@@ -124,9 +124,6 @@ var overloaded = verdict{status: http.StatusServiceUnavailable, err: errors.New(
 var hostPattern = regexp.MustCompile(`^(?:[\w.-]+|\[[0-9A-Fa-f:.]+\])(?::\d{0,5})?$`)
 
 func (s *Server) authenticate(ctx context.Context, r *request) verdict {
-	if r.policy == "" {
-		return verdict{status: http.StatusForbidden}
-	}
 	p, err := policy.Decode(r.policy)
 	if err != nil {
 		return failure(fmt.Errorf("decoding the policy: %w", err))

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -115,7 +116,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame) erro
 	return err
 }
 
-// decodeRequest reads the arguments that the Ingress library's file auth.conf declares.
+// decodeRequest reads the arguments that the Ingress library's file auth.spoe declares.
 func decodeRequest(payload []byte) (*request, error) {
 	var message encoding.Message
 	if !encoding.NewMessageScanner(payload).Next(&message) {
@@ -135,7 +136,7 @@ func decodeRequest(payload []byte) (*request, error) {
 	r.Method = string(args["method"])
 	r.Host = string(args["host"])
 	r.URI = string(args["uri"])
-	r.Client = string(args["client"])
+	r.Client = cmp.Or(string(args["client"]), string(args["peer"]))
 	r.Scheme = "http"
 	if strings.HasPrefix(header.Get("X-Forwarded-Proto"), "https") {
 		r.Scheme = "https"

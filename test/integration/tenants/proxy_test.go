@@ -107,6 +107,9 @@ func (p *proxy) addSite(t *testing.T, site string, output *checkpoint.Output) (c
 	text = backendLine.ReplaceAllString(text, "backend "+site+".$1$2\n    http-request return status 200 content-type text/plain string \"$1\"")
 	text = bindLine.ReplaceAllString(otherBind.ReplaceAllString(text, ""), "bind unix@"+filepath.Join(p.dir, site)+"/$1")
 	for _, a := range output.Artifacts {
+		if strings.HasSuffix(a.RuntimePath, ".spoe") { // the same for all sites
+			write(t, filepath.Join(p.dir, a.RuntimePath), string(a.Content))
+		}
 		write(t, filepath.Join(p.dir, site, a.RuntimePath), crtListLine.ReplaceAllString(string(a.Content), site+"/ssl/"))
 	}
 	configuration = filepath.Join(p.dir, site+".cfg")
