@@ -31,6 +31,10 @@ var ignorableAnnotations = []annotationGroup{
 			keys(legacy, "proxy-connect-timeout timeout-connect timeout-queue"), keys(kong, "connect-timeout")),
 	},
 	{
+		support: ignorable, description: "Tuning of external authentication. The server is asked about every request, and connections to it are reused.",
+		keys: keys(ingressNginx, "auth-cache-key auth-cache-duration auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout"),
+	},
+	{
 		support: ignorable, description: "Load balancing without affinity, and health checks. Requests go to the ready endpoints in turn.",
 		keys: slices.Concat(
 			keys(ingressNginx, "load-balance"), keys("nginx.com/", "health-checks health-checks-mandatory slow-start"),

@@ -41,13 +41,13 @@ func (a *authentication) resolve(d *decision, c *ingressInfo) (err error) {
 	if a.basic.isRequested() {
 		p.Basic, err = a.basic.resolve(d, c)
 		if err != nil {
-			return fmt.Errorf("auth-secret is unusable: %w", err)
+			return fmt.Errorf("annotation %sauth-secret is unusable: %w", ingressNginx, err)
 		}
 	}
 	if a.external.isRequested() {
 		p.External, err = a.external.resolve(d, c)
 		if err != nil {
-			return fmt.Errorf("auth-url is unusable: %w", err)
+			return fmt.Errorf("annotation %sauth-url is unusable: %w", ingressNginx, err)
 		}
 	}
 	a.policy = p.Encode()

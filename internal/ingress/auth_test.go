@@ -132,3 +132,17 @@ func TestFormatPasswords_KeepsUsableEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_NamesMissingAuthURLs(t *testing.T) {
+	for url, want := range map[string]string{
+		"http://web/check":                      "[]",
+		"https://sso.example/check?group=a":     "[https://sso.example/check]",
+		"http://sso.b.svc:81/check$request_uri": "[http://sso.b.svc:81/check/]",
+	} {
+		in := inputOf(t, "1 a/a x.example/")
+		in.Ingresses[0].Annotations = annotationsOf("auth-url=" + url)
+		if got := fmt.Sprint(Explain(in, Options{Class: "holdfast"}).MissingEntries("")["authURLs"]); got != want {
+			t.Errorf("%s: got %s, want %s", url, got, want)
+		}
+	}
+}

@@ -126,27 +126,59 @@ func (e *externalAuth) resolveTargets(d *decision, c *ingressInfo) (map[string]p
 	return targets, nil
 }
 
+// service returns the Service that the URL names, if an Ingress in the namespace may use it.
+func (u *authURL) service(namespace string, options *Options) (_ Object, ok bool) {
+	if options.allowsAuthURL(u) {
+		if parts := clusterName.FindStringSubmatch(u.host); parts != nil {
+			return Object{"Service", parts[2], parts[1]}, true
+		}
+		return Object{}, false
+	}
+	// The cluster's domain is unknown, so anything may follow "svc".
+	name, domain, _ := strings.Cut(u.host, ".")
+	return Object{"Service", namespace, name}, domain == "" || domain == namespace || strings.HasPrefix(domain+".", namespace+".svc.")
+}
+
+func (u *authURL) servicePort() networkingv1.ServiceBackendPort {
+	return networkingv1.ServiceBackendPort{Number: int32(u.port)}
+}
+
 func (e *externalAuth) namedTarget(d *decision, c *ingressInfo) (policy.Target, error) {
 	u := e.url
-	toService := func(subject Object, name string) (policy.Target, error) {
-		service := &networkingv1.IngressServiceBackend{Name: name, Port: networkingv1.ServiceBackendPort{Number: int32(u.port)}}
-		return e.serviceTarget(d, subject, service, strings.ToUpper(u.scheme))
+	if service, ok := u.service(c.Namespace, d.options); ok {
+		subject := c.object()
+		if service.Namespace != c.Namespace {
+			subject = service
+		}
+		return e.serviceTarget(d, subject, &networkingv1.IngressServiceBackend{Name: service.Name, Port: u.servicePort()}, strings.ToUpper(u.scheme))
 	}
 	if d.options.allowsAuthURL(u) {
-		if parts := clusterName.FindStringSubmatch(u.host); parts != nil {
-			return toService(Object{"Service", parts[2], parts[1]}, parts[1])
-		}
 		return policy.Target{Address: u.address(), TLS: u.scheme == "https"}, nil
 	}
 	if _, isOwnHost := d.declaredPathsOf(c.Namespace)[u.host]; isOwnHost {
 		return e.routeTarget(d, c, u.host)
 	}
-	// The cluster's domain is unknown, so anything may follow "svc".
-	name, domain, _ := strings.Cut(u.host, ".")
-	if domain == "" || domain == c.Namespace || strings.HasPrefix(domain+".", c.Namespace+".svc.") {
-		return toService(c.object(), name)
-	}
 	return policy.Target{}, errAuthURLForbidden
+}
+
+// authURLOf returns the auth-url of an Ingress, or nil if it is absent or invalid.
+func authURLOf(i *networkingv1.Ingress) *authURL {
+	u, _ := parseAuthURL(strings.TrimSpace(i.Annotations[ingressNginx+"auth-url"]))
+	return u
+}
+
+// missingAuthURL returns the entry that Options.AuthURLs would need for an Ingress, if any.
+func (d *decision) missingAuthURL(c *ingressInfo) (entry string, isMissing bool) {
+	u := authURLOf(c.Ingress)
+	if u == nil || u.host == "" {
+		return "", false
+	}
+	_, err := (&externalAuth{url: u}).namedTarget(d, c)
+	path, _, hasVariable := strings.Cut(strings.ReplaceAll(u.path, "$request_uri", "/$"), "$")
+	if hasVariable {
+		path = path[:strings.LastIndex(path, "/")+1]
+	}
+	return u.scheme + "://" + u.authority + path, errors.Is(err, errAuthURLForbidden)
 }
 
 // serviceTarget returns the target for a Service in the namespace of subject.

@@ -52,6 +52,9 @@ func (e *Explanation) MissingEntries(namespace string) map[string][]string {
 		if ca, ok := annotatedSecret(c.Ingress, "auth-tls-secret"); ok && !d.options.mayUseCA(c.Namespace, ca) {
 			add("sharedClientCAs", ca.Namespace+"/"+ca.Name)
 		}
+		if entry, isMissing := d.missingAuthURL(c); isMissing {
+			add("authURLs", entry)
+		}
 	}
 	for option, entries := range missing {
 		missing[option] = sets.List(sets.New(entries...))
@@ -118,6 +121,11 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *Options) []Depende
 				hosts = append(hosts, RuleHost(i.Spec.Rules[at].Host))
 			}
 			add(Dependency{Object: Object{"Secret", i.Namespace, entry.SecretName}, Hosts: hosts})
+		}
+		if u := authURLOf(i); u != nil {
+			if service, ok := u.service(i.Namespace, options); ok {
+				add(Dependency{Object: service, Port: u.servicePort()})
+			}
 		}
 		if secret, ok := annotatedSecret(i, "auth-secret"); ok && secret.Namespace == i.Namespace {
 			add(Dependency{Object: secret, PasswordFormat: cmp.Or(i.Annotations[ingressNginx+"auth-secret-type"], "auth-file")})

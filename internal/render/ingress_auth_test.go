@@ -155,7 +155,7 @@ func fakeLogin(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Unlisted", "private")
 	w.Header().Set("Location", "/open")
 	w.Header().Set("WWW-Authenticate", "Bearer")
-	w.Header()["Set-Cookie"] = []string{"first=1", cmp.Or(r.Header.Get("Cookie"), "second=2")}
+	w.Header()["Set-Cookie"] = []string{"first=1", cmp.Or(r.Header.Get("New-Cookie"), "second=2")}
 	w.WriteHeader(status)
 }
 
@@ -278,7 +278,9 @@ func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
 		{name: "101", path: "/app", send: []string{"Verdict: 101"}, status: 500},
 		{name: "no cookies with an error", path: "/app?missing", send: accept(), status: 404, lacks: []string{"Set-Cookie"}},
 		{name: "auth-always-set-cookie", path: "/always?missing", send: accept(), status: 404, has: []string{"Set-Cookie: first=1"}},
-		{name: "large cookies", path: "/app", send: accept(cookie), status: 200, has: []string{"Set-" + cookie, "\n" + cookie}},
+		{name: "large cookies", path: "/app", send: accept(cookie), status: 200, has: []string{cookie}},
+		// Beside a body, only tune.maxrewrite is certain to be free. TestIngressLibrary_AuthenticatesUploads covers that.
+		{name: "large cookies from the server", path: "/host", send: []string{"New-" + cookie}, status: 302, has: []string{"Set-" + cookie}},
 		{name: "large identity", path: "/app", send: accept(cookie[:8000], "Report: Cookie"), status: 200, has: []string{"/check " + cookie[8:8000]}},
 		{name: "the original request", path: "/app/%41?b", send: accept("Report: X-Original-URL X-Original-Method X-Auth-Request-Redirect X-Real-IP"), status: 200,
 			has: []string{"X-Seen: GET login.shop.svc.cluster.local/check http://shop.example/app/%41?b GET /app/%41?b 127.0.0.1\r"}},

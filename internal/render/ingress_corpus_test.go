@@ -25,6 +25,7 @@ type corpusEntry struct {
 	Name               string            `json:"name"`
 	Asks               []string          `json:"asks"`
 	Closed             bool              `json:"closed"`
+	Authenticated      bool              `json:"authenticated"`
 	Hostless           bool              `json:"hostless"`
 	SharesHostWith     string            `json:"sharesHostWith"`
 	TLS                string            `json:"tls"`
@@ -161,7 +162,7 @@ func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
 	p, problems := startCorpus(t, entries)
 	for _, e := range entries {
 		t.Run(e.Name, func(t *testing.T) {
-			if !e.Closed && (e.asks("credentials") || e.asks("rules")) {
+			if !e.Closed && (e.asks("credentials") && !e.Authenticated || e.asks("rules")) {
 				t.Fatal("the Ingress library cannot provide this protection, so the entry must be closed")
 			}
 			if got := e.isExplained(problems); got != e.Closed {
@@ -177,6 +178,8 @@ func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
 							want = http.StatusPermanentRedirect
 						case e.Closed, e.asks("sources") && client == otherClient:
 							want = http.StatusForbidden
+						case e.Authenticated:
+							want = http.StatusServiceUnavailable
 						}
 						if got.status != want || want == http.StatusOK && got.body != e.Name {
 							t.Errorf("%s over %s from %s: got %d %q, want %d", path, scheme, client, got.status, got.body, want)

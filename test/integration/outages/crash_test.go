@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -94,17 +95,18 @@ func (s *scenario) killControllersThatWatchIngresses(ctx context.Context) {
 		if err != nil || !bytes.Contains(metrics, []byte(`holdfast_controller_stale_inputs{resource="ingresses"}`)) {
 			continue
 		}
-		if err := killProcess(pod); err != nil {
+		if err := signalContainer(pod, "controller", syscall.SIGKILL); err != nil {
 			s.t.Logf("killing the process of %s: %v", pod.Name, err)
 		}
 	}
 }
 
-// killProcess sends SIGKILL to the process of a pod with one container. The pod stays, and restarts it.
-func killProcess(pod *corev1.Pod) error {
+// signalContainer sends a signal to the container "controller" or "agent". The pod stays, and restarts it if it exits.
+func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error {
 	if *kubeContext != "" {
-		id := strings.TrimPrefix(pod.Status.ContainerStatuses[0].ContainerID, "containerd://")
-		return controlNode("on", pod.Spec.NodeName, "ctr", "-n", "k8s.io", "tasks", "kill", "--signal=SIGKILL", id)
+		at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
+		id := strings.TrimPrefix(pod.Status.ContainerStatuses[at].ContainerID, "containerd://")
+		return controlNode("on", pod.Spec.NodeName, "ctr", "-n", "k8s.io", "tasks", "kill", "--signal="+strconv.Itoa(int(signal)), id)
 	}
 	// The development cluster runs pods as local processes. Pod names have a random suffix.
 	files, err := filepath.Glob("/proc/[0-9]*/environ")
@@ -116,11 +118,16 @@ func killProcess(pod *corev1.Pod) error {
 		if err != nil || !bytes.Contains(environment, []byte("POD_NAME="+pod.Name+"\x00")) {
 			continue
 		}
+		// Skip the pod's other containers, and the agent's probe.
+		command, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
+		if !bytes.Contains(command, []byte("holdfast-"+name+"\x00")) || bytes.HasSuffix(command, []byte("alive\x00")) {
+			continue
+		}
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		if err != nil {
 			return err
 		}
-		return syscall.Kill(pid, syscall.SIGKILL)
+		return syscall.Kill(pid, signal)
 	}
 	return errors.New("it has no process")
 }

@@ -60,6 +60,7 @@ var scenarios = []namedScenario{
 	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, notRendering},
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
+	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"PortInUse", portInUse, fleetReady},
 	{"CheckHangs", checkHangs, fleetFrozen},

@@ -9,6 +9,7 @@
 #   backendTLS   TLS between the proxy and the application
 #
 # "closed" means that the Ingress gets 403 responses and an event. All others must work.
+# "authenticated" means that holdfast-auth decides. It does not run in this test, so requests get 503.
 # "sharesHostWith" puts the Ingress in the namespace and on the host of another entry.
 # "tls" is the form of spec.tls: full, withoutSecret or withoutHosts. "paths" defaults to /.
 
@@ -132,7 +133,7 @@
     kubernetes.io/tls-acme: "true"
 - name: storage
   asks: [credentials, https]
-  closed: true
+  authenticated: true
   tls: full
   annotations:
     nginx.ingress.kubernetes.io/auth-url: https://$host/login/check

@@ -37,6 +37,7 @@ data:
         http-request set-var(proc.off) bool(true) if { path /resource/off }
         http-request set-var(proc.off) bool(false) if { path /resource/on }
         # A slow request is a POST whose body arrives slowly.
+        http-request return status 401 if { path /authenticate } !{ req.hdr(Authorization) -m found }
         http-request wait-for-body time 2m if METH_POST
         http-request return status 200 content-type text/plain lf-string "%[dst_port]"
 

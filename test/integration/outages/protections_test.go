@@ -1,0 +1,127 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"syscall"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+// protectionCheck is a request to a protected site, and the status that it must get.
+type protectionCheck struct {
+	site        *site
+	password    string
+	certificate *tls.Certificate
+	status      int
+	// repeats is how often the request may be repeated to reach that status.
+	repeats int
+}
+
+// A proxy that starts from a checkpoint enforces every protection, and needs neither a controller nor its agent for that.
+func protectionsAfterRecovery(s *scenario) (repair func()) {
+	if *kubeContext != "" {
+		s.requireOwnNodes()
+	}
+	checks := s.protectSites()
+	enforced := func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) (err error) {
+			for _, check := range checks {
+				err = errors.Join(err, s.client.checkProtection(ctx, proxy, check))
+			}
+			return err
+		})
+	}
+	s.await("the sites are protected", enforced)
+	s.dependOnHTTPResource()
+	s.restartControllers(func() { s.switchHTTPResource("off") })
+	s.addProxy()
+	must(s.t, enforced(s.t.Context()))
+
+	s.restartControllers(func() {
+		proxies, err := s.readyPods(s.t.Context(), proxySelector)
+		must(s.t, err)
+		for _, proxy := range proxies {
+			must(s.t, signalContainer(&proxy, "agent", syscall.SIGSTOP))
+			defer func() { must(s.t, signalContainer(&proxy, "agent", syscall.SIGCONT)) }()
+		}
+		must(s.t, enforced(s.t.Context()))
+	})
+	return func() { s.switchHTTPResource("on") }
+}
+
+// protectSites creates a site for each protection.
+func (s *scenario) protectSites() []protectionCheck {
+	protect := func(site *site, annotations ...string) *site {
+		site.annotations = map[string]string{}
+		for _, annotation := range annotations {
+			key, value, _ := strings.Cut(annotation, "=")
+			site.annotations["nginx.ingress.kubernetes.io/"+key] = value
+		}
+		s.put(ingresses, site.manifest())
+		return site
+	}
+	clients := certificates.NewAuthority(s.t, "clients")
+	client := clients.Pair("ann", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
+	s.put(secrets, object{
+		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": tenant, "name": "credentials"},
+		"data": object{"auth": []byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/"), "ca.crt": clients.PEM},
+	}.String())
+	s.newApplication(s.t, tenant, "login")
+	basic := protect(s.newSite(tenant, "basic"), "auth-type=basic", "auth-secret=credentials")
+	external := protect(s.newSite(tenant, "external"), "auth-url=http://login/authenticate")
+	mutual := protect(s.newHTTPSSite(tenant, "mutual"), "auth-tls-secret="+tenant+"/credentials")
+	return []protectionCheck{
+		{site: protect(s.newSite(tenant, "listed"), "allowlist-source-range=192.0.2.0/24"), status: http.StatusForbidden},
+		{site: protect(s.newSite(tenant, "unlisted"), "denylist-source-range=192.0.2.0/24"), status: http.StatusOK},
+		{site: basic, password: "wrong", status: http.StatusUnauthorized},
+		{site: basic, password: "secret", status: http.StatusOK},
+		{site: external, status: http.StatusUnauthorized},
+		{site: external, password: "any", status: http.StatusOK},
+		{site: mutual, status: http.StatusBadRequest},
+		{site: mutual, certificate: client, status: http.StatusOK},
+		{site: protect(s.newSite(tenant, "limited"), "limit-rpm=1"), repeats: 20, status: http.StatusServiceUnavailable},
+	}
+}
+
+func (c *client) checkProtection(ctx context.Context, proxy *corev1.Pod, check protectionCheck) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+check.site.host(), nil)
+	if err != nil {
+		return err
+	}
+	transport := c.throughPod(proxy, httpPort)
+	if check.site.https {
+		request.URL.Scheme = "https"
+		transport = c.throughPod(proxy, httpsPort)
+	}
+	if check.certificate != nil {
+		transport.TLSClientConfig.Certificates = []tls.Certificate{*check.certificate}
+	}
+	if check.password != "" {
+		request.SetBasicAuth("ann", check.password)
+	}
+	for repeats := 0; ; repeats++ {
+		response, err := transport.RoundTrip(request)
+		if err != nil {
+			return fmt.Errorf("%s through %s: %w", check.site.host(), proxy.Name, err)
+		}
+		response.Body.Close()
+		if response.StatusCode == check.status {
+			return nil
+		}
+		if repeats == check.repeats {
+			return fmt.Errorf("%s through %s: status %d, want %d", check.site.host(), proxy.Name, response.StatusCode, check.status)
+		}
+	}
+}
