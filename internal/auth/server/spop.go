@@ -26,7 +26,7 @@ const (
 	// framePrefixBytes is the size of a frame's type and flags.
 	framePrefixBytes = 5
 	// maxFrameBytes bounds a request's headers and policy. HAProxy's tune.bufsize is usually lower.
-	maxFrameBytes = 256 << 10
+	maxFrameBytes = 512 << 10
 )
 
 var errMalformed = errors.New("malformed SPOE frame")
