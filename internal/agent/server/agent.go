@@ -37,7 +37,9 @@ type agent struct {
 	metrics *metrics
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
-	maxDraining  int
+	// maxDraining and routingWait are the constants of the same names, except in tests.
+	maxDraining int
+	routingWait time.Duration
 
 	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a
 	// semaphore so that waiting for it can be canceled.
@@ -72,7 +74,7 @@ func newAgent(config Config, l layout, d *disk) *agent {
 	return &agent{
 		config: config, layout: l, disk: d, slots: newSlots(d, l),
 		haproxy: &haproxy{master: l.masterSocket(), worker: l.workerSocket(), reloadTimeout: reloadTimeout},
-		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining,
+		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: routingWait,
 		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
 	}
 }

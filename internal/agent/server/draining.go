@@ -13,10 +13,13 @@ import (
 const (
 	// maxDraining limits the removed servers that a worker keeps for their open requests.
 	maxDraining = 2000
+	// deleteBudget is the time that an update spends on deletions, each of which briefly stops all of
+	// HAProxy's threads. It leaves the remaining ones to sweeps, unless maxDeferred objects already wait.
+	deleteBudget = 20 * time.Millisecond
+	maxDeferred  = 20000
 	// sweepBudget is the time after which a sweep starts no further deletion, because applies wait for it.
 	sweepBudget = 100 * time.Millisecond
-	// maxSweepDelay is the longest time between attempts to delete one object. Each attempt briefly
-	// stops all of HAProxy's threads, so the delay grows with the object's age.
+	// maxSweepDelay is the longest time between attempts to delete one object. The delay grows with its age.
 	maxSweepDelay = time.Minute
 )
 
@@ -35,6 +38,8 @@ type drainingObject struct {
 	Settings string `json:"settings,omitempty"`
 
 	nextAttempt time.Time
+	// busy is true if an attempt to delete the object has found it in use.
+	busy bool
 }
 
 // drainingObjects returns a copy of the current worker's draining objects.
@@ -67,10 +72,11 @@ func (a *agent) sweepDraining(ctx context.Context) {
 	excess := excessDraining(c.draining, a.maxDraining)
 	for i, name := range slices.Concat(excess, dueDraining(c.draining, began)) {
 		object, exists := c.draining[name]
-		if !exists || i >= len(excess) && time.Since(began) > sweepBudget || time.Since(began) > watchInterval {
+		if !exists || time.Since(began) > sweepBudget {
 			continue
 		}
 		object.nextAttempt = began.Add(min(began.Sub(object.Since)/4, maxSweepDelay))
+		object.busy = true // unless tryDelete removes it
 		c.draining[name] = object
 		deleted, err := c.tryDelete(ctx, name)
 		if err == nil && !deleted && i < len(excess) {
@@ -93,10 +99,10 @@ func dueDraining(objects map[string]drainingObject, now time.Time) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return objects[name].nextAttempt.After(now) })
 }
 
-// excessDraining returns the servers to close so that no more than limit remain. Each is the oldest
+// excessDraining returns the busy servers to close so that no more than limit remain. Each is the oldest
 // server of the owner that then has the most. Backends do not count, because they follow their servers.
 func excessDraining(objects map[string]drainingObject, limit int) []string {
-	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !strings.Contains(name, "/") })
+	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !objects[name].busy || !strings.Contains(name, "/") })
 	if len(servers) <= limit {
 		return nil
 	}
@@ -152,7 +158,7 @@ func (c *runtimeClient) removeServer(ctx context.Context, server string) error {
 		return err
 	}
 	c.draining[server] = drainingObject{Since: time.Now()}
-	_, err := c.tryDelete(ctx, server)
+	_, err := c.deleteWithinBudget(ctx, server)
 	return err
 }
 
@@ -161,20 +167,28 @@ func (c *runtimeClient) removeBackend(ctx context.Context, backend string) error
 	if err := c.exec(ctx, "unpublish backend "+backend, "Backend unpublished."); err != nil {
 		return err
 	}
-	deleted, err := c.tryDelete(ctx, backend)
+	deleted, err := c.deleteWithinBudget(ctx, backend)
 	if err == nil && !deleted {
 		c.draining[backend] = drainingObject{Since: time.Now(), Settings: c.committedServers().settings(backend)}
 	}
 	return err
 }
 
-// reclaim prepares for adding a server or backend. It reports whether the worker still has a
-// draining object of that name, which the caller must then reuse.
-func (c *runtimeClient) reclaim(ctx context.Context, name string) (bool, error) {
-	if _, draining := c.draining[name]; !draining {
+// deleteWithinBudget is tryDelete until the update has used up deleteBudget.
+func (c *runtimeClient) deleteWithinBudget(ctx context.Context, name string) (bool, error) {
+	if c.timeDeleting > deleteBudget && len(c.draining) < maxDeferred {
 		return false, nil
 	}
+	began := time.Now()
 	deleted, err := c.tryDelete(ctx, name)
+	c.timeDeleting += time.Since(began)
+	return deleted, err
+}
+
+// reclaim ends the draining of a server or backend whose name has returned, and reports whether it
+// was draining. The worker may lack it all the same, if an agent crashed right after deleting it.
+func (c *runtimeClient) reclaim(name string) bool {
+	_, draining := c.draining[name]
 	delete(c.draining, name)
-	return !deleted, err
+	return draining
 }

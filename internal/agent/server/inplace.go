@@ -19,10 +19,11 @@ import (
 )
 
 // inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
-// Each operation extends it by timeoutPerOperation.
+// Each operation extends it by timeoutPerOperation, up to maxInPlaceTimeout.
 const (
 	inPlaceTimeout      = 10 * time.Second
-	timeoutPerOperation = 500 * time.Microsecond
+	timeoutPerOperation = 10 * time.Millisecond
+	maxInPlaceTimeout   = 25 * time.Second
 )
 
 // addressSettleTimeout is how long a worker may keep reporting a server's previous address after a
@@ -93,7 +94,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	}
 	defer worker.close()
 	worker.changed = a.changedPaths(&up.manifest)
-	opsCtx, cancel := context.WithTimeout(ctx, inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation)
+	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
@@ -108,7 +109,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		return a.prepareSwitch(ctx, act, true)
 	})
 	if updateErr == nil {
-		updateErr = worker.verifyUpdate(opsCtx, up.manifest.Ops)
+		updateErr = worker.verifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
 		a.journal.RollbackWorker = &workerID{}
@@ -155,9 +156,9 @@ func (a *agent) verifySameWorker(ctx context.Context, worker *updatedWorker) err
 // verifyUpdate compares the updated worker with the set. HAProxy 3.0 applies an address change
 // shortly after acknowledging it, so server differences are retried for up to addressSettleTimeout
 // after such a change.
-func (c *runtimeClient) verifyUpdate(ctx context.Context, ops []plan.Operation) error {
+func (c *runtimeClient) verifyUpdate(ctx context.Context) error {
 	var deadline time.Time
-	if slices.ContainsFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpServerAddress }) {
+	if c.addressChanged {
 		deadline = time.Now().Add(addressSettleTimeout)
 	}
 	retry := backoff.Exponential{Initial: pollStart, Max: addressSettleTimeout}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -38,8 +39,12 @@ type runtimeClient struct {
 	// committedServers is like servers, for the set that an update starts from.
 	committedServers func() *backendConfig
 	// draining starts as a copy of the agent's draining objects. Operations update it.
-	draining map[string]drainingObject
-	version  string // HAProxy's version
+	draining     map[string]drainingObject
+	timeDeleting time.Duration
+	routingWait  time.Duration
+	// addressChanged is true after an operation has set the address of an existing server.
+	addressChanged bool
+	version        string // HAProxy's version
 
 	cli    *cliClient
 	socket string
@@ -63,6 +68,7 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 	c.version = a.workerIdentity().Version
 	c.servers = parseServersOnce(config)
 	c.committedServers = parseServersOnce(a.committedConfig)
+	c.routingWait = a.routingWait
 	c.draining = a.drainingObjects()
 	c.crtLists = sync.OnceValues(c.readCRTLists)
 	return c, nil
@@ -101,7 +107,7 @@ func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.Op
 		case rerouted && changesRoutes:
 			c.awaitRouting(ctx, lookupWait)
 		case rerouted:
-			c.awaitRouting(ctx, routingWait)
+			c.awaitRouting(ctx, c.routingWait)
 		}
 		rerouted = changesRoutes
 		if err := c.runOp(ctx, op); err != nil {
@@ -120,6 +126,7 @@ func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 	}
 	switch op.Kind {
 	case plan.OpServerAddress:
+		c.addressChanged = true
 		return c.exec(ctx, fmt.Sprintf("set server %s addr %s port %d", server, op.Address, op.Port),
 			"IP changed from", "port changed from", "no need to change", "nothing changed")
 	case plan.OpServerWeight:
@@ -220,12 +227,8 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if !ok {
 		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
 	}
-	reuse, err := c.reclaim(ctx, server)
-	if err != nil {
-		return err
-	}
-	if reuse {
-		return c.reuseServer(ctx, op)
+	if c.reclaim(server) && c.reuseServer(ctx, op) == nil {
+		return nil
 	}
 	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
 	if op.Weight != nil {
@@ -264,19 +267,16 @@ func (c *runtimeClient) reuseServer(ctx context.Context, op plan.Operation) erro
 
 // addBackend creates and publishes a backend, or publishes a draining one again.
 func (c *runtimeClient) addBackend(ctx context.Context, op plan.Operation) error {
-	settings := c.draining[op.Backend].Settings
-	reuse, err := c.reclaim(ctx, op.Backend)
-	switch {
-	case err != nil:
-		return err
-	case !reuse:
-		if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
-			return err
-		}
-	case settings != c.servers().settings(op.Backend):
-		return opError("a backend with the same name and other settings is still draining")
+	publish := func() error { return c.exec(ctx, "publish backend "+op.Backend, "Backend published.") }
+	sameSettings := c.draining[op.Backend].Settings == c.servers().settings(op.Backend)
+	if c.reclaim(op.Backend) && sameSettings && publish() == nil {
+		return nil
 	}
-	return c.exec(ctx, "publish backend "+op.Backend, "Backend published.")
+	// This fails if a draining backend with other settings has the name.
+	if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
+		return err
+	}
+	return publish()
 }
 
 // checkLoadedOnce checks that the worker loaded the file under exactly this path and no other. If

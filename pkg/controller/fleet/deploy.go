@@ -175,6 +175,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			f.noteScheduledRejection(m, o, state)
 			f.mu.Lock()
 			f.noteDrift(m, state)
+			f.noteOldWorkers(m, state)
 			f.mu.Unlock()
 		}
 		applied, found, err := o.resultFromState(pod, state)
@@ -212,6 +213,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			if err == nil && !applied.isScheduled() {
 				m.lastState = o.stateAfter(state, response)
 				m.lastState.TemplateUID = target.TemplateUID
+				if response.Mode == api.OutcomeReload {
+					m.predictOldWorker()
+				}
 			}
 			return applied, err
 		}

@@ -119,6 +119,8 @@ type member struct {
 	progress  progress
 	// driftFoundAt identifies the last drift of the pod that was reported.
 	driftFoundAt time.Time
+	// evictedAt identifies the last closed old worker that was reported.
+	evictedAt time.Time
 	// pendingCanary is a canary that the pod's worker has not started yet. inconclusiveCanaries counts the canaries
 	// that gave no verdict about their output.
 	pendingCanary        *canaryRun

@@ -59,6 +59,7 @@ func (f *Fleet) noteObservations(fleet []observation) {
 		m.progress.observedPlan = ""
 		if o.state != nil {
 			f.noteDrift(m, o.state)
+			f.noteOldWorkers(m, o.state)
 		}
 		if o.state != nil && o.state.RunningPlanID != "" {
 			m.progress.observedPlan = cmp.Or(o.state.WorkerOpsPlanID, o.state.RunningPlanID)

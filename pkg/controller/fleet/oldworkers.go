@@ -1,0 +1,41 @@
+package fleet
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// eventOldWorkerClosed means that an agent closed the connections of an old HAProxy worker to make room for a reload.
+const eventOldWorkerClosed = "OldWorkerClosed"
+
+// noteOldWorkers records whether a pod is running out of old workers, and reports the last one that its
+// agent has closed. The caller must hold f.mu.
+func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
+	if many := areMany(state.OldWorkers); state.OldWorkers != nil && many != m.result.ManyOldWorkers {
+		m.result.ManyOldWorkers = many
+		f.ResultsChanged.Raise()
+	}
+	// An earlier leader has reported what happened more than one drift check before this term.
+	last := state.LastEviction
+	if last == nil || !last.At.After(m.evictedAt) || m.discoveredAt.Sub(last.At) > f.settings.DriftInterval {
+		return
+	}
+	m.evictedAt = last.At
+	f.deps.Sink.Event(eventOldWorkerClosed, fmt.Sprintf("At %s, pod %s reached its limit on old HAProxy workers, and closed one that had %d open requests or tunnels; "+
+		"reload less often, or raise the agent's --max-old-workers", last.At.UTC().Format(time.RFC3339), m.pod.Name, last.Sessions))
+}
+
+func areMany(old *api.OldWorkers) bool { return old != nil && 2*old.Count >= old.Limit }
+
+// predictOldWorker adds the worker that a reload has replaced to the pod's predicted state. That worker may
+// have exited, so a high count discards the prediction, and the next apply reads the real state.
+func (m *member) predictOldWorker() {
+	if old := m.lastState.OldWorkers; old != nil {
+		m.lastState.OldWorkers = &api.OldWorkers{Count: old.Count + 1, Limit: old.Limit}
+	}
+	if areMany(m.lastState.OldWorkers) {
+		m.lastState = nil
+	}
+}
