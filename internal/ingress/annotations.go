@@ -26,6 +26,8 @@ type annotations struct {
 	invalid []string
 	// invalidForHost is true if other controllers apply one of these to the whole host.
 	invalidForHost bool
+	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
+	accessDigest string
 }
 
 // parseAnnotations classifies the annotations of the Ingress i, or of a Service if i is nil.
@@ -50,6 +52,9 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 		case group.support != implemented, i == nil:
 			a.ignored = append(a.ignored, key)
 		default:
+			if group.restrictsAccess {
+				a.accessDigest = digest(a.accessDigest, key, value)
+			}
 			if err := group.parse(&a.settings, value); err != nil {
 				a.invalid = append(a.invalid, fmt.Sprintf("annotation %s is invalid: %v", key, err))
 				a.invalidForHost = a.invalidForHost || appliesToHost(key)

@@ -322,6 +322,10 @@ func (d *decision) resolveTarget(r *routeConfig, b *networkingv1.IngressBackend)
 	r.d = d
 	r.backend = b
 	r.id = settingsID(c.object())
+	if c.parsed.hasAccessRules() {
+		// Changed protections get new rows, so that a request never meets a mixture of two revisions.
+		r.id += "/" + c.parsed.accessDigest[:accessDigestBytes]
+	}
 	if !c.closed {
 		for _, f := range c.parsed.features {
 			f.apply(r)

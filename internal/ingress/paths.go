@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// maxPathBytes keeps a path within the buffer that HAProxy uses for requests and for the lines of
-// map files.
-const maxPathBytes = 15000
+// maxPathBytes keeps a route's row within one command of HAProxy's runtime API. A longer row would turn every
+// change of its map into a reload.
+const maxPathBytes = 8192
 
 // canonicalPath validates an Ingress path and normalizes it the way request paths are normalized
 // for matching. A prefix matches whole segments, so it is returned with a trailing slash.

@@ -26,7 +26,9 @@ const (
 	// maxSettingBytes keeps a row within HAProxy's buffer for the lines of map files.
 	maxSettingBytes = 8000
 	// maxIDNameBytes is the longest name of an Ingress that is used in its ID, which every row repeats.
-	maxIDNameBytes = 48
+	maxIDNameBytes = 39
+	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
+	accessDigestBytes = 8
 )
 
 // routeConfig collects the flags and map rows that features give one route.

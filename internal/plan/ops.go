@@ -33,7 +33,8 @@ const (
 	OpMapDelete OperationKind = "map_delete"
 	// OpMapReplace replaces all entries of a map with those in its new file.
 	OpMapReplace OperationKind = "map_replace"
-	// OpMapMerge is like OpMapReplace, but keeps the entries whose keys the file lacks, after the new ones.
+	// OpMapMerge is like OpMapReplace, but keeps the entries whose keys the file lacks. Each stays before
+	// the entry that followed it.
 	OpMapMerge OperationKind = "map_merge"
 	// OpCertReplace replaces a certificate with its new file.
 	OpCertReplace OperationKind = "cert_replace"

@@ -12,7 +12,7 @@ import (
 const maxRowBytes = 256
 
 // routeMaps has the names of the maps that choose a request's route, in order of precedence.
-var routeMaps = []string{"exact.map", "regex*.map", "prefix.map", "hosts.map"}
+var routeMaps = []string{"regex-*.map", "exact.map", "prefix.map", "hosts.map"}
 
 // precedence returns the position of a map in routeMaps, or -1 for any other map. Routes may refer
 // to the entries of such a map.

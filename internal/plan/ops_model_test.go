@@ -104,7 +104,7 @@ func (w fakeWorker) apply(t *testing.T, op Operation, to *Plan) {
 		}
 		w.Maps[op.Path] = slices.DeleteFunc(rows, func(r MapEntry) bool { return r.Key == op.Key })
 		return
-	case OpMapMerge:
+	case OpMapMerge: // The order does not matter here, because OpMapReplace follows.
 		next := to.Maps[op.Path].Entries
 		w.Maps[op.Path] = slices.Concat(next, slices.DeleteFunc(rows, func(r MapEntry) bool { return !losesKeys([]MapEntry{r}, next) }))
 		return

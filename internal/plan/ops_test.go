@@ -233,3 +233,24 @@ func FuzzOperations(f *testing.F) {
 		}
 	})
 }
+
+func TestDiffOperations_OrdersMaps(t *testing.T) {
+	before := baseSpec()
+	after := baseSpec()
+	for _, name := range []string{"exact", "hosts", "prefix", "regex-0", "settings"} {
+		before.maps[name+".map"] = []MapEntry{{"old", "v"}}
+		after.maps[name+".map"] = []MapEntry{{"new", "v"}}
+	}
+	ops, _ := DiffOperations(before.plan(t), after.plan(t))
+	var got []string
+	for _, op := range ops {
+		got = append(got, fmt.Sprint(op.Kind, " ", op.Path))
+	}
+	want := []string{
+		"map_merge settings.map", "map_merge regex-0.map", "map_merge exact.map", "map_merge prefix.map", "map_replace hosts.map",
+		"map_replace prefix.map", "map_replace exact.map", "map_replace regex-0.map", "map_replace settings.map",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("operations (-want +got):\n%s", diff)
+	}
+}

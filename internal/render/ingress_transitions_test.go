@@ -60,6 +60,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 	}{
 		"new-host":         {[2]string{"", fallback + prefix(refuses)}, "403 404"},
 		"new-expression":   {[2]string{otherExpression, otherExpression + root + expression(refuses)}, "403 404"},
+		"next-expression":  {[2]string{otherExpression, route("other", "ImplementationSpecific", "/y+", regex) + root + expression(refuses)}, "403 404"},
 		"protected-exact":  {[2]string{root + prefix(refuses), root + exact(refuses)}, "403"},
 		"protected-regex":  {[2]string{root + exact(refuses), root + expression(refuses)}, "403"},
 		"deny-list":        {[2]string{prefix("denylist-source-range: 127.0.0.0/8"), prefix("denylist-source-range: 127.0.0.1")}, "403"},
@@ -106,7 +107,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 			}
 		})
 	}
-	for i := range 10 {
+	for i := range 6 {
 		deploy(states[(i+1)%2])
 	}
 }

@@ -34,7 +34,7 @@
 // Reloads are rate-limited. A reload that comes too early is scheduled and then
 // loads the newest accepted output; until then, the committed set stays current.
 // The number of old workers is limited too. At the limit, the agent closes the
-// oldest worker's connections and delays the reload until that worker has exited.
+// least needed worker's connections and delays the reload until that worker has exited.
 //
 // # Verified reads
 //

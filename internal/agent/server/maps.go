@@ -170,7 +170,7 @@ func (c *runtimeClient) updateMap(ctx context.Context, op plan.Operation) error 
 	case plan.OpMapReplace, plan.OpMapMerge:
 		content, err := c.root.ReadFile(op.Path)
 		if err == nil && op.Kind == plan.OpMapMerge {
-			content, err = c.appendOtherRows(ctx, id, content)
+			content, err = c.mergeRows(ctx, id, content)
 		}
 		if err != nil {
 			return err
@@ -191,31 +191,46 @@ func escapeArg(text string) string { return cliSpecialChars.ReplaceAllString(tex
 // cliSpecialChars matches the characters that may have a special meaning in a CLI command.
 var cliSpecialChars = regexp.MustCompile(`[^0-9A-Za-z_.:/\x{80}-\x{10FFFF}-]`)
 
-// appendOtherRows appends to the content of a map file the worker's rows whose keys it lacks.
-func (c *runtimeClient) appendOtherRows(ctx context.Context, id string, content []byte) ([]byte, error) {
-	keys := map[string]bool{}
+// mergeRows returns the content of a map file together with the worker's rows whose keys it lacks.
+// Such a row stays before the row that followed it, because the first match wins in some maps.
+func (c *runtimeClient) mergeRows(ctx context.Context, id string, content []byte) ([]byte, error) {
+	var rows []mapRow
+	preceding := map[string][]byte{} // the worker's rows to print before each key of the file
 	for line := range bytes.SplitSeq(content, []byte("\n")) {
 		if row, ok := parseFileRow(line); ok {
 			key, _ := row.cut()
-			keys[string(key)] = true
+			preceding[string(key)] = nil
+			rows = append(rows, row)
 		}
 	}
+	var unplaced []byte
 	err := c.cli.stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
-		rows := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
+		worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
 		for {
-			row, more, err := rows.next()
-			if !more && !rows.ended {
+			row, more, err := worker.next()
+			if !more && !worker.ended {
 				return cmp.Or(err, io.ErrUnexpectedEOF)
 			}
 			if !more {
 				return err
 			}
-			if key, _ := row.cut(); !keys[string(key)] {
-				content = append(append(content, '\n'), row...)
+			key, _ := row.cut()
+			if placed, inFile := preceding[string(key)]; !inFile {
+				unplaced = append(append(unplaced, row...), '\n')
+			} else if unplaced != nil {
+				preceding[string(key)] = append(placed, unplaced...)
+				unplaced = nil
 			}
 		}
 	})
-	return content, err
+	merged := make([]byte, 0, len(content))
+	for _, row := range rows {
+		key, _ := row.cut()
+		merged = append(merged, preceding[string(key)]...)
+		merged = append(append(merged, row...), '\n')
+		delete(preceding, string(key))
+	}
+	return append(merged, unplaced...), err
 }
 
 // replaceMap fills a new version of a map and commits it atomically.

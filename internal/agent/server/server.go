@@ -72,7 +72,7 @@ func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&c.HAProxyBinary, "haproxy", "haproxy", "HAProxy binary used to explain a failed reload if the running HAProxy gives no reason")
 	flags.DurationVar(&c.MinReloadInterval, "min-reload-interval", defaultInterval, "minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
 	flags.IntVar(&c.MaxOldWorkers, "max-old-workers", defaultMaxOldWorkers,
-		"maximum number of old HAProxy workers; at the limit, the oldest worker's connections are closed before the next reload")
+		"maximum number of old HAProxy workers; at the limit, one old worker's connections are closed before the next reload")
 }
 
 func (c *Config) validate() error {
