@@ -217,6 +217,12 @@ recovery-churn: build ## Measure recoverability and kill leaders while endpoints
 healthy-churn: build ## Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
 	$(OUTAGES) -timeout 0 -run '^TestServing_' -healthy-for $(SAMPLE_FOR)
 
+TENANT_PAUSE ?= 0s
+
+.PHONY: bystander
+bystander: build ## Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
+	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
+
 .PHONY: test-upgrade
 test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=directory-with-older-binaries.
 	$(if $(FROM),,$(error set FROM to a directory with the older holdfast-controller and holdfast-agent))

@@ -348,10 +348,14 @@ func (s *scenario) rollOut(site *site) {
 
 func (s *scenario) putSecret(namespace, name string, certificate, key []byte) {
 	s.t.Helper()
-	s.put(secrets, object{
+	s.put(secrets, tlsSecret(namespace, name, certificate, key))
+}
+
+func tlsSecret(namespace, name string, certificate, key []byte) string {
+	return object{
 		"apiVersion": "v1", "kind": "Secret", "type": corev1.SecretTypeTLS, "metadata": object{"namespace": namespace, "name": name},
 		"data": object{corev1.TLSCertKey: certificate, corev1.TLSPrivateKeyKey: key},
-	}.String())
+	}.String()
 }
 
 // renewWithWeakKey gives a site a certificate that Go accepts and HAProxy rejects.
