@@ -60,7 +60,7 @@ ci: # What .ci/run runs: the static checks, then the stages of "make test".
 test-all: ## Run what make test runs, the slower integration tests, the race detector and make e2e-smoke.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build test-unit helm definitions etcd-tools lint-devcluster cross-check test-acceptance outages e2e-smoke' \
-		'test-integration test-install' 'conformance test-release test-cluster' 'test-race tenants sim'
+		'test-integration test-install' 'conformance test-release test-cluster test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-demo test-integration test-install acceptance outages: export GOGC := 400
@@ -146,6 +146,11 @@ tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect anothe
 .PHONY: mutants
 mutants: ## Remove each safety check from the controller in turn and verify that the simulation fails.
 	$(GO) run ./test/simulation/mutants
+
+.PHONY: test-browser
+test-browser: haproxy ## Open WebSockets from headless Chromium, which is installed if it is missing.
+	@hack/install-deps.sh browser
+	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./internal/render
 
 .PHONY: test-cluster
 test-cluster: build ## Test the development cluster itself.

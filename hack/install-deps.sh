@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
-# it installs only what the demo needs. All other tools are built from Go modules.
+# it installs only what the demo needs, and with "browser" it adds Chromium.
+# All other tools are built from Go modules.
 set -euo pipefail
 
 readonly only=${1:-}
@@ -8,6 +9,7 @@ readonly only=${1:-}
 # command:package
 needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
 [[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
+[[ $only != browser ]] || needed+=(chromium:chromium)
 missing=()
 for pair in "${needed[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || [[ -x /usr/sbin/${pair%%:*} ]] || missing+=("${pair##*:}")

@@ -112,7 +112,7 @@ var noticeableAnnotations = []annotationGroup{
 	{
 		support: noticeable, harmlessIf: isOneOf("error", "error timeout", "3"),
 		keys:        slices.Concat(keys(ingressNginx, "proxy-next-upstream proxy-next-upstream-tries"), keys(kong, "retries")),
-		description: "failed connections and unanswered GET and HEAD requests are retried, and nothing else; let clients retry the rest",
+		description: "only failed connections are retried, unless the operator sets retryUnanswered; let clients retry the rest",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("false"),

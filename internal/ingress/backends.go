@@ -23,6 +23,9 @@ import (
 // backend whose Service is missing has no servers, so its requests fail instead of reaching another backend. The name
 // is empty for a reference that can never be valid.
 func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend, r *routeConfig) Backend {
+	if r.redirects {
+		return redirectBackend(subject)
+	}
 	if b.Service == nil {
 		d.report(subject, ReasonBackendUnsupported, "resource backends are not supported; use a Service")
 		return Backend{}

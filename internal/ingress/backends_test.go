@@ -43,7 +43,7 @@ func TestDecide_BackendServers(t *testing.T) {
  {addresses: ["::ffff:127.0.0.1"]}, {addresses: ["::ffff:169.254.169.254"]}, {addresses: [0.0.0.0]}, {addresses: ["::"]}, {addresses: ["fe80::1"]}, {addresses: [224.0.0.1]}]}`}, number(80), ""},
 		{"any port of a headless Service without ports", "{clusterIP: None}", []string{`{ports: [], endpoints: [{addresses: [10.0.0.1]}]}`}, number(9000), "10.0.0.1:9000"},
 		{"pods without the named port are ignored", "{ports: [{name: http, port: 80, targetPort: http}]}", []string{`{ports: [], endpoints: [{addresses: [10.0.0.1]}]}`}, number(80), ""},
-		{"appProtocol sets server options", "{ports: [{port: 80, appProtocol: kubernetes.io/h2c}]}", []string{`{ports: [{port: 80}], endpoints: [{addresses: [10.0.0.1]}]}`}, number(80), "10.0.0.1:80 proto h2"},
+		{"appProtocol sets server options", "{ports: [{port: 80, appProtocol: kubernetes.io/h2c}]}", []string{`{ports: [{port: 80}], endpoints: [{addresses: [10.0.0.1]}]}`}, number(80), "10.0.0.1:80 proto h2 ws h1"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -198,7 +198,7 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 			} else if fallback.pair == nil {
 				d.reportNoDefaultCertificate(c, i)
 			}
-			for _, host := range d.tlsHosts(c, i) {
+			for _, host := range d.withCoveredAliases(c, secret, d.tlsHosts(c, i)) {
 				secure.Insert(host)
 				own := d.candidateFor(secret, host, false)
 				switch before := chosen[host]; {

@@ -62,6 +62,13 @@ func costOf(i *networkingv1.Ingress) cost {
 	}
 	// A host is in the host map and in a path map. A TLS host is in the TLS map and in the crt-list.
 	c.textBytes += 2 * hostBytes
+	// These annotations add a route for each host, and the second one also a TLS host.
+	for _, key := range keys(ingressNginx, "app-root from-to-www-redirect") {
+		if i.Annotations[key] != "" {
+			c.items += hosts.Len()
+			c.textBytes += 3 * hostBytes
+		}
+	}
 	for _, entry := range i.Spec.TLS {
 		c.textBytes += entryBytes + len(entry.SecretName)
 		if len(entry.Hosts) == 0 {

@@ -63,6 +63,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 			}
 		}
 		d.closeRemoved(created)
+		d.addWWWRedirects(created)
 		d.result.Exact = d.closeShadowed(d.result.Exact)
 		d.result.Prefixes = d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
@@ -122,7 +123,7 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 		removed = was.Difference(is)
 		added = is.Difference(was).UnsortedList()
 	}
-	if len(added) > maxChanged || len(added) > 0 && d.hasRemovals {
+	if len(added) > maxChanged || len(added) > 0 && (d.hasRemovals || d.hasWWWRedirects) {
 		return nil, false
 	}
 	for _, c := range d.ingresses {

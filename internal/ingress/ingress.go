@@ -89,6 +89,8 @@ type decision struct {
 	terminating map[string]bool
 	// hasRemovals is true if a quarantined revision removes a path. A new Ingress can change what closeRemoved does then.
 	hasRemovals bool
+	// hasWWWRedirects is true if an Ingress has from-to-www-redirect. A new Ingress can take the host of such a redirect.
+	hasWWWRedirects bool
 	// problemCounts count toward maxProblems. The keys have only an object and a reason.
 	problemCounts map[Problem]int
 	// heldHostBytes counts toward maxNamespaceHeldHostBytes, and allHeldHostBytes toward maxHeldHostBytes.
@@ -113,6 +115,8 @@ type ingressInfo struct {
 	hasTLS func(host string) bool
 	// hasHost is true if the Ingress is served for at least one host.
 	hasHost bool
+	// aliases maps hosts to the names that from-to-www-redirect leads to them.
+	aliases map[string]string
 	// accepted is the revision in the input. Ingress lacks the parts of it that a quarantined revision removes.
 	accepted *networkingv1.Ingress
 	// tlsNames has the canonical names of each entry of spec.tls.
@@ -241,6 +245,7 @@ func (d *decision) addRoutes(c *ingressInfo) {
 		} else if c.Spec.DefaultBackend == nil {
 			d.report(c.object(), ReasonPathUnsupported, "host %s: the rule has no paths and the Ingress has no defaultBackend", host)
 		}
+		d.addAppRoot(c, host)
 		d.setDefaultBackend(c, host)
 	}
 	if len(c.Spec.Rules) == 0 && c.Spec.DefaultBackend != nil && d.mayServeAnyHost(c) {
@@ -282,6 +287,11 @@ func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngr
 		d.report(c.object(), ReasonPathUnsupported, "host %s, path %s: %v", host, quoteTruncated(p.Path), err)
 		return
 	}
+	d.addOrdinaryPath(c, host, p, path, exact)
+}
+
+// addOrdinaryPath adds a path that is not a regular expression. path and exact are results of canonicalPath.
+func (d *decision) addOrdinaryPath(c *ingressInfo, host string, p *networkingv1.HTTPIngressPath, path string, exact bool) {
 	if d.isReserved(c.Namespace, host, path) {
 		d.report(c.object(), ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for namespace %s, which owns the shared host", host, quoteTruncated(p.Path), d.owners.ownerOf(host))
 		return

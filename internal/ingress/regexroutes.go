@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -93,6 +94,9 @@ func ordinaryRow(route Route, path string, exact bool) scanRow {
 	if exact {
 		row.prefix = cleanPrefix(row.path + "/")
 		row.length = len(row.path)
+	}
+	if route.isAppRoot() {
+		row.length = math.MaxInt32 // ingress-nginx redirects before it matches paths
 	}
 	return row
 }

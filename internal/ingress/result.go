@@ -117,7 +117,8 @@ type Route struct {
 // String returns the route as a map entry that has only the backend.
 func (r Route) String() string { return r.Match + " " + r.Backend }
 
-// Backend is an HAProxy backend for one port of a Service with one profile and protocol, or Forbidden.
+// Backend is an HAProxy backend for one port of a Service with one profile and protocol. The backends
+// for closed routes and for redirects have no Service.
 type Backend struct {
 	Name    string
 	Service Object
@@ -258,7 +259,7 @@ func (r *Result) Origins(word string) (out []Object) {
 		}
 	}
 	for i := range r.Backends {
-		if r.Backends[i].Name == word && word != Forbidden {
+		if r.Backends[i].Name == word && r.Backends[i].Service.Name != "" {
 			out = append(out, r.Backends[i].Service)
 		}
 	}

@@ -48,6 +48,8 @@ type routeConfig struct {
 	profile string
 	// protocol is a key of protocolOptions, or empty to use the Service's appProtocol.
 	protocol string
+	// redirects is true if the route needs no Service, because all of its responses are redirects.
+	redirects bool
 
 	id, pathID string
 	flags      []string

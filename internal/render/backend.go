@@ -95,7 +95,7 @@ func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
 		record: plan.Backend{Name: b.Name, Servers: servers, DefaultServer: parseKeywords(b.ServerOptions)},
 		lines:  checkpoint.BackendText{Body: options},
 	}
-	if b.Name != ingress.Forbidden {
+	if b.Service.Name != "" {
 		e.lines.Comments = []string{b.Service.String()}
 	}
 	e.generateText()

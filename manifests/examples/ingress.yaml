@@ -106,9 +106,9 @@ spec:
         {{ include "clientCertificates" . }}
         {{ include "headerSettings" . }}
         {{ include "sourceLists" . }}
+        {{ include "cors" . }}
         {{ include "rateLimits" . }}
         {{ include "redirects" . }}
-        {{ include "cors" . }}
         {{ include "bodySize" . }}
         {{ include "authentication" . }}
         {{ include "headers" . }}
@@ -232,17 +232,47 @@ spec:
       template: |
         {{- "" -}}
     # Redirects other than those to HTTPS.
+    # A row has the code, the start of the URL, and then "+" and the following text for each variable in use.
     redirects:
       template: |
-        {{- "" -}}
+        {{- $scheme := "req.fhdr(X-Forwarded-Proto),field(1,','),regsub('^(?!http(?!.)).*',https)" }}
+        http-request set-var(txn.redirect) {{ include "setting" "redirect" }} if {{ include "has" "redirect" }}
+        http-request set-var(txn.redirect) {{ include "setting" "app-root" }} if {{ include "has" "app-root" }}
+        http-request set-var-fmt(txn.location) %[var(txn.redirect),field(2,|)] if { var(txn.redirect) -m found }
+        {{- range $at, $value := list $scheme "var(txn.host)" "req.fhdr(Host)" "pathq" "var(txn.path)" "query,regsub(.+,?)" "query" }}
+        {{- $field := printf "var(txn.redirect),field(%d,|)" (add $at 3) }}
+        http-request set-var-fmt(txn.location) "%[var(txn.location)]%[{{ $value }}]%[{{ $field }},regsub(^.,)]" if { {{ $field }} -m beg + }
+        {{- end }}
+        {{- range list 301 302 303 307 308 }}
+        http-request redirect location %[var(txn.location)] code {{ . }} if { var(txn.redirect) -m beg {{ . }} }
+        {{- end }}
+        http-request redirect location "%[{{ $scheme }}]://www.%[var(txn.site)]%[pathq]" code 308 if {{ include "has" "add-www" }}
+        http-request redirect location "%[{{ $scheme }}]://%[var(txn.site),field(2,.,0)]%[pathq]" code 308 if {{ include "has" "remove-www" }}
     # enable-cors and cors-*
     cors:
       template: |
-        {{- "" -}}
+        http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
+        acl cors_has_list var(txn.cors) -m beg listed
+        acl cors_has_origin req.fhdr(Origin,1),lower,set-var(txn.origin) -m reg '^[^*]{1,300}$'
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
+        http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
+        http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
+        acl cors_allowed var(txn.cors_origin) -m found
+        http-request return status 204 if cors_allowed METH_OPTIONS
+        http-after-response add-header Vary Origin if cors_has_list !{ res.hdr(Vary) -i -m str Origin }
+        http-after-response set-header Access-Control-Allow-Origin %[var(txn.cors_origin)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Credentials true if cors_allowed { var(txn.cors),field(2,|) -m str true }
+        http-after-response set-header Access-Control-Allow-Methods %[var(txn.cors),field(3,|)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Headers %[var(txn.cors),field(4,|)] if cors_allowed
+        http-after-response set-header Access-Control-Expose-Headers %[var(txn.cors),field(5,|)] if cors_allowed { var(txn.cors),field(5,|) -m reg . }
+        http-after-response set-header Access-Control-Max-Age %[var(txn.cors),field(6,|)] if cors_allowed
     # proxy-body-size
     bodySize:
       template: |
-        {{- "" -}}
+        acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
+        # Unlike req.hdr_val, the conversion from text does not overflow.
+        http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
     # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
     authentication:
       template: |
