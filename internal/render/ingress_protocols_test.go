@@ -269,6 +269,23 @@ func TestIngressLibrary_ReadTimeoutKeepsQuietStreams(t *testing.T) {
 	finish()
 }
 
+// The kernel's delay would add 200 ms to every step, so one faster step rules it out, even on a busy machine.
+func TestIngressLibrary_StreamsAreNotDelayed(t *testing.T) {
+	f := startProtocolPod(t).flows("plain")[0]
+	session, err := f.dial(t).Open(t.Context(), echo.Stream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 20 {
+		began := time.Now()
+		f.check(t, "step", session.Step())
+		if time.Since(began) < 190*time.Millisecond {
+			return
+		}
+	}
+	t.Error("every chunk was delayed")
+}
+
 func TestIngressLibrary_HealthPathFailsWhilePodTerminates(t *testing.T) {
 	p := startProtocolPod(t)
 	await := func(want int, when string) {

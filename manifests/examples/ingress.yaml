@@ -518,6 +518,8 @@ spec:
           # A stopping worker serves one more request on each idle connection. Closing the
           # connection right away could lose that request.
           option idle-close-on-response
+          # Otherwise the kernel holds each small chunk of an HTTP/1.1 stream back for 200 ms.
+          option http-no-delay
           # Maximum inactivity within a request or response.
           timeout client 60s
           timeout server 60s
