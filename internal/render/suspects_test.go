@@ -1,6 +1,7 @@
 package render
 
 import (
+	"encoding/pem"
 	"os/exec"
 	"slices"
 	"strings"
@@ -37,7 +38,10 @@ func TestSuspects_TracesCertificateToSecret(t *testing.T) {
 	requires.HAProxy(t)
 	certificate, key := keyPair(t, "a.example.org")
 	other, otherKey := keyPair(t, "b.example.org")
-	cut := append(slices.Clone(other), other[:len(other)/2]...) // the second certificate is truncated
+	// Go parses only the first certificate, but HAProxy also parses the chain.
+	issuer, _ := pem.Decode(certificate)
+	issuer.Bytes = issuer.Bytes[:len(issuer.Bytes)/2]
+	cut := slices.Concat(other, pem.EncodeToMemory(issuer))
 	snapshot := Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
 		tlsSecret("a", "good", certificate, key), tlsSecret("b", "cut", append(cut, '\n'), otherKey),
 	}}}
