@@ -128,6 +128,8 @@ proxy:
   maxConnections: 5000
   # Log every request to HAProxy's standard output. Requires `ingress.enabled`.
   accessLog: true
+  # `text`, `json`, or an HAProxy log format. Requires `ingress.enabled`.
+  accessLogFormat: text
   # How long a terminating proxy keeps accepting connections, so that load balancers can remove it.
   preStopSleepSeconds: 35
   # The preStop sleep plus the time that open connections get to finish.
@@ -458,7 +460,7 @@ networkPolicy:
   # Install NetworkPolicies. By default, full mode has them for all pods and audit mode only for the
   # issuer.
   enabled: null
-  # The peers that may read HAProxy's metrics, which list every backend. An empty list allows none.
+  # The peers that may read the proxies' metrics, which name the tenants. An empty list allows none.
   metricsFrom:
   - namespaceSelector: {}
     podSelector:

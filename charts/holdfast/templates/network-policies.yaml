@@ -43,13 +43,13 @@ spec:
   {{- with $v.trafficFrom }}
   - from: {{- toYaml . | nindent 4 }}
     ports: [{port: {{ $ports.http }}}, {port: {{ $ports.https }}}]
-  - ports: [{port: 8404}, {port: 9445}]
+  - ports: [{port: 8404}]
   {{- else }}
-  - ports: [{port: {{ $ports.http }}}, {port: {{ $ports.https }}}, {port: 8404}, {port: 9445}]
+  - ports: [{port: {{ $ports.http }}}, {port: {{ $ports.https }}}, {port: 8404}]
   {{- end }}
   {{- with $v.metricsFrom }}
   - from: {{- toYaml . | nindent 4 }}
-    ports: [{port: 8405}]
+    ports: [{port: 8405}, {port: 9445}]
   {{- end }}
 {{- end }}
 {{- end }}

@@ -62,7 +62,7 @@ func TestChart_ProxyPlacementAndPorts(t *testing.T) {
 			template + settings + "httpsPort":                        "443",
 			template + " spec.rollout.probes.2.port":                 "80",
 			template + " spec.rollout.probes.3.port":                 "443",
-			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1.ports": "[{port: 80}, {port: 443}, {port: 8404}, {port: 9445}]",
+			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1.ports": "[{port: 80}, {port: 443}, {port: 8404}]",
 		}},
 		{"addresses", "proxy: {service: {type: LoadBalancer, loadBalancerIP: 192.0.2.1, ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]}}", map[string]string{
 			proxyService + " spec.loadBalancerIP": "192.0.2.1",

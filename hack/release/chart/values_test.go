@@ -145,9 +145,10 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"Service/edge/proxy spec": `{type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerClass: lb, loadBalancerSourceRanges: [192.0.2.0/24], selector: {app.kubernetes.io/name: holdfast-proxy},
  ports: [{name: http, port: 80, targetPort: http}, {name: https, port: 443, targetPort: https, nodePort: 30443}]}`,
 		}},
-		{"template settings", "proxy: {proxyProtocol: true, maxConnections: 2000000, accessLog: false}\ningress: {extraContext: {redirectToHTTPS: false, ingress: {defaultCertificate: {name: c}}}, spec: {dataplane: {minDeploymentInterval: 1s}}}", map[string]string{
+		{"template settings", "proxy: {proxyProtocol: true, maxConnections: 2000000, accessLog: false, accessLogFormat: json}\ningress: {extraContext: {redirectToHTTPS: false, ingress: {defaultCertificate: {name: c}}}, spec: {dataplane: {minDeploymentInterval: 1s}}}", map[string]string{
 			template + settings + "proxyProtocol":   "true",
 			template + settings + "maxConnections":  "2000000",
+			template + settings + "accessLogFormat": "json",
 			template + settings + "accessLog":       "false",
 			template + settings + "redirectToHTTPS": "false",
 			template + settings + "ingress":         "{class: holdfast, defaultCertificate: {name: c}, fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}, publishService: {namespace: edge, name: proxy}}",
@@ -177,7 +178,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		}},
 		{"network policy peers", "networkPolicy: {metricsFrom: [], trafficFrom: [{ipBlock: {cidr: 192.0.2.0/24}}], apiserverEgress: [{}]}", map[string]string{
 			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1":             "{from: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 8080}, {port: 8443}]}",
-			"NetworkPolicy/edge/holdfast-proxy spec.ingress.-1":            "{ports: [{port: 8404}, {port: 9445}]}",
+			"NetworkPolicy/edge/holdfast-proxy spec.ingress.-1":            "{ports: [{port: 8404}]}",
 			"NetworkPolicy/holdfast-system/holdfast-apiserver spec.egress": "[{}]",
 		}},
 		{"no network policies", "networkPolicy: {enabled: false}", map[string]string{

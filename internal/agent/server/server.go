@@ -22,6 +22,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/mtls"
+	"github.com/holdfast-project/holdfast/internal/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
@@ -113,6 +114,7 @@ const (
 type Server struct {
 	agent         *agent
 	certs         *mtls.Files
+	traffic       *traffic.Metrics
 	uploads       *semaphore.Weighted
 	uploadTimeout time.Duration
 }
@@ -131,7 +133,10 @@ func New(config Config) (*Server, error) {
 		return nil, err
 	}
 	certs.RegisterExpiryMetric(config.Registry, "agent")
-	return &Server{agent: newAgent(config, l, &disk{}), certs: certs, uploads: semaphore.NewWeighted(maxUploads), uploadTimeout: uploadTimeout}, nil
+	return &Server{
+		agent: newAgent(config, l, &disk{}), certs: certs, traffic: traffic.NewMetrics(config.Registry),
+		uploads: semaphore.NewWeighted(maxUploads), uploadTimeout: uploadTimeout,
+	}, nil
 }
 
 // Run serves until ctx ends and returns once everything that it started has stopped. It
@@ -166,6 +171,11 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 		group.Go(func() error { return e.serve(ctx, listener) })
 	}
+	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.run()) })
+	group.Go(func() error {
+		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.current()))
+		return nil
+	})
 	group.Go(func() error {
 		if err := s.agent.start(ctx); err != nil {
 			if ctx.Err() != nil {

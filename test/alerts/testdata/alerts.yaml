@@ -546,10 +546,39 @@ tests:
         summary: 7 endpoints get no requests from the proxies of edge
         description: Their namespace exceeds its limit, or the fleet is full. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsomitted
+- name: one Ingress fails beside a busy one, a quiet one and one with a short burst of errors
+  interval: 1m
+  input_series:
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="shop",ingress="site",ingress_service="web",status_class="2xx"}
+    values: 0+60x30
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="b",ingress_namespace="shop",ingress="site",ingress_service="web",status_class="5xx"}
+    values: 0+20x15 300x14
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="busy",ingress="site",ingress_service="web",status_class="2xx"}
+    values: 0+60000x30
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="busy",ingress="site",ingress_service="web",status_class="5xx"}
+    values: 0+600x30
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="busy",ingress="site",ingress_service="web",status_class="aborted"}
+    values: 0+60000x30
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="quiet",ingress="site",ingress_service="web",status_class="5xx"}
+    values: 0+0.5x30
+  - series: holdfast_agent_ingress_requests_total{namespace="edge",pod="a",ingress_namespace="burst",ingress="site",ingress_service="web",status_class="5xx"}
+    values: 0x7 500x22
+  alert_rule_test:
+  - {eval_time: 5m, alertname: HAProxyIngressFailing, exp_alerts: []}
+  - eval_time: 12m
+    alertname: HAProxyIngressFailing
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: site}
+      exp_annotations:
+        summary: Ingress shop/site responds with 5xx
+        description: 25% of its requests through the fleet in edge fail.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
+  - {eval_time: 21m, alertname: HAProxyIngressFailing, exp_alerts: []}
 - name: no series exist
   interval: 1m
   input_series: []
   alert_rule_test:
+  - {eval_time: 30m, alertname: HAProxyIngressFailing, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNotServing, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNotRendering, exp_alerts: []}

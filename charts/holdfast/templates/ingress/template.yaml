@@ -9,7 +9,7 @@
 {{- $_ := set $context.ingress.publishService "namespace" $namespace }}
 {{- $_ := set $context.ingress.fallbackCertificate "namespace" $namespace }}
 {{- include "holdfast.setListeners" (dict "root" $ "spec" $template.spec) }}
-{{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
+{{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog" "accessLogFormat") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
 {{- $_ := mergeOverwrite $template.spec (deepCopy ($.Values.ingress.spec | default dict)) }}
 ---
 {{ include "holdfast.kept" $template }}

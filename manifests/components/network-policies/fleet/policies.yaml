@@ -20,8 +20,7 @@ spec:
     - port: 8080
     - port: 8443
     - port: 8404
-    - port: 9445
-  # HAProxy's metrics list every backend, so only Prometheus can read them. The Prometheus
+  # The metrics name backends and Ingresses, so only Prometheus can read them. The Prometheus
   # operator sets this label.
   - from:
     - namespaceSelector: {}
@@ -30,6 +29,7 @@ spec:
           app.kubernetes.io/name: prometheus
     ports:
     - port: 8405
+    - port: 9445
 ---
 # Allows kubelet probes and Prometheus scrapes only.
 apiVersion: networking.k8s.io/v1

@@ -1,0 +1,82 @@
+package traffic
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
+const maxLineBytes = 1024
+
+// statusClasses are the values of the label status_class.
+var statusClasses = [...]string{"aborted", "1xx", "2xx", "3xx", "4xx", "5xx"}
+
+// Indexes of statusClasses.
+const (
+	classAborted     = 0
+	classServerError = 5
+)
+
+// owner has the labels of a route. They are empty for a request that matched no route.
+type owner struct{ namespace, ingress, service string }
+
+// parseOwner reads the value of a row in a routing map: "backend|namespace|ingress|service|...".
+func parseOwner(route string) (o owner) {
+	_, route, _ = strings.Cut(route, "|")
+	o.namespace, route, _ = strings.Cut(route, "|")
+	o.ingress, route, _ = strings.Cut(route, "|")
+	o.service, _, _ = strings.Cut(route, "|")
+	return o
+}
+
+// response describes one response at the time when its headers were sent.
+type response struct {
+	owner   owner
+	class   int
+	latency time.Duration
+}
+
+// parseResponse reads "STATUS STATE BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
+// times are in milliseconds. ok is false for interim responses and for HAProxy's other messages.
+func parseResponse(line string) (r response, ok bool) {
+	if len(line) > maxLineBytes || !utf8.ValidString(line) {
+		return response{}, false
+	}
+	var fields [4]string
+	for i := range fields {
+		fields[i], line, _ = strings.Cut(line, " ")
+	}
+	status, statusErr := strconv.Atoi(fields[0])
+	began, beganErr := strconv.ParseInt(fields[2], 10, 64)
+	now, nowErr := strconv.ParseInt(fields[3], 10, 64)
+	switch {
+	case statusErr != nil || beganErr != nil || nowErr != nil:
+		return response{}, false
+	case strings.HasPrefix(fields[1], "C"):
+		// HAProxy reports 400 or 503 if the client has left, although nobody receives that response.
+		r.class = classAborted
+	case status < 100 || status > 599:
+		r.class = classServerError
+	case status < http.StatusOK && status != http.StatusSwitchingProtocols:
+		return response{}, false
+	default:
+		r.class = status / 100
+	}
+	r.owner = parseOwner(line)
+	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.
+	return r, true
+}
+
+// parseDropped returns the number in the message with which HAProxy reports that its ring was
+// full, or 0 for any other line.
+func parseDropped(line string) uint64 {
+	number, text, _ := strings.Cut(line, " ")
+	count, err := strconv.ParseUint(number, 10, 32)
+	if err != nil || text != "event dropped" && text != "events dropped" {
+		return 0
+	}
+	return count
+}

@@ -1,0 +1,137 @@
+package traffic
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Limits on the number of owners, each of which has up to 19 series.
+const (
+	// maxPerNamespace keeps one namespace from using up maxNamed.
+	maxPerNamespace = 500
+	// From maxNamed owners on, a new owner is identified only by its namespace.
+	maxNamed = 4000
+	// From maxOwners on, new namespaces share one owner.
+	maxOwners = 5000
+)
+
+// other replaces names beyond the limits. No Kubernetes object can have this name.
+const other = "_other"
+
+// Metrics aggregates the responses of all HAProxy workers of a pod.
+type Metrics struct {
+	requests *prometheus.CounterVec
+	latency  *prometheus.HistogramVec
+	dropped  prometheus.Counter
+
+	mu           sync.Mutex
+	owners       map[owner]*series
+	perNamespace map[string]int
+}
+
+// series has the metrics of one owner.
+type series struct {
+	requests [len(statusClasses)]prometheus.Counter
+	latency  prometheus.Observer
+	// used is true if there was a response since the last call of prune.
+	used bool
+}
+
+// NewMetrics registers the traffic metrics. Their labels avoid the names "namespace" and "service",
+// which Prometheus sets to those of the scraped pod.
+func NewMetrics(reg prometheus.Registerer) *Metrics {
+	in := promauto.With(reg)
+	return &Metrics{
+		requests: in.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_requests_total",
+			Help: "Number of responses, including HAProxy's own, by status class: 1xx to 5xx, or aborted if the client left before the response.",
+		}, []string{"ingress_namespace", "ingress", "ingress_service", "status_class"}),
+		latency: in.NewHistogramVec(prometheus.HistogramOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_latency_seconds",
+			Help:    "Time from the first byte of a request to the headers of its response.",
+			Buckets: []float64{0.005, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 60},
+		}, []string{"ingress_namespace", "ingress", "ingress_service"}),
+		dropped: in.NewCounter(prometheus.CounterOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_dropped_lines_total",
+			Help: "Number of responses that are missing from the traffic metrics because HAProxy's buffer was full.",
+		}),
+		owners:       map[owner]*series{},
+		perNamespace: map[string]int{},
+	}
+}
+
+// record counts a batch of lines.
+func (m *Metrics) record(lines string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for line := range strings.Lines(lines) {
+		line = strings.TrimSuffix(line, "\n")
+		if r, ok := parseResponse(line); ok {
+			m.observe(r)
+		} else {
+			m.dropped.Add(float64(parseDropped(line)))
+		}
+	}
+}
+
+func (m *Metrics) observe(r response) {
+	o := m.withinLimits(r.owner)
+	s := m.owners[o]
+	if s == nil || s.requests[r.class] == nil {
+		// The names point into a batch of lines, which they must not keep in memory.
+		o = owner{strings.Clone(o.namespace), strings.Clone(o.ingress), strings.Clone(o.service)}
+		if s == nil {
+			s = m.add(o)
+		}
+		s.requests[r.class] = m.requests.WithLabelValues(o.namespace, o.ingress, o.service, statusClasses[r.class])
+	}
+	s.requests[r.class].Inc()
+	s.latency.Observe(r.latency.Seconds())
+	s.used = true
+}
+
+// withinLimits returns the owner under which the responses of o are counted.
+func (m *Metrics) withinLimits(o owner) owner {
+	if m.owners[o] != nil || len(m.owners) < maxNamed && m.perNamespace[o.namespace] < maxPerNamespace {
+		return o
+	}
+	shared := owner{o.namespace, other, other}
+	if m.owners[shared] != nil || len(m.owners) < maxOwners {
+		return shared
+	}
+	return owner{other, other, other}
+}
+
+func (m *Metrics) add(o owner) *series {
+	s := &series{latency: m.latency.WithLabelValues(o.namespace, o.ingress, o.service)}
+	// Export this series as zero from the start. Otherwise rate() would miss the first errors.
+	m.requests.WithLabelValues(o.namespace, o.ingress, o.service, statusClasses[classServerError])
+	m.owners[o] = s
+	m.perNamespace[o.namespace]++
+	return s
+}
+
+// prune deletes the series of owners that have no route. It keeps those that were used since the
+// previous call, so that Prometheus can scrape their final values.
+func (m *Metrics) prune(routed map[owner]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for o, s := range m.owners {
+		if s.used || routed[o] {
+			s.used = false
+			continue
+		}
+		for _, class := range statusClasses {
+			m.requests.DeleteLabelValues(o.namespace, o.ingress, o.service, class)
+		}
+		m.latency.DeleteLabelValues(o.namespace, o.ingress, o.service)
+		delete(m.owners, o)
+		m.perNamespace[o.namespace]--
+		if m.perNamespace[o.namespace] == 0 {
+			delete(m.perNamespace, o.namespace)
+		}
+	}
+}

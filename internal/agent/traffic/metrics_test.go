@@ -1,0 +1,127 @@
+package traffic
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// gather returns the nonzero counters and histogram sums by their label values, in the order of
+// the labels' names. The dropped lines have the key "".
+func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
+	t.Helper()
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := map[string]float64{}
+	for _, family := range families {
+		for _, metric := range family.Metric {
+			var labels []string
+			for _, label := range metric.Label {
+				labels = append(labels, label.GetValue())
+			}
+			if value := metric.GetCounter().GetValue() + metric.GetHistogram().GetSampleSum(); value != 0 {
+				values[strings.Join(labels, ",")] = value
+			}
+		}
+	}
+	return values
+}
+
+const sampleLines = `200 -- 1000 1250 shop_web_80|shop|site|web
+504 sH 1000 3000 shop_web_80.features|shop|site|web|shop/site|,timeouts,
+999 -- 1000 1000 shop_web_80|shop|site|web
+503 CC 1000 1000 shop_web_80|shop|site|web
+101 -- 1000 900 shop_web_80|shop|site|web
+103 -- 1000 1000 shop_web_80|shop|site|web
+403 PR 1000 1000 closed_route|shop|admin|
+404 LR 1000 1000 no_route
+508 LR 1000 1000 -
+1 event dropped
+41 events dropped
+Proxy web stopped (cumulated conns: FE: 4, BE: 0).
+200 -- 1000 1000 shop_web_80|shop|incompl`
+
+func TestMetrics_CountLinesThatArriveInPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		m := NewMetrics(registry)
+		if err := m.readBatches(iotest.OneByteReader(strings.NewReader(sampleLines))); err != nil {
+			t.Fatal(err)
+		}
+		want := map[string]float64{
+			"site,shop,web,1xx": 1, "site,shop,web,2xx": 1, "site,shop,web,5xx": 2, "site,shop,web,aborted": 1, "site,shop,web": 2.25,
+			"admin,shop,,4xx": 1, ",,,4xx": 1, ",,,5xx": 1, "": 42,
+		}
+		if diff := cmp.Diff(want, gather(t, registry)); diff != "" {
+			t.Errorf("metrics (-want +got):\n%s", diff)
+		}
+		if err := m.readBatches(strings.NewReader(strings.Repeat("x", 2*batchBytes))); err == nil {
+			t.Error("an endless line was accepted")
+		}
+	})
+}
+
+func TestMetrics_OneNamespaceCannotUseUpTheSeries(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	m := NewMetrics(registry)
+	for i := range maxOwners {
+		m.record(fmt.Sprintf("200 -- 0 0 b|greedy|site-%d|web", i))
+	}
+	for i := range maxOwners {
+		m.record(fmt.Sprintf("200 -- 0 0 b|team-%d|site|web", i))
+	}
+	got := gather(t, registry)
+	for key, want := range map[string]float64{
+		"_other,greedy,_other,2xx": maxOwners - maxPerNamespace, "site,team-0,web,2xx": 1,
+		"_other,team-4000,_other,2xx": 1, "_other,_other,_other,2xx": maxPerNamespace + 1,
+	} {
+		if got[key] != want {
+			t.Errorf("%s = %v, want %v", key, got[key], want)
+		}
+	}
+	if len(got) != maxOwners+1 {
+		t.Errorf("got %d owners, want %d", len(got), maxOwners+1)
+	}
+	m.prune(nil)
+	m.prune(nil)
+	m.record("200 -- 0 0 b|greedy|new|web")
+	if diff := cmp.Diff(map[string]float64{"new,greedy,web,2xx": 1}, gather(t, registry)); diff != "" {
+		t.Errorf("after all routes were deleted (-want +got):\n%s", diff)
+	}
+}
+
+func TestMetrics_SeriesOfDeletedRoutesGoAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		m := NewMetrics(registry)
+		go m.PruneDeleted(t.Context(), fstest.MapFS{"maps/prefix.map": {Data: []byte("shop.example/ b|shop|quiet|web\n")}})
+		m.record("200 -- 0 0 b|shop|quiet|web\n200 -- 0 5 b|shop|deleted|web\n")
+		time.Sleep(pruneInterval + time.Second)
+		if gather(t, registry)["deleted,shop,web,2xx"] != 1 {
+			t.Error("a series was deleted before its final value could be scraped")
+		}
+		time.Sleep(pruneInterval)
+		if diff := cmp.Diff(map[string]float64{"quiet,shop,web,2xx": 1}, gather(t, registry)); diff != "" {
+			t.Errorf("metrics (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func FuzzRecord(f *testing.F) {
+	f.Add(sampleLines)
+	f.Add("200 -- 0 0 b|\xff|a|b\n-5 events dropped\n")
+	f.Fuzz(func(t *testing.T, lines string) {
+		registry := prometheus.NewRegistry()
+		NewMetrics(registry).record(lines)
+		gather(t, registry)
+	})
+}
