@@ -375,8 +375,12 @@ APPLICATIONS ?= 300,3000
 WINDOW ?= 1m
 
 .PHONY: bench-peers
-bench-peers: build ## Compare Holdfast with a minimal HAProxy and the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.2].
+bench-peers: build ## Compare Holdfast with the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.2].
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
+
+.PHONY: bench-requests
+bench-requests: build haproxy ## Compare the CPU time per request with a minimal HAProxy and the traefik on PATH.
+	@PATH="$(CURDIR)/bin:$$PATH" $(GO) run ./test/bench -only requests -window $(WINDOW)
 
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 

@@ -3,7 +3,7 @@
 #
 #	hack/bench.sh -only lists,memory   # arguments go to test/bench
 #	hack/bench.sh demo                 # measures how quickly the demo serves new routes
-#	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik and a minimal HAProxy
+#	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -66,7 +66,7 @@ if [[ ${1:-} == demo ]]; then
 	quietly hack/demo.sh up
 elif [[ ${1:-} == peers ]]; then
 	set -- -only peers "${@:2}"
-	# The minimal HAProxy uses the same version as the pods.
+	# Report the version that the pods use.
 	PATH=$bin:$PATH
 	say "$(haproxy -v | sed -n '1s/ - .*//p'), Traefik $(traefik version | sed -n 's/^Version: *//p'), $(nproc) cores"
 	start "$bin" test/bench/peers-manifests

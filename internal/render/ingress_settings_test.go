@@ -47,7 +47,7 @@ func TestIngressLibrary_ProxyProtocolKeepsAddressAndScheme(t *testing.T) {
 }
 
 func TestIngressLibrary_AccessLogCanBeDisabled(t *testing.T) {
-	for enabled, want := range map[bool]string{true: "GET /page", false: "GET /healthz"} {
+	for enabled, want := range map[bool]string{true: `uri="/page"`, false: "GET /healthz"} {
 		dir := t.TempDir()
 		log, err := (&net.ListenConfig{}).ListenPacket(t.Context(), "unixgram", filepath.Join(dir, "l"))
 		if err != nil {
@@ -71,7 +71,7 @@ func TestIngressLibrary_AccessLogCanBeDisabled(t *testing.T) {
 		}
 		line := ""
 		buffer := make([]byte, 4096)
-		for !strings.Contains(line, "GET /") {
+		for !strings.Contains(line, "GET") {
 			n, _, err := log.ReadFrom(buffer)
 			if err != nil {
 				t.Fatal(err)

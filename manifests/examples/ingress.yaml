@@ -64,6 +64,8 @@ spec:
       proxyProtocol: false
       # Log every request to standard output.
       accessLog: true
+      # text, json, or an HAProxy log format. See docs/tasks/access-log.md.
+      accessLogFormat: text
       # The connection limit of each pod, and how much of it is reserved for health probes.
       maxConnections: 5000
       probeConnections: 200
@@ -84,6 +86,20 @@ spec:
     requestRules:
       template: |
         {{- "" -}}
+    # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
+    accessLogFormat:
+      template: |
+        {{- $fields := list
+          `time="%[date,utime(%FT%TZ)]"` `client="%ci"` `status=%ST` `bytes=%B` `duration_ms=%Ta` `server_ms=%Tr` `state="%ts"`
+          `connection_error="%[fc_err]"` `namespace="%[var(txn.route),field(2,|)]"` `ingress="%[var(txn.route),field(3,|)]"` `service="%[var(txn.route),field(4,|)]"`
+          `endpoint="%si"` `request_id="%[var(txn.request_id)]"` `method="%[capture.req.method,bytes(0,256),json]"`
+          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[capture.req.uri,json,regsub(\x5c/,/,g)]"` `protocol="%[capture.req.ver]"`
+          `user_agent="%[var(txn.user_agent),json,regsub(\x5c/,/,g)]"` }}
+        {{- if eq .accessLogFormat "text" }}{{ join " " $fields }}
+        {{- else if eq .accessLogFormat "json" }}{"{{ join `,"` $fields | replace "=" `":` }}}
+        {{- else if regexMatch `^[^'\n]*%[^'\n]*$` (trim .accessLogFormat) }}{{ trim .accessLogFormat }}
+        {{- else }}{{ fail "accessLogFormat must be text, json, or an HAProxy log format on one line and without single quotation marks" }}
+        {{- end -}}
     # The remaining snippets implement annotations. Their rules are fixed, and read each route's flags and
     # settings from maps, so that an edit needs no reload. See docs/design/route-settings.md.
     has:
@@ -488,6 +504,23 @@ spec:
           timeout server 35s
           server auth /var/lib/holdfast-auth/spoe.sock
 
+      # The agent computes the traffic metrics from one line per response. See docs/design/agent.md.
+      .if version_atleast(3.1)
+      ring traffic
+          format raw
+          size 2097152
+          timeout connect 1s
+          timeout server 1m
+          server agent uxst@/var/lib/holdfast/run/traffic.sock
+
+      log-profile traffic
+          on http-after-res format "%ST %ts %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
+          on any drop
+
+      log-profile access
+          on http-after-res drop
+      .endif
+
       # Settings for all frontends and backends.
       defaults services
           mode http
@@ -567,9 +600,31 @@ spec:
       frontend web
           {{- $clients := sub .maxConnections (add .probeConnections 10) }}
           maxconn {{ $clients }}
-      {{- if not .accessLog }}
           no log
+      {{- if .accessLog }}
+          log-format '{{ include "accessLogFormat" . }}'
+          error-log-format '{{ include "accessLogFormat" . }}'
+          http-request set-var(txn.user_agent) req.fhdr(User-Agent),bytes(0,256)
+      .if version_atleast(3.1)
+          log stdout len 16384 format raw profile access local0
+      .else
+          log stdout len 16384 format raw local0
+      .endif
       {{- end }}
+      .if version_atleast(3.1)
+      {{- if not .accessLog }}
+          # HAProxy formats this line even if no log uses it.
+          log-format -
+      {{- end }}
+          log ring@traffic profile traffic local0
+          # A stopping worker disconnects the ring, so it sends datagrams. Each socket queues only a few.
+      {{- range untilStep 1 25 1 }}
+          log uxdg@/var/lib/holdfast/run/traffic-{{ . }}.sock format raw sample {{ . }}:24 profile traffic local0 notice
+      {{- end }}
+          http-after-response set-log-level notice if { stopping } !{ var(txn.handover) -m found }
+          # Count a response when it starts, so that the duration of a stream is not taken for latency.
+          http-after-response do-log
+      .endif
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
@@ -589,6 +644,7 @@ spec:
       .if version_atleast(3.0)
           http-request set-timeout client 24h if { var(txn.handover) -m found }
       .endif
+          http-request set-log-level silent if { var(txn.handover) -m found }
           http-request allow if { var(txn.handover) -m found }
           # Keep the client's request ID only if it is safe to log.
           http-request set-var(txn.request_id) uuid unless { req.fhdr(X-Request-ID,1),set-var(txn.request_id) -m reg '^[A-Za-z0-9_.:=+/-]{1,128}$' }
@@ -757,6 +813,6 @@ spec:
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "redirectToHTTPS" "listenAddresses" "statusAddresses" "metricsAddresses"
           "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered"
-          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "maxConnections" "probeConnections" }}
+          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}

@@ -43,8 +43,8 @@ func applicationHost(n int) string { return applicationName(n) + ".example" }
 func podAddress(n int) string { return fmt.Sprintf("10.244.%d.%d", 128+n/250%120, 1+n%250) }
 
 // serveBackend responds to every request with the address at which it arrived.
-func serveBackend() (io.Closer, error) {
-	listener, err := net.Listen("tcp4", ":"+strconv.Itoa(backendPort))
+func serveBackend(host string) (io.Closer, error) {
+	listener, err := net.Listen("tcp4", net.JoinHostPort(host, strconv.Itoa(backendPort)))
 	if err != nil {
 		return nil, fmt.Errorf("starting the backend: %w", err)
 	}

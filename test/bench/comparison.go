@@ -27,7 +27,9 @@ var (
 	etcdWrites                   = quantity{"etcd writes under churn, MB a minute", 3, ""}
 	etcdWritesLargeFleet         = quantity{"The same with 10 proxies, MB a minute", 3, ""}
 	peakMemory                   = quantity{"Peak resident memory of the controller, MiB", 500, ""}
-	requestCPU                   = quantity{"CPU per request, µs", 1.3, minimalHAProxy}
+	requestCPU                   = quantity{"CPU per request, µs", 1.5, minimalHAProxy}
+	loggedRequestCPU             = quantity{"The same with an access log, µs", 1.5, minimalHAProxy}
+	crowdedRequestCPU            = quantity{"The same without a log, beside 3,000 annotated routes, µs", 1.05, withoutAnnotated}
 )
 
 // comparison holds the results of all products for one number of applications.

@@ -9,8 +9,8 @@
 // renderer and checkpoint code, and write them as the publisher would, for a template that has no
 // controller.
 //
-// The peers benchmark is different. It compares a full installation with Traefik and with a minimal
-// HAProxy, and prints tables.
+// The peers benchmark is different. It compares a full installation with Traefik, and prints tables.
+// The requests benchmark compares the processes of one proxy pod with Traefik and a minimal HAProxy.
 //
 // All results come from one run on one machine, and compared operations run alternately under the
 // same conditions. Measurement starts only after all checkpoints are verified. A missed target

@@ -29,13 +29,13 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps and peers)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, requests and peers)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
-	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes in the peers benchmark")
+	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes in the peers benchmark; the requests benchmark loads each proxy for a quarter of it")
 	s.applications = []int{300, 3000}
 	flag.Func("applications", "comma-separated numbers of applications in the peers benchmark (default 300,3000)", func(list string) error {
 		s.applications = nil
@@ -68,8 +68,8 @@ type benchmark struct {
 	// measure runs the benchmark. If local is true, it needs no cluster and c can be nil.
 	measure func(ctx context.Context, c *cluster, s settings, r *report) error
 	local   bool
-	// demo is true if the benchmark needs a full installation, such as the demo. It then runs only
-	// if it is selected by name.
+	// demo is true if the benchmark needs a full installation, such as the demo, or other
+	// programs. It then runs only if it is selected by name.
 	demo bool
 }
 
@@ -89,6 +89,7 @@ func benchmarks() []benchmark {
 		{name: "publication", measure: measurePublication},
 		{name: "routes", measure: measureRoutes, demo: true},
 		{name: "apps", measure: measureApps, demo: true},
+		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 	}
 }

@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
-	"os"
 	"os/exec"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -30,11 +27,6 @@ const (
 	// largeFleet is the number of proxies for the second measurement of etcd writes.
 	largeFleet = 10
 
-	// The CPU time per request is measured with plainRoutes applications that have no TLS.
-	plainRoutes        = 10
-	requestConnections = 8
-	requestsPerClient  = 6000
-
 	// A product has settled once it uses less than quietPercent of a core during quietPeriod. The
 	// period exceeds the two seconds for which Traefik holds back a change after the previous one.
 	quietPercent = 15
@@ -43,13 +35,13 @@ const (
 	publicationDelay = 15 * time.Second
 )
 
-// measurePeers runs Holdfast, Traefik and a minimal HAProxy one after the other against the same
+// measurePeers runs Holdfast and Traefik one after the other against the same
 // objects, so that they never compete for the CPU.
 func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error {
 	if _, err := exec.LookPath("traefik"); err != nil {
 		return errors.New("traefik is not on PATH; install it, for example from conda-forge")
 	}
-	backend, err := serveBackend()
+	backend, err := serveBackend("")
 	if err != nil {
 		return err
 	}
@@ -58,24 +50,15 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 	if _, err := c.core.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating namespace %s: %w", namespace.Name, err)
 	}
-	dir, err := os.MkdirTemp("", "bench-peers")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	minimal, err := newMinimalHAProxy(dir, plainRoutes)
-	if err != nil {
-		return err
-	}
 
 	apps := &applications{core: c.core}
-	compare := func(size int, measure func(*trial, context.Context) error, products ...product) error {
+	compare := func(size int, products ...product) error {
 		results := newComparison(size)
 		defer r.addComparison(results)
 		for _, p := range products {
 			logf("  %s with %d applications", p.name, size)
 			t := &trial{product: p, cluster: c, apps: apps, results: results}
-			if err := t.run(ctx, measure); err != nil {
+			if err := t.run(ctx); err != nil {
 				return fmt.Errorf("%s with %d applications: %w", p.name, size, err)
 			}
 		}
@@ -84,14 +67,11 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 	if err := apps.grow(ctx, plainRoutes, false); err != nil {
 		return err
 	}
-	if err := compare(plainRoutes, (*trial).measureRequests, c.holdfast(), newTraefik(), minimal); err != nil {
-		return err
-	}
 	for _, size := range s.applications {
 		if err := apps.grow(ctx, size-apps.next, true); err != nil {
 			return err
 		}
-		if err := compare(size, (*trial).measureChanges, c.holdfast(), newTraefik()); err != nil {
+		if err := compare(size, c.holdfast(), newTraefik()); err != nil {
 			return err
 		}
 	}
@@ -108,24 +88,22 @@ type trial struct {
 	ip string
 }
 
-// run starts the product, calls measure and stops the product. It also records the peak memory,
+// run starts the product, measures it and stops it. It also records the peak memory,
 // including that of the start.
-func (t *trial) run(ctx context.Context, measure func(*trial, context.Context) error) (err error) {
+func (t *trial) run(ctx context.Context) (err error) {
 	sampling, stopSampling := context.WithCancel(ctx)
 	peak := make(chan float64)
 	go func() { peak <- peakResidentMiB(sampling, t.controller) }()
 	defer func() {
 		stopSampling()
-		if mib := <-peak; t.results.size > plainRoutes {
-			t.record(peakMemory, mib)
-		}
+		t.record(peakMemory, <-peak)
 	}()
 	var stop func() error
 	t.ip, stop, err = t.start(ctx)
 	if err != nil {
 		return err
 	}
-	return errors.Join(measure(t, ctx), stop())
+	return errors.Join(t.measureChanges(ctx), stop())
 }
 
 func (t *trial) record(q quantity, value float64) {
@@ -178,38 +156,6 @@ func (t *trial) settle(ctx context.Context) error {
 		}
 		return err
 	})
-}
-
-// measureRequests measures the CPU time per plain HTTP request on keep-alive connections.
-func (t *trial) measureRequests(ctx context.Context) error {
-	url := "http://" + net.JoinHostPort(t.ip, "8080")
-	transport := &http.Transport{MaxIdleConnsPerHost: requestConnections}
-	defer transport.CloseIdleConnections()
-	send := func(ctx context.Context, count int) error {
-		for n := range count {
-			if _, err := get(ctx, transport, url, applicationHost(n%plainRoutes)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	if err := owncluster.Poll(ctx, "all routes", peerTimeout, func(ctx context.Context) error { return send(ctx, plainRoutes) }); err != nil {
-		return err
-	}
-	if err := t.settle(ctx); err != nil {
-		return err
-	}
-	used, err := t.cpuDuring(func() error {
-		var clients errgroup.Group
-		for range requestConnections {
-			clients.Go(func() error { return send(ctx, requestsPerClient) })
-		}
-		return clients.Wait()
-	})
-	if err == nil {
-		t.record(requestCPU, float64(used.total.Microseconds())/(requestConnections*requestsPerClient))
-	}
-	return err
 }
 
 // measureChanges measures the latency of each kind of change, and the cost of idling and of churn.

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -18,9 +16,10 @@ import (
 
 // Names of the compared products.
 const (
-	holdfast       = "Holdfast"
-	traefik        = "Traefik"
-	minimalHAProxy = "minimal HAProxy"
+	holdfast         = "Holdfast"
+	traefik          = "Traefik"
+	minimalHAProxy   = "minimal HAProxy"
+	withoutAnnotated = "Holdfast without those routes"
 )
 
 // product is an ingress controller or a proxy. It serves HTTP on port 8080 and HTTPS on port 8443.
@@ -106,26 +105,4 @@ func newTraefik() product {
 	return localProduct(traefik, "traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false",
 		"--entrypoints.web.address=127.0.0.1:8080", "--entrypoints.websecure.address=127.0.0.1:8443", "--entrypoints.websecure.http.tls=true",
 		"--providers.kubernetesingress.ingressclass=holdfast")
-}
-
-// newMinimalHAProxy writes a configuration into dir that only routes by host, to the first count
-// applications.
-func newMinimalHAProxy(dir string, count int) (product, error) {
-	var config strings.Builder
-	config.WriteString(`global
-    maxconn 5000
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 60s
-    timeout server 60s
-frontend web
-    bind 127.0.0.1:8080
-    use_backend %[req.hdr(host),lower]
-`)
-	for n := range count {
-		fmt.Fprintf(&config, "backend %s\n    server a %s:%d\n    server b %s:%[3]d\n", applicationHost(n), podAddress(2*n), backendPort, podAddress(2*n+1))
-	}
-	file := filepath.Join(dir, "haproxy.cfg")
-	return localProduct(minimalHAProxy, "haproxy", "-f", file), os.WriteFile(file, []byte(config.String()), 0o600)
 }

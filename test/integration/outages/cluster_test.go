@@ -5,6 +5,8 @@ package outages
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -210,6 +212,29 @@ func (c *cluster) addMetrics(ctx context.Context, sums map[string]float64, pod *
 	if err != nil {
 		return fmt.Errorf("reading the metrics of %s: %w", pod.Name, err)
 	}
+	return sumMetrics(sums, pod, text)
+}
+
+// addAgentMetrics is like addMetrics. It connects as a client, because the NetworkPolicy does not admit kube-apiserver.
+func (c *client) addAgentMetrics(ctx context.Context, sums map[string]float64, proxy *corev1.Pod) error {
+	port, _ := strconv.Atoi(agentMetricsPort) // a constant
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://agent/metrics", nil)
+	if err != nil {
+		return err
+	}
+	response, err := c.throughPod(proxy, port).RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	return sumMetrics(sums, proxy, text)
+}
+
+func sumMetrics(sums map[string]float64, pod *corev1.Pod, text []byte) error {
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || fields[0] == "#" {

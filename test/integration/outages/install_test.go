@@ -146,7 +146,7 @@ func installation(s *scenario) (repair func()) {
 	s.await("the agents can measure all their metrics", func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			metrics := map[string]float64{}
-			err := s.addMetrics(ctx, metrics, proxy, agentMetricsPort)
+			err := s.client.addAgentMetrics(ctx, metrics, proxy)
 			for name, value := range metrics {
 				if value < 0 {
 					return fmt.Errorf("%s of %s is %v", name, proxy.Name, value)
