@@ -507,7 +507,7 @@ spec:
       # The agent computes the traffic metrics from one line per response. See docs/design/agent.md.
       .if version_atleast(3.1)
       ring traffic
-          format raw
+          format short
           size 2097152
           timeout connect 1s
           timeout server 1m
@@ -618,7 +618,8 @@ spec:
       {{- end }}
           log ring@traffic profile traffic local0
           # A stopping worker disconnects the ring, so it sends datagrams. Each socket queues only a few.
-      {{- range untilStep 1 25 1 }}
+          # In descending order, a thread that overtakes another one rarely misses its turn.
+      {{- range untilStep 24 0 -1 }}
           log uxdg@/var/lib/holdfast/run/traffic-{{ . }}.sock format raw sample {{ . }}:24 profile traffic local0 notice
       {{- end }}
           http-after-response set-log-level notice if { stopping } !{ var(txn.handover) -m found }

@@ -11,6 +11,13 @@ import (
 // maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
 const maxLineBytes = 1024
 
+// The ring's lines start with their syslog level, and datagrams do not. A stopping worker uses the level
+// notice. It sends such lines as datagrams, so their copies in the ring must not be counted.
+const (
+	levelInfo   = "<6>"
+	levelNotice = "<5>"
+)
+
 // statusClasses are the values of the label status_class.
 var statusClasses = [...]string{"aborted", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
@@ -45,6 +52,7 @@ func parseResponse(line string) (r response, ok bool) {
 	if len(line) > maxLineBytes || !utf8.ValidString(line) {
 		return response{}, false
 	}
+	line = strings.TrimPrefix(line, levelInfo)
 	var fields [4]string
 	for i := range fields {
 		fields[i], line, _ = strings.Cut(line, " ")
@@ -73,7 +81,8 @@ func parseResponse(line string) (r response, ok bool) {
 // parseDropped returns the number in the message with which HAProxy reports that its ring was
 // full, or 0 for any other line.
 func parseDropped(line string) uint64 {
-	number, text, _ := strings.Cut(line, " ")
+	number, text, _ := strings.Cut(strings.TrimPrefix(line, levelNotice), " ")
+	text = strings.TrimSuffix(text, "\x00") // HAProxy includes the end of its C string.
 	count, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || text != "event dropped" && text != "events dropped" {
 		return 0

@@ -36,7 +36,8 @@ func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	return values
 }
 
-const sampleLines = `200 -- 1000 1250 shop_web_80|shop|site|web
+const sampleLines = `<5>200 -- 1000 1250 shop_web_80|shop|site|web
+<6>200 -- 1000 1250 shop_web_80|shop|site|web
 504 sH 1000 3000 shop_web_80.features|shop|site|web|shop/site|,timeouts,
 999 -- 1000 1000 shop_web_80|shop|site|web
 503 CC 1000 1000 shop_web_80|shop|site|web
@@ -45,8 +46,8 @@ const sampleLines = `200 -- 1000 1250 shop_web_80|shop|site|web
 403 PR 1000 1000 closed_route|shop|admin|
 404 LR 1000 1000 no_route
 508 LR 1000 1000 -
-1 event dropped
-41 events dropped
+<5>1 event dropped
+<5>41 events dropped` + "\x00" + `
 Proxy web stopped (cumulated conns: FE: 4, BE: 0).
 200 -- 1000 1000 shop_web_80|shop|incompl`
 
