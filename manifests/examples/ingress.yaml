@@ -625,6 +625,8 @@ spec:
           http-after-response set-log-level notice if { stopping } !{ var(txn.handover) -m found }
           # Count a response when it starts, so that the duration of a stream is not taken for latency.
           http-after-response do-log
+          # The line at the end of the request must not take a socket's turn.
+          http-after-response set-log-level info if { stopping } !{ var(txn.handover) -m found }
       .endif
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
