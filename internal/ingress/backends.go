@@ -44,7 +44,13 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 	case service == nil:
 		d.report(subject, ReasonServiceNotFound, "%s does not exist", backend.Service)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
-		d.report(subject, ReasonBackendUnsupported, "%s is of type ExternalName, which is not supported; use a Service with endpoints", backend.Service)
+		port, err := r.routeExternally(service, b.Service.Port)
+		if err != nil {
+			d.report(subject, ReasonBackendUnsupported, "%s %v", backend.Service, err)
+			break
+		}
+		backend.Servers = []plan.Server{externalServer(port)}
+		protocol = cmp.Or(protocol, protocolOf(port))
 	default:
 		backend.port = findPort(service, b.Service.Port)
 		if backend.port == nil {
@@ -63,6 +69,13 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 	}
 	if len(backend.ServerOptions) > 0 {
 		backend.Name += "." + strings.ToLower(protocol)
+	}
+	if backend.Servers != nil {
+		// Only routes whose rules set a destination may reach an externalServer, also during an update.
+		backend.Name += ".external"
+	} else if r.profile == hashProfile {
+		// By default, the choice of a server depends on the order in which the servers were added.
+		backend.ServerOptions = slices.Concat(backend.ServerOptions, []string{"hash-key addr-port"})
 	}
 	if slices.Contains(backend.ServerOptions, "ssl") {
 		backend.Profile = strings.TrimPrefix(r.profile+"-"+tlsProfile, "-")

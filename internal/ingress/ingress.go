@@ -166,6 +166,7 @@ func newDecision(in *Input, options *Options) *decision {
 		d.hosts[AnyHost].setRoute(d.addTarget(AnyHost, &target{d.resolveBackend(service, to.backend(), config), config}))
 	}
 	d.addNetworks(networkList{value: "proxy", networks: options.trustedProxies})
+	d.result.ExternalNetworks = options.ExternalNames.networks
 	d.result.Addresses = d.addresses()
 	return d
 }

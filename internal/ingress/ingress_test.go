@@ -270,7 +270,7 @@ func TestDecide_ProblemMessages(t *testing.T) {
 		`Ingress b/b: HostInvalid: spec.rules[2].host: "y..example" is not a valid DNS name; expected a name such as shop.example.org or *.example.org`,
 		`Ingress b/b: HostTaken: host x.example belongs to namespace a, so this Ingress is ignored for that host`,
 		`Ingress b/b: PathUnsupported: host y.example, path "/.*": the path looks like a regular expression; set the annotation nginx.ingress.kubernetes.io/use-regex to true, or use a prefix`,
-		`Ingress b/c: BackendUnsupported: Service b/external is of type ExternalName, which is not supported; use a Service with endpoints`,
+		`Ingress b/c: BackendUnsupported: Service b/external is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces`,
 		`Ingress b/c: HostMissing: rules without a host are not allowed in namespace b; set a host, or add the namespace to hostlessNamespaces`,
 		`Ingress b/c: PathTaken: host y.example, path "/": already used by Ingress b/b`,
 		`Ingress b/d: PathUnsupported: host z.example: the rule has no paths and the Ingress has no defaultBackend`,

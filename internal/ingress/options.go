@@ -22,6 +22,8 @@ type Options struct {
 	// HostlessNamespaces may have rules without a host. Such rules serve all hosts that have no
 	// owner. "*" stands for all namespaces.
 	HostlessNamespaces []string `json:"hostlessNamespaces"`
+	// ExternalNames allows Services of type ExternalName.
+	ExternalNames ExternalNames `json:"externalNames"`
 	// DefaultBackend serves requests for hosts that have no owner.
 	DefaultBackend ServicePort `json:"defaultBackend"`
 	// DefaultCertificate is the Secret that is served when a client's SNI matches no other
@@ -108,6 +110,9 @@ func (o *Options) Complete() error {
 	}
 	if err := o.parseAuthURLs(); err != nil {
 		return err
+	}
+	if err := o.ExternalNames.complete(); err != nil {
+		return fmt.Errorf("externalNames: %w", err)
 	}
 	o.PublishService.Kind = "Service"
 	o.DefaultCertificate.Kind = "Secret"

@@ -41,6 +41,8 @@ type Result struct {
 	HasDefaultCertificate bool
 	// Secure are the hosts whose owner asks for TLS, whether or not they have a usable certificate.
 	Secure []string
+	// ExternalNetworks is nil unless the operator allows Services of type ExternalName.
+	ExternalNetworks *ExternalNetworks `json:",omitempty"`
 	// subjects are the rows of the map that matches the subjects of client certificates.
 	subjects []plan.MapEntry
 	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
@@ -194,7 +196,7 @@ const (
 	// has no paths and the Ingress has no defaultBackend.
 	ReasonPathUnsupported Reason = "PathUnsupported"
 	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
-	// an ExternalName Service.
+	// an ExternalName Service that is not allowed or not valid.
 	ReasonBackendUnsupported Reason = "BackendUnsupported"
 	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
 	// or has no such TCP port.

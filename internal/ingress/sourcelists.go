@@ -51,15 +51,21 @@ func (s *sourceLists) size() int {
 }
 
 func (s *sourceLists) resolve(d *decision, c *ingressInfo) error {
-	switch {
-	case !s.protects():
+	if !s.protects() {
 		return nil
+	}
+	return d.reserveNetworks(c.Namespace, s.size())
+}
+
+// reserveNetworks charges a namespace for networks against which the client's address is matched.
+func (d *decision) reserveNetworks(namespace string, count int) error {
+	switch {
 	case d.options.trustedProxiesErr != nil:
-		return fmt.Errorf("source lists need the client's address, and the template's trustedProxies is invalid: %w", d.options.trustedProxiesErr)
-	case d.networks[c.Namespace]+s.size() > maxNamespaceNetworks:
+		return fmt.Errorf("source lists and rate limits need the client's address, and the template's trustedProxies is invalid: %w", d.options.trustedProxiesErr)
+	case d.networks[namespace]+count > maxNamespaceNetworks:
 		return fmt.Errorf("the source lists of this namespace have more than %d entries", maxNamespaceNetworks)
 	}
-	d.networks[c.Namespace] += s.size()
+	d.networks[namespace] += count
 	return nil
 }
 

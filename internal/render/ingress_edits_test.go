@@ -28,6 +28,8 @@ var annotationEdits = [][]string{
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://*.example'", "proxy-body-size: 8m"},
 	{"force-ssl-redirect: 'true'"},
 	{"permanent-redirect: 'https://new.example$request_uri'"},
+	{"limit-rps: '5'", "limit-connections: '2'", "limit-allowlist: 192.0.2.0/24"},
+	{"upstream-hash-by: $cookie_id", "backend-protocol: HTTPS"},
 	{"proxy-read-timeout: '5'"},
 	{"proxy-read-timeout: '7200'", "backend-protocol: HTTPS"},
 	{"rewrite-target: /x", "x-forwarded-prefix: /app", "upstream-vhost: inner.example"},

@@ -22,6 +22,8 @@ import (
 // applications, it has the hosts "plain-PROTOCOL.example" and "settings-PROTOCOL.example".
 type protocolPod struct {
 	*agenttest.Agent
+	// options continues the JSON object of the Ingress options.
+	options             string
 	t                   *testing.T
 	httpPort, httpsPort int
 	certificate         *unstructured.Unstructured
@@ -74,7 +76,7 @@ func (p *protocolPod) startApps(name string) {
 
 func (p *protocolPod) deploy() (reloaded bool) {
 	return p.Deploy(renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		setIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`)
+		setIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`+p.options)
 		replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
 		replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, p.httpPort))(template)
 		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)

@@ -246,7 +246,29 @@ spec:
     # limit-*
     rateLimits:
       template: |
-        {{- "" -}}
+        {{ include "matchClient" (dict "list" "unlimited" "flag" "limits") }}
+        http-request deny if {{ include "has" "limits" }} !{ var(txn.listed) -m str exempt } !{ {{ include "setting" "limits" }},set-var(txn.limits) -m found }
+        acl limited var(txn.limits) -m found
+        # The first table never evicts a client. The second rule has an effect only if that table is full.
+        {{- range list "rate_limits" "rate_limits_overflow" }}
+        http-request track-sc2 var(txn.id),concat(|,txn.limits),concat(|,txn.bits),sha1 table {{ . }} if limited
+        {{- end }}
+        acl over_limit sc2_conn_cur,neg,add(txn.connections) -m int lt 0
+        http-request set-var(txn.connections) var(txn.limits),field(7,:) if limited
+        # Each client has a leaky bucket per second and one per minute. Tags 0 and 1 hold their levels, and
+        # tag 2 the time of the last accepted request. That time can be ahead if another thread has set it.
+        http-request set-var(txn.now) date(0,ms),and(4294967295) if limited
+        http-request set-var(txn.elapsed) sc_get_gpt(2,2),neg,add(txn.now),and(4294967295) if limited
+        http-request set-var(txn.elapsed) int(0) if { var(txn.elapsed) -m int gt 4294900000 }
+        {{- range $tag, $field := list 1 4 }}
+        http-request set-var(txn.leaked) var(txn.limits),field({{ add $field 1 }},:),mul(txn.elapsed) if limited
+        http-request set-var(txn.level{{ $tag }}) int(0) if limited !{ sc_get_gpt({{ $tag }},2),sub(txn.leaked),set-var(txn.level{{ $tag }}) -m int gt 0 }
+        acl over_limit var(txn.limits),field({{ add $field 2 }},:),sub(txn.level{{ $tag }}) -m int lt 0
+        {{- end }}
+        http-request return status 503 content-type text/plain string "too many requests from this client\n" if limited over_limit
+        http-request sc-set-gpt(2,2) var(txn.now) if limited
+        http-request sc-set-gpt(0,2) var(txn.limits),field(1,:),add(txn.level0) if limited
+        http-request sc-set-gpt(1,2) var(txn.limits),field(4,:),add(txn.level1) if limited
     # Redirects other than those to HTTPS.
     # A row has the code, the start of the URL, and then "+" and the following text for each variable in use.
     redirects:
@@ -392,10 +414,39 @@ spec:
         http-request set-header X-Forwarded-Prefix %[var(txn.target),field(3,?)] if { var(txn.target),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
-    # Services of type ExternalName.
+    # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
     externalName:
       template: |
-        {{- "" -}}
+        {{- with (ingress).ExternalNetworks }}
+        {{- $external := include "has" "external" }}
+        http-request set-var(txn.external) {{ include "pathSetting" "external" }} if {{ $external }}
+        http-request set-var(txn.address) var(txn.external),field(2,:) if { var(txn.external) -m beg address: }
+        http-request do-resolve(txn.address,cluster,ipv4) var(txn.external),field(2,:) if { var(txn.external) -m beg name: }
+        http-request return status 503 content-type text/plain string "the external name does not resolve\n" if {{ $external }} !{ var(txn.address) -m found }
+        {{- range chunk 40 .Allowed }}
+        acl allowed_address var(txn.address) -m ip {{ join " " . }}
+        {{- end }}
+        {{- range chunk 40 .Denied }}
+        acl denied_address var(txn.address) -m ip {{ join " " . }}
+        {{- end }}
+        http-request return status 503 content-type text/plain string "the external name has an address that is not allowed\n" if {{ $external }} !allowed_address || {{ $external }} denied_address
+        http-request set-dst var(txn.address) if {{ $external }}
+        {{- end }}
+    # upstream-hash-by
+    hash:
+      template: |
+        balance hash var(txn.hash),sha1
+        hash-type consistent
+        http-request set-var(txn.hash) str(key)
+        {{- range $part, $value := dict "host" "var(txn.host)" "path" "var(txn.path)" "query" "query" "client" "req.fhdr(X-Real-IP)" }}
+        http-request set-var(txn.hash) {{ $value }},concat(|,txn.hash) if {{ include "has" (print "hash-" $part) }}
+        {{- end }}
+        # Fetches need a fixed name, so put the name in front of the text, and find it again with a backreference.
+        {{- range list (list "http" "req.hdrs" `\n` ": " `\r`) (list "cookie" "req.fhdr(Cookie)" "; *" "=" ";") (list "arg" "query" "&" "=" "&") }}
+        {{- $name := print "hash-" (first .) }}
+        {{- $pattern := printf `(?is)^([^;]++);(?:.*?%s)??\1%s([^%s]*).*|.+` (index . 2) (index . 3) (index . 4) }}
+        http-request set-var(txn.hash) '{{ include "setting" $name }},concat(;,txn.text),regsub("{{ $pattern }}",\2),concat(,txn.hash)' if {{ include "has" $name }} { {{ index . 1 }},set-var(txn.text) -m found }
+        {{- end }}
     # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
     timeouts:
       template: |
@@ -504,6 +555,12 @@ spec:
           timeout server 35s
           server auth /var/lib/holdfast-auth/spoe.sock
 
+      {{ if (ingress).ExternalNetworks -}}
+      resolvers cluster
+          parse-resolv-conf
+          accepted_payload_size 4096
+
+      {{ end -}}
       # The agent computes the traffic metrics from one line per response. See docs/design/agent.md.
       .if version_atleast(3.1)
       ring traffic
@@ -771,7 +828,7 @@ spec:
           default-path config
 
       # The profiles of the routes' backends. HAProxy 3.4 adds such backends without a reload.
-      {{- range $kind := list "features" "affinity" }}
+      {{- range $kind := list "features" "affinity" "hash" }}
       {{- $rules := include "features" $ }}
       {{- if ne $kind "features" }}{{ $rules = print $rules (include $kind $) }}{{ end }}
       {{- range list "" "-tls" }}
@@ -810,6 +867,12 @@ spec:
 
       backend requests
           stick-table type string len 100 size 10k expire 1m store conn_cur
+
+      backend rate_limits
+          stick-table type binary len 20 size 50k expire 10m nopurge store conn_cur,gpt(3)
+
+      backend rate_limits_overflow
+          stick-table type binary len 20 size 50k expire 10m store conn_cur,gpt(3)
 
       backend no_route
           http-request return status 404 content-type text/plain string "no such host or path\n"

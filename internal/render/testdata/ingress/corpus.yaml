@@ -73,8 +73,7 @@
   annotations:
     nginx.ingress.kubernetes.io/whitelist-source-range: 192.0.2.174/32,10.1.2.3/32,192.0.2.10/32
 - name: passwords
-  asks: [rules, https]
-  closed: true
+  asks: [https]
   tls: full
   annotations:
     nginx.ingress.kubernetes.io/enable-cors: "true"

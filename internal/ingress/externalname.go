@@ -1,0 +1,99 @@
+package ingress
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// ExternalNames are the operator's settings for Services of type ExternalName.
+type ExternalNames struct {
+	// Namespaces may route to such Services. "*" stands for all namespaces.
+	Namespaces []string `json:"namespaces"`
+	// AllowedNetworks are the only networks that they may reach. The default is all public addresses.
+	AllowedNetworks []string `json:"allowedNetworks"`
+	// DeniedNetworks take precedence over AllowedNetworks.
+	DeniedNetworks []string `json:"deniedNetworks"`
+
+	networks *ExternalNetworks
+}
+
+// ExternalNetworks tells a template to which addresses an ExternalName Service may resolve. An address must be in
+// Allowed and not in Denied.
+type ExternalNetworks struct{ Allowed, Denied []netip.Prefix }
+
+var (
+	unicastNetworks = []string{"0.0.0.0/0", "2000::/3"}
+	// privateNetworks are the IPv4 networks that clusters use for their nodes, pods and Services.
+	privateNetworks = []string{"10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15", "240.0.0.0/4"}
+	// neverExternal has the addresses of the proxy itself, link-local and multicast addresses, and IPv6 addresses
+	// that embed an IPv4 address. HAProxy matches IPv4-mapped addresses against the IPv4 networks.
+	neverExternal = []string{
+		"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "::/96", "64:ff9b::/32", "2001::/32", "2002::/16", "fe80::/10", "ff00::/8",
+	}
+	mappedNetwork = netip.MustParsePrefix("::ffff:0:0/96")
+)
+
+func (e *ExternalNames) complete() error {
+	allowedEntries := e.AllowedNetworks
+	deniedEntries := slices.Concat(e.DeniedNetworks, neverExternal)
+	if len(allowedEntries) == 0 {
+		allowedEntries = unicastNetworks
+		deniedEntries = append(deniedEntries, privateNetworks...)
+	}
+	allowed, err := parseNetworks(allowedEntries)
+	if err != nil {
+		return fmt.Errorf("allowedNetworks: %w", err)
+	}
+	denied, err := parseNetworks(deniedEntries)
+	if err != nil {
+		return fmt.Errorf("deniedNetworks: %w", err)
+	}
+	if slices.ContainsFunc(slices.Concat(allowed, denied), mappedNetwork.Overlaps) {
+		return errors.New("a network such as ::/0 would also match all IPv4 addresses; use 2000::/3 and fc00::/7")
+	}
+	if len(e.Namespaces) > 0 {
+		e.networks = &ExternalNetworks{Allowed: allowed, Denied: append(denied, metadataNetworks...)}
+	}
+	return nil
+}
+
+// externalServer connects to the address that the library's rules set for each request.
+func externalServer(port *corev1.ServicePort) plan.Server {
+	number := cmp.Or(port.TargetPort.IntVal, port.Port)
+	return plan.Server{Name: fmt.Sprint("external-", number), Address: "0.0.0.0", Port: int64(number)}
+}
+
+// routeExternally makes a route lead to the name in an ExternalName Service, and returns the Service's port.
+func (r *routeConfig) routeExternally(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
+	allowed := r.d.options.ExternalNames.Namespaces
+	if !slices.Contains(allowed, service.Namespace) && !slices.Contains(allowed, "*") {
+		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces")
+	}
+	name := strings.TrimSuffix(service.Spec.ExternalName, ".")
+	isInvalid := func(label string) bool { return len(validation.IsDNS1123Label(label)) > 0 }
+	if len(name) > validation.DNS1123SubdomainMaxLength || !strings.Contains(name, ".") || slices.ContainsFunc(strings.Split(name, "."), isInvalid) {
+		return nil, errors.New("has an externalName that cannot be resolved; use a fully qualified DNS name")
+	}
+	// Such a Service need not declare its ports.
+	port := cmp.Or(findPort(service, want), &corev1.ServicePort{Port: want.Number})
+	if len(validation.IsValidPortNum(int(externalServer(port).Port))) > 0 {
+		return nil, errors.New("has no such TCP port; declare it, or use a port number")
+	}
+	kind := "name"
+	if _, err := netip.ParseAddr(name); err == nil {
+		kind = "address"
+	}
+	r.flag("external")
+	r.setForPath("external", kind+":"+name)
+	return port, nil
+}
