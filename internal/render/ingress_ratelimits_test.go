@@ -23,7 +23,7 @@ func acceptedRequests(t *testing.T, count int, source, address, path string, hea
 }
 
 func TestIngressLibrary_RateLimitsAreLeakyBuckets(t *testing.T) {
-	objects := startApp(t, respondOK) + annotatedYAML("/rps", "limit-rps: '2'") + annotatedYAML("/off", "limit-rps: '0'") +
+	objects := startApp(t, respondOK) + annotatedYAML("/rps", "limit-rps: '2'") + annotatedYAML("/zero", "limit-rps: '0'") +
 		annotatedYAML("/both", "limit-rps: '1'", "limit-rpm: '3'", "limit-burst-multiplier: '1'", "limit-whitelist: 127.0.0.4/31") +
 		annotatedYAML("/huge", "limit-rpm: '99999999999'", "limit-burst-multiplier: '99999999999'") + annotatedYAML("/invalid", "limit-rps: '1,1'")
 	out := renderEdited(t, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.9"]`), objects)
@@ -47,7 +47,7 @@ func TestIngressLibrary_RateLimitsAreLeakyBuckets(t *testing.T) {
 		{"the limit per minute", "127.0.0.2", "/both", 6000, 0},
 		{"a third of a minute", "127.0.0.2", "/both", 20000, 1},
 		{"an exempt client", "127.0.0.5", "/both", 0, 15},
-		{"no limit", "127.0.0.1", "/off", 0, 15},
+		{"no limit", "127.0.0.1", "/zero", 0, 15},
 		{"a huge limit", "127.0.0.1", "/huge", 0, 15},
 	} {
 		if got := acceptedRequests(t, 15, step.source, address, step.path, fmt.Sprint("Clock: ", start+step.millisecond), "X-Forwarded-For: 127.0.0.2"); int64(got) != step.want {
