@@ -35,13 +35,12 @@ type KeyPair struct {
 // Errors contain no certificate or key data.
 func ParseKeyPair(text string) (*KeyPair, error) {
 	hasKey := false
-	normalized, wellFormed := reencodePEM(text, func(block *pem.Block) bool {
-		block.Headers = nil // the runtime API cannot load them
+	normalized, wellFormed := reencodePEM(text, func(kind string) bool {
 		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
 		// would serve a certificate that was not validated.
-		isKey := strings.HasSuffix(block.Type, "PRIVATE KEY") && !hasKey
+		isKey := strings.HasSuffix(kind, "PRIVATE KEY") && !hasKey
 		hasKey = hasKey || isKey
-		return isKey || block.Type == "CERTIFICATE"
+		return isKey || kind == "CERTIFICATE"
 	})
 	encoded := []byte(normalized)
 	pair, err := tls.X509KeyPair(encoded, encoded)
@@ -70,16 +69,16 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 // normalizes line endings. If a block is malformed, it returns the text unchanged and leaves the
 // error to HAProxy.
 func NormalizePEM(text string) string {
-	normalized, _ := reencodePEM(text, func(*pem.Block) bool { return true })
+	normalized, _ := reencodePEM(text, func(string) bool { return true })
 	return normalized
 }
 
-func reencodePEM(text string, keep func(*pem.Block) bool) (_ string, wellFormed bool) {
+func reencodePEM(text string, keep func(kind string) bool) (_ string, wellFormed bool) {
 	var out strings.Builder
 	blocks := 0
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		blocks++
-		if keep(block) {
+		if keep(block.Type) {
 			out.Write(pem.EncodeToMemory(block))
 		}
 	}

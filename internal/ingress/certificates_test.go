@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,6 +125,7 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 		certificate, key []byte
 		want             string
 	}{
+		{"truncated chain", corev1.SecretTypeTLS, slices.Concat(certificate, certificate[:100]), key, "Secret a/s does not contain a valid certificate in tls.crt and a matching key in tls.key"},
 		{"other type without a key", corev1.SecretTypeOpaque, certificate, nil, `Secret a/s is of type "Opaque" and does not contain a valid certificate in tls.crt and a matching key in tls.key`},
 		{"wrong key", corev1.SecretTypeTLS, certificate, otherKey, wrong},
 		{"no key", corev1.SecretTypeTLS, certificate, nil, wrong},

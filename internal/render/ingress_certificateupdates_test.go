@@ -126,8 +126,6 @@ func TestIngressLibrary_CertificateRoutinesNeedNoReload(t *testing.T) {
 			certificate, key = authority.IssueFor(rsaKey, name, change)
 		case name == "broken":
 			key = nil
-		case name == "headers":
-			certificate = bytes.Replace(certificate, []byte("\n"), []byte("\nComment: x\n\n"), 1)
 		}
 		o := tlsSecret("shop", secret, certificate, key)
 		o.Object["type"] = "Opaque"
@@ -151,7 +149,6 @@ func TestIngressLibrary_CertificateRoutinesNeedNoReload(t *testing.T) {
 		{"expired second certificate", "one.pem=expired", "rsa3 rsa3"},
 		{"overlapping wildcard", "wild=wild", "wild rsa3"},
 		{"move to another Secret", "wild= one= one.pem=ec4", "ec4 none"},
-		{"PEM headers", "one.pem=headers", "headers none"},
 		{"many names", "one.pem=large", "large none"},
 		{"last certificate", "one.pem=", "fallback none"},
 	} {

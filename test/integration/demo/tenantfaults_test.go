@@ -67,9 +67,10 @@ func certificateFaults(t *testing.T) []fault {
 	small := certificate(t, weak, x509.SHA256WithRSA)
 	key := privateKey(t, strong)
 	old := block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(strong))
+	leaf, _ := pem.Decode([]byte(good))
 	var faults []fault
 	for what, p := range map[string]keyPair{
-		"a truncated second certificate in the chain":           {good + good[:len(good)*2/3] + "\n", key},
+		"a truncated second certificate in the chain":           {good + block("CERTIFICATE", leaf.Bytes[:len(leaf.Bytes)*2/3]), key},
 		"a PKCS#1 key with a PKCS#8 PEM label":                  {good, strings.ReplaceAll(old, "RSA PRIVATE", "PRIVATE")},
 		"a 1024-bit RSA key":                                    {small, privateKey(t, weak)},
 		"a chain certificate with a 1024-bit RSA key":           {good + small, key},
