@@ -117,6 +117,7 @@ func TestCapacity_FullFleetAdmitsChallenges(t *testing.T) {
 			s.setRules(fmt.Sprint("shop/solver", i), "[]", "shop.example"+challengePath+noise(fmt.Sprint(i), 128))
 		}
 		pass(10 * time.Second)
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		s.expectQuarantined("ingresses shop/new")
 		s.expectPrefixRows(challengePath, 10)
 	})

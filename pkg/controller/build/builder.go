@@ -107,14 +107,18 @@ func (a Attempt) options(budget capacity.ServerBudget) render.Options {
 	return render.Options{MaxServers: budget.MaxServers, Certificates: a.Certificates}
 }
 
-// budget returns the server budget to start from.
-func (a Attempt) budget() capacity.ServerBudget {
+// budget returns the server budget to start from. It is the smallest one, because an earlier step of a search may
+// have omitted servers to make room for a change that is now part of the base.
+func (a Attempt) budget() (smallest capacity.ServerBudget) {
 	for _, output := range a.Validated {
-		if output != nil {
-			return output.budget
+		if output == nil || output.budget.MaxServers == 0 {
+			continue
+		}
+		if smallest.MaxServers == 0 || output.budget.MaxServers < smallest.MaxServers {
+			smallest = output.budget
 		}
 	}
-	return capacity.ServerBudget{}
+	return smallest
 }
 
 // servedTable returns nil if the served table is not known.
