@@ -69,7 +69,7 @@ verify helm test-unit test-race test-chart test-release test-demo test-integrati
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz path-readings haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 # TestAllAcceptanceParallel only repeats other tests.
 ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
@@ -142,6 +142,11 @@ FOR ?= 90s
 tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect another tenant: make tenants FOR=1h SEED=1.
 	@echo "tenants: generating hostile tenants for $(FOR) from seed $(SEED)"
 	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
+
+.PHONY: path-readings
+path-readings: haproxy ## Search for paths that Tomcat, Node, Go or nginx read as protected although the router does not: make path-readings FOR=10m SEED=1.
+	@hack/install-deps.sh path-readings
+	$(GO) test -count=1 $(GOTESTFLAGS) -timeout 0 -v ./internal/render -run RealServers -real-servers-for $(FOR) -real-servers-seed $(SEED)
 
 .PHONY: mutants
 mutants: ## Remove each safety check from the controller in turn and verify that the simulation fails.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
-# it installs only what the demo needs, and with "browser" it adds Chromium.
+# it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
 # All other tools are built from Go modules.
 set -euo pipefail
 
@@ -11,6 +11,11 @@ needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl patc
 [[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 missing=()
+if [[ $only == path-readings ]]; then
+	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light)
+	[[ -f /usr/share/java/tomcat10-embed-core.jar ]] || missing+=(libtomcat10-embed-java)
+	[[ -f /usr/share/java/jakarta-annotation-api.jar ]] || missing+=(libjakarta-annotation-api-java)
+fi
 for pair in "${needed[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || [[ -x /usr/sbin/${pair%%:*} ]] || missing+=("${pair##*:}")
 done
