@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,29 +31,56 @@ var (
 	realServersSeed = flag.Uint64("real-servers-seed", 1, "seed of the paths for -real-servers-for")
 )
 
-// protectedPrefixes are protected in protectedSite, except for /admin/public. They are decoded.
-var protectedPrefixes = []string{"/admin", "/api/closed", "/@me", "/café", "/a b", `/q"<x>`, "/v1/a:b+c"}
+// protectedSite is a host whose open and protected paths all lead to one Service.
+type protectedSite struct {
+	host string
+	// prefixes, exact and expressions are protected, except for the prefixes in open. The paths are decoded.
+	prefixes, exact, expressions, open []string
+	// examples are further paths from which to derive requests.
+	examples []string
+}
 
-// protectedSite returns the objects of a site whose paths all lead to one port. Besides protectedPrefixes, it
-// protects the exact paths /exact and /dir/.
-func protectedSite(port int) string {
+var protectedSites = []protectedSite{
+	{
+		host: "paths.example", prefixes: []string{"/admin", "/api/closed", "/@me", "/café", "/a b", `/q"<x>`, "/v1/a:b+c"},
+		exact: []string{"/exact", "/dir/", "/"}, open: []string{"/admin/public"},
+	},
+	{host: "root.example", prefixes: []string{"/"}, open: []string{"/public"}},
+	{
+		host: "regex.example", expressions: []string{"/admin(/|$)", "/users/[^/]+/edit$", "/@[a-z]+$", "/.*[.]php$"},
+		examples: []string{"/admin", "/users/a/edit", "/@me", "/a.php", "/files/admin"},
+	},
+}
+
+// protectedSitesYAML returns the objects of protectedSites, with one endpoint at a local port.
+func protectedSitesYAML(port int) string {
 	const allowList = "allowlist-source-range: 192.0.2.0/24"
+	const open = "proxy-read-timeout: '30'"
 	objects := servingYAML(port, "{addresses: [127.0.0.1]}")
-	add := func(path, pathType, annotation string) {
-		name := fmt.Sprint("/i", len(objects))
-		objects += strings.Replace(annotatedYAML(name, annotation), "path: "+name+", pathType: Prefix", fmt.Sprintf("path: %q, pathType: %s", path, pathType), 1)
+	for _, site := range protectedSites {
+		add := func(paths []string, pathType string, annotations ...string) {
+			for _, p := range paths {
+				name := fmt.Sprintf("/i%06d", len(objects))
+				objects += strings.NewReplacer("path: "+name+", pathType: Prefix", fmt.Sprintf("path: %q, pathType: %s", p, pathType),
+					"shop.example", site.host).Replace(annotatedYAML(name, annotations...))
+			}
+		}
+		add(site.prefixes, "Prefix", allowList)
+		add(site.exact, "Exact", "allowlist-source-range: invalid")
+		add(site.expressions, "ImplementationSpecific", allowList, "use-regex: 'true'")
+		add(append([]string{"/"}, site.open...), "Prefix", open)
+		if len(site.expressions) > 0 {
+			add([]string{"/files(.*)"}, "ImplementationSpecific", "rewrite-target: /static/$1")
+		}
 	}
-	for at, prefix := range protectedPrefixes {
-		add(prefix, "Prefix", []string{allowList, "allowlist-source-range: invalid"}[at%2])
-	}
-	add("/exact", "Exact", allowList)
-	add("/dir/", "Exact", allowList)
-	add("/admin/public", "Prefix", "proxy-read-timeout: '30'")
 	return objects
 }
 
-func isProtectedOnSite(p string) bool {
-	return p == "/exact" || p == "/dir/" || !isBelow(p, "/admin/public") && slices.ContainsFunc(protectedPrefixes, func(prefix string) bool { return isBelow(p, prefix) })
+func (s protectedSite) protects(p string) bool {
+	below := func(prefix string) bool { return isBelow(p, strings.TrimSuffix(prefix, "/")) }
+	matches := func(expression string) bool { return regexp.MustCompile("^" + expression).MatchString(p) }
+	return p != "" && !slices.ContainsFunc(s.open, below) &&
+		(slices.Contains(s.exact, p) || slices.ContainsFunc(s.prefixes, below) || slices.ContainsFunc(s.expressions, matches))
 }
 
 // rawRequest is sent without any validation or escaping.
@@ -119,9 +147,9 @@ var pathTokens = []string{
 }
 
 // randomRequest returns a request that differs from one for a protected path in a few places.
-func randomRequest(random *rand.Rand) rawRequest {
+func (s protectedSite) randomRequest(random *rand.Rand) rawRequest {
 	oneOf := func(words ...string) string { return words[random.IntN(len(words))] }
-	plain := oneOf(oneOf(protectedPrefixes...), oneOf("/admin", "/admin/public", "/exact", "/dir/")) + oneOf("", "", "", "/", "/x")
+	plain := oneOf(slices.Concat(s.prefixes, s.exact, s.open, s.examples)...) + oneOf("", "", "", "/", "/x")
 	parts := make([]string, len(plain)+1)
 	boundaries := []int{len(plain)}
 	for at, c := range []byte(plain) {
@@ -133,7 +161,7 @@ func randomRequest(random *rand.Rand) rawRequest {
 			boundaries = append(boundaries, at, at+1)
 		}
 	}
-	for range random.IntN(5) {
+	for range random.IntN(2 + random.IntN(4)) {
 		at := boundaries[random.IntN(len(boundaries))]
 		switch random.IntN(8) {
 		case 0:
@@ -143,12 +171,12 @@ func randomRequest(random *rand.Rand) rawRequest {
 		}
 		parts[at] = oneOf(pathTokens...) + parts[at]
 	}
-	r := rawRequest{host: "shop.example", target: strings.Join(parts, ""), http2: random.IntN(3) == 0}
+	r := rawRequest{host: s.host, target: strings.Join(parts, ""), http2: random.IntN(3) == 0}
 	if random.IntN(8) == 0 {
 		// Move the start of the path into the host.
 		at := boundaries[random.IntN(len(boundaries))]
 		r.host += oneOf(":80", ":", ":1", ".", "") + oneOf("", oneOf(pathTokens...)) + strings.Join(parts[:at], "")
-		r.target = cmp.Or(strings.Join(parts[at:], ""), "/")
+		r.target = cmp.Or(strings.Join(parts[at:], ""), oneOf("/", ""))
 	}
 	if !r.http2 && random.IntN(6) == 0 {
 		r.target = oneOf("http://"+r.host, "http://"+r.host, "HTTPS://"+r.host, "x://"+r.host, "http://u@"+r.host, "http://u"+oneOf(pathTokens...)+"@"+r.host, "http:", "x:", "http://", "*") + r.target
@@ -232,7 +260,7 @@ func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 	}
 	for name, start := range realServers {
 		t.Run(name, func(t *testing.T) {
-			address := serveOnTCP(t, protectedSite(start(t)), unchanged)
+			address := serveOnTCP(t, protectedSitesYAML(start(t)), replaceSetting(`"accessLog":true`, `"accessLog":false`))
 			for _, http2 := range []bool{false, true} {
 				if status, body := (rawRequest{"shop.example", "/open", http2}).send(t, address); !strings.HasPrefix(body, "/open") {
 					t.Fatalf("an open path got %d %q", status, body)
@@ -242,10 +270,11 @@ func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 			statuses := map[int]int{}
 			findings := 0
 			for end := time.Now().Add(*realServersFor / time.Duration(len(realServers))); time.Now().Before(end) && findings < maxFindings; {
-				request := randomRequest(random)
+				site := protectedSites[random.IntN(len(protectedSites))]
+request := site.randomRequest(random)
 				status, body := request.send(t, address)
 				statuses[status]++
-				if status == http.StatusOK && slices.ContainsFunc(strings.Split(body, " or "), isProtectedOnSite) {
+				if status == http.StatusOK && slices.ContainsFunc(strings.Split(body, " or "), site.protects) {
 					t.Errorf("{%q, %q, %t} was read as %q", request.host, request.target, request.http2, body)
 					findings++
 				}

@@ -190,6 +190,10 @@ spec:
         acl ambiguous_path path -m reg '\\|^//'
         # /;%2Fx/admin in servlet containers, and /;%%32Fx/admin, which hides the escape
         acl ambiguous_path path -m reg -i ';[^/]*%2f|%[0-9a-f]?%'
+        # /café without escapes, which does not match the route /caf%C3%A9. Browsers escape all of these.
+        acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
+        # /admin/., which servlet containers and Go read as the exact path /admin
+        acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
         # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
         acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
     # auth-tls-*
@@ -748,8 +752,8 @@ spec:
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
           # The application still receives the original path. These rules have no effect unless
-          # the path or query contains "%", ";", "\", "//" or "/.", so most requests can skip them.
-          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;\\]|/[/.]' }
+          # the path or query contains "%", ";", "\", "//", "/." or a character that must be escaped.
+          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;\\"<>`{}[:^graph:]]|/[/.]' }
           acl unusual_path var(txn.pathq) -m found
           # Do not add a condition to these two. Some HAProxy releases then silently skip them.
           http-request normalize-uri percent-decode-unreserved
