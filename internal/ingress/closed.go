@@ -23,6 +23,11 @@ const Forbidden = routing.ClosedBackend
 // output too large again. The limit is therefore below the space that a full fleet keeps in reserve.
 const maxRejectedBytes = 32 << 10
 
+// maxRejectedPaths bounds the work for the protected paths of one quarantined revision.
+const maxRejectedPaths = 1000
+
+const tooManyRejectedPaths = "the quarantined Ingresses of this namespace have too many paths to close them all"
+
 // addForbidden adds the Forbidden backend unless it exists, and returns its name.
 func (d *decision) addForbidden() string {
 	if !d.backends[Forbidden] {
@@ -102,7 +107,7 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 		if rejected {
 			d.rejectedBytes[i.Namespace] += len(host) + len(path) + len(Forbidden) + len(i.Namespace) + len(i.Name)
 			if d.rejectedBytes[i.Namespace] > maxRejectedBytes {
-				d.report(subject, ReasonAccessRuleRejected, "the quarantined Ingresses of this namespace have too many paths to close them all")
+				d.report(subject, ReasonAccessRuleRejected, tooManyRejectedPaths)
 				return
 			}
 		}
@@ -112,6 +117,7 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 			*routes = append(*routes, d.routes[key])
 		}
 	}
+	paths := 0
 	hostWide := a.invalidForHost || slices.ContainsFunc(a.unsupported, appliesToHost)
 	for _, rule := range i.Spec.Rules {
 		if protected && i.Spec.DefaultBackend != nil {
@@ -133,6 +139,11 @@ func (d *decision) closeRevision(i *networkingv1.Ingress, a *annotations, protec
 			p := &rule.HTTP.Paths[at]
 			if !protected && (p.Backend.Service == nil || !d.serviceCloses(subject, Object{"Service", i.Namespace, p.Backend.Service.Name})) {
 				continue
+			}
+			paths++
+			if rejected && paths > maxRejectedPaths {
+				d.report(subject, ReasonAccessRuleRejected, tooManyRejectedPaths)
+				return
 			}
 			if host, ok := d.usableHost(i.Namespace, rule.Host); ok {
 				d.protectPath(subject, a, host, p, closePath)

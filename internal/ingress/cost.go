@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -13,6 +14,9 @@ import (
 const (
 	// routeBytes is the amount of text that counts as one route.
 	routeBytes = 256
+	// routeRowBytes is the amount of repeated text that counts as one route. It compresses well, but a plan is
+	// also limited before compression.
+	routeRowBytes = 2 << 10
 	// secretRouteBytes is the amount of Secret data that counts as one route. An ordinary certificate is smaller, so
 	// its renewal is never growth.
 	secretRouteBytes = 16 << 10
@@ -35,18 +39,22 @@ type cost struct {
 	items int
 	// textBytes is the size of the names, paths and annotation values.
 	textBytes int
+	// rowBytes is the result of repeatedBytes.
+	rowBytes int
 	// secrets are the names of the Secrets that the Ingress refers to.
 	secrets []string
 }
 
-func (c cost) routes() int { return max(1, c.items, (c.textBytes+routeBytes-1)/routeBytes) }
+func (c cost) routes() int {
+	return max(1, c.items, (c.textBytes+routeBytes-1)/routeBytes, (c.rowBytes+routeRowBytes-1)/routeRowBytes)
+}
 
 // CountRoutes returns how many routes an Ingress counts as. That is usually the number of its paths, but it is
 // more if the Ingress has further TLS hosts or much text.
 func CountRoutes(i *networkingv1.Ingress) int { return costOf(i).routes() }
 
 func costOf(i *networkingv1.Ingress) cost {
-	c := cost{textBytes: len(i.Name) + annotationBytes(i), secrets: secretsOf(i)}
+	c := cost{textBytes: len(i.Name) + annotationBytes(i), rowBytes: repeatedBytes(i), secrets: secretsOf(i)}
 	hosts := sets.New[string]()
 	hostBytes := 0
 	for _, rule := range i.Spec.Rules {
@@ -92,10 +100,38 @@ func costOf(i *networkingv1.Ingress) cost {
 func annotationBytes(i *networkingv1.Ingress) (bytes int) {
 	for key, value := range i.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
-			bytes += len(value)
-			for range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
-				bytes += entryBytes
-			}
+			bytes += len(value) + len(splitList(value))*entryBytes
+		}
+	}
+	return bytes
+}
+
+// perPathAnnotations are the annotations whose value is printed for each path.
+var perPathAnnotations = keys(ingressNginx, "rewrite-target x-forwarded-prefix upstream-vhost session-cookie-path")
+
+// repeatedBytes estimates the size of the map rows of an Ingress, in which names and values are repeated.
+func repeatedBytes(i *networkingv1.Ingress) (bytes int) {
+	// addressBits is the longest network in the key of a row.
+	const addressBits = 128
+	names := 2*len(i.Namespace) + len(i.Name)
+	perPath := 0
+	for key, value := range i.Annotations {
+		if group := annotationsByKey[key]; group != nil && group.support == implemented {
+			bytes += len(splitList(value)) * (len(i.Namespace) + min(len(i.Name), maxIDNameBytes) + addressBits)
+		}
+		if slices.Contains(perPathAnnotations, key) {
+			perPath += len(value) + names*(1+strings.Count(value, "$"))
+		}
+	}
+	for _, rule := range i.Spec.Rules {
+		for _, p := range pathsOf(&rule) {
+			// A protected path has a row for each other spelling, or for each start of its expression.
+			rows := 1 + len(reservedCharacter.FindAllStringIndex(p.Path, maxRespellings))
+			rows = max(rows, min(maxStarts, 1<<min(strings.Count(p.Path, "|"), maxStarts)))
+			bytes += perPath + rows*(names+len(rule.Host)+len(p.Path))
+		}
+		if i.Spec.DefaultBackend != nil {
+			bytes += perPath + names + len(rule.Host)
 		}
 	}
 	return bytes
@@ -138,6 +174,7 @@ func dataBytes(data map[string][]byte) (bytes int) {
 // countUsage sets Result.Usage, except for the servers.
 func (d *decision) countUsage() {
 	u := Usage{Certificates: len(d.result.Certificates), Namespaces: map[string]NamespaceUsage{}, SecretRoutes: map[Object]int{}}
+	u.Quota = Quota{Class: d.options.Class, Classes: d.in.Classes, Limits: d.options.NamespaceLimits}
 	charge := func(namespace string, routes, bytes int) {
 		n := u.Namespaces[namespace]
 		n.Routes += routes

@@ -36,6 +36,23 @@ type Usage struct {
 	SecretRoutes map[Object]int
 	// Renewals are the challenges for hosts that their namespace owns, and also names apart from challenges.
 	Renewals sets.Set[Challenge]
+	Quota    Quota
+}
+
+// Quota tells which limits apply to an Ingress that has not been rendered. The zero value has no limits.
+type Quota struct {
+	Class   string
+	Classes []*networkingv1.IngressClass
+	Limits  map[string]Limits
+}
+
+// RouteLimit returns the limit of the Ingress's namespace, or 0 if there is none or the Ingress has another class.
+func (q Quota) RouteLimit(i *networkingv1.Ingress) int {
+	if q.Class == "" || !HasClass(i, q.Class, q.Classes) {
+		return 0
+	}
+	options := Options{NamespaceLimits: q.Limits}
+	return options.limitsOf(i.Namespace).Routes
 }
 
 // NamespaceUsage is the part of a Usage that belongs to one namespace.

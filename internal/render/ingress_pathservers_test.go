@@ -271,7 +271,7 @@ func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 			findings := 0
 			for end := time.Now().Add(*realServersFor / time.Duration(len(realServers))); time.Now().Before(end) && findings < maxFindings; {
 				site := protectedSites[random.IntN(len(protectedSites))]
-request := site.randomRequest(random)
+				request := site.randomRequest(random)
 				status, body := request.send(t, address)
 				statuses[status]++
 				if status == http.StatusOK && slices.ContainsFunc(strings.Split(body, " or "), site.protects) {
@@ -281,5 +281,31 @@ request := site.randomRequest(random)
 			}
 			t.Logf("requests by status: %v", statuses)
 		})
+	}
+}
+
+func TestIngressLibrary_DeniesPathsThatServersReadAsProtected(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(respondOK))
+	defer server.Close()
+	address := serveOnTCP(t, protectedSitesYAML(portOf(t, server)), unchanged)
+	for request, served := range map[rawRequest]bool{
+		{"paths.example", "/café", true}:                         false,
+		{"paths.example", "/caf%c3\xa9", true}:                   false,
+		{"paths.example", `/q"<x>`, false}:                       false,
+		{"paths.example", "/exact/.", false}:                     false,
+		{"paths.example", "/exact/%2e;x", true}:                  false,
+		{"paths.example", "http://u@paths.example?//;", false}:   false,
+		{"paths.example", "http://paths.example", false}:         false,
+		{"root.example", "http://root.example?/public", false}:   false,
+		{"root.example", "http://root.example/public", false}:    false,
+		{"root.example:80?", "/public", false}:                   false,
+		{"root.example:80#", "/public", true}:                    false,
+		{"paths.example:80/admin", "/x", false}:                  false,
+		{"root.example:80", "/public/a.", true}:                  true,
+		{"paths.example", `/th%C3%A9/[1]|x?q={"a":"/."}`, false}: true,
+	} {
+		if status, _ := request.send(t, address); (status == http.StatusOK) != served {
+			t.Errorf("%+v: status = %d, want served = %t", request, status, served)
+		}
 	}
 }

@@ -790,6 +790,8 @@ spec:
           {{- include "ambiguousPath" . | trim | nindent 4 }}
           acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
           http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
+          http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
       .if version_atleast(3.0)
           http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }

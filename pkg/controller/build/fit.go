@@ -41,6 +41,10 @@ type measured struct {
 // renderWithinCapacity returns an output that can be stored, or a failure. It renders more than once
 // only if it has to find a new server budget.
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
+	if failure := combineRefusals(b.tooLargeAlone(attempt)); failure != nil {
+		return Result{Failure: failure}
+	}
+
 	// An endpoint change needs the exact size only if it might not fit.
 	budget := attempt.budget()
 	exactAbove := b.Limit.Bytes()
@@ -169,7 +173,37 @@ func (a Attempt) triesIngress() bool { return slices.ContainsFunc(a.Changes, isI
 // admitRoutes returns a failure if the attempt tries Ingresses or Secrets for which there is no room.
 // It never refuses objects that do not grow, so the accepted inputs always pass.
 func (b Builder) admitRoutes(attempt Attempt, result measured) *Failure {
-	noRoom := b.withoutRoom(attempt, result)
+	return combineRefusals(b.withoutRoom(attempt, result))
+}
+
+// tooLargeAlone returns a failure for each changed Ingress that exceeds the limit of its namespace by itself.
+func (b Builder) tooLargeAlone(attempt Attempt) map[render.ObjectKey]*Failure {
+	if attempt.Intended == nil || attempt.NewTemplate {
+		return nil // only a render shows which limits apply
+	}
+	noRoom := map[render.ObjectKey]*Failure{}
+	for _, change := range attempt.Changes {
+		if edit, ok := editOf(change); ok {
+			if message := b.Limit.RefusalAlone(edit, attempt.Intended.Ingresses.Usage.Quota); message != "" {
+				noRoom[change.Key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+			}
+		}
+	}
+	return noRoom
+}
+
+// editOf returns false unless the change creates or updates an Ingress.
+func editOf(c render.Change) (capacity.Edit, bool) {
+	if isIngressChange(c) {
+		if revision := typed[networkingv1.Ingress](c.New); revision != nil {
+			return capacity.NewEdit(typed[networkingv1.Ingress](c.Old), revision), true
+		}
+	}
+	return capacity.Edit{}, false
+}
+
+// combineRefusals returns one failure for all refused objects, or nil if there are none.
+func combineRefusals(noRoom map[render.ObjectKey]*Failure) *Failure {
 	if len(noRoom) == 0 {
 		return nil
 	}
@@ -266,9 +300,8 @@ func (a Attempt) mayOmitServers() bool {
 		if c.New == nil {
 			return false
 		}
-		if isIngressChange(c) {
-			revision := typed[networkingv1.Ingress](c.New)
-			return revision == nil || !capacity.NewEdit(typed[networkingv1.Ingress](c.Old), revision).AddsOnlyChallenges()
+		if edit, ok := editOf(c); ok {
+			return !edit.AddsOnlyChallenges()
 		}
 		kind := c.New.GetKind()
 		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret")

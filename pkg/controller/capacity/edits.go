@@ -82,3 +82,16 @@ func (l Limit) Refusals(edits []Edit, usage *ingress.Usage, bytes int) []string 
 	}
 	return refusals
 }
+
+// RefusalAlone is like Refusals for an edit that exceeds its namespace's limit even without other Ingresses. It needs
+// no output, so such an Ingress is never rendered.
+func (l Limit) RefusalAlone(e Edit, quota ingress.Quota) string {
+	if len(e.added) > maxChallenges {
+		e.after = e.revision
+	}
+	if e.after == nil {
+		return ""
+	}
+	alone := ingress.NamespaceUsage{Routes: ingress.CountRoutes(e.after), RouteLimit: quota.RouteLimit(e.revision)}
+	return l.refusal(e.before, e.after, &ingress.Usage{Namespaces: map[string]ingress.NamespaceUsage{e.revision.Namespace: alone}}, 0)
+}
