@@ -1,14 +1,17 @@
 package tenants
 
 import (
+	"os"
+	"regexp"
 	"strings"
+	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
 const nginxPrefix = "nginx.ingress.kubernetes.io/"
 
-// injected is part of each malicious annotation value. It must never appear in an output.
+// injected is part of each malicious annotation value. It must never appear in the configuration.
 const injected = "injected"
 
 var (
@@ -18,6 +21,27 @@ var (
 	}
 	timeouts = []string{"1", "600", "600s", "1.5h", "0", "-1", "2147483648", "99999999999999999999", "1e3"}
 	booleans = []string{"true", "false", "True", "yes"}
+	numbers  = []string{"1", "2", "302", "308", "0", "-1", "4294967296"}
+	urls     = []string{"https://login.example/auth", "https://shop.victim.example/$request_uri", "https://$host/start?rd=$escaped_request_uri", "//x", "https://x/%[env(HOME)]|,a,"}
+	headers  = []string{"X-User", "X-A, X-B", "Host", "Content-Length", "X-Forwarded-For", "*"}
+	secrets  = []string{"credentials", "credentials", "tls0", "absent", victimNamespace + "/tls", "../credentials"}
+	snippets = []string{
+		"add_header X-A b;", `more_set_headers "X-Victim: no";`, "proxy_set_header Host shop.victim.example;", "proxy_hide_header X-Victim;",
+		"proxy_set_header X-Forwarded-Method $request_method;", `add_header X-A "b\r\nX-B: c";`, "add_header Content-Length 1;", "deny all;",
+	}
+
+	// companions are the annotations without which the keys with a prefix have no effect.
+	companions = []struct{ prefixes, key, value string }{
+		{"session-cookie affinity-", "affinity", "cookie"},
+		{"cors-", "enable-cors", "true"},
+		{"limit-", "limit-rpm", "1"},
+		{"permanent-redirect", "permanent-redirect", "https://x.example"},
+		{"temporal-redirect", "temporal-redirect", "https://x.example"},
+		{"auth-tls-", "auth-tls-secret", "credentials"},
+		{"auth-secret auth-realm satisfy", "auth-type", "basic"},
+		{"auth-secret auth-realm satisfy auth-type", "auth-secret", "credentials"},
+		{"auth-signin auth-method auth-res auth-req auth-snippet auth-always", "auth-url", "https://login.example/auth"},
+	}
 
 	// annotationValues has plausible values for each key.
 	annotationValues = []struct {
@@ -39,10 +63,54 @@ var (
 		{nginxPrefix + "session-cookie-expires", timeouts},
 		{nginxPrefix + "session-cookie-secure", booleans},
 		{nginxPrefix + "session-cookie-samesite", []string{"Lax", "none"}},
-		{nginxPrefix + "auth-url", []string{"http://" + injected}},
-		{nginxPrefix + "server-snippet", []string{"deny all;"}},
+		{nginxPrefix + "auth-type", []string{"basic", "digest"}},
+		{nginxPrefix + "auth-secret", secrets},
+		{nginxPrefix + "auth-secret-type", []string{"auth-file", "auth-map"}},
+		{nginxPrefix + "auth-realm", []string{"Staff only", "a\"b", "%[src]"}},
+		{nginxPrefix + "satisfy", []string{"any", "all"}},
+		{nginxPrefix + "auth-url", []string{"https://login.example/auth", "http://web.b-tenant.svc.cluster.local/auth", "http://web.m-victim.svc.cluster.local/", "https://$host/auth", "http://169.254.169.254/"}},
+		{nginxPrefix + "auth-signin", urls},
+		{nginxPrefix + "auth-signin-redirect-param", []string{"rd", "a&b"}},
+		{nginxPrefix + "auth-method", []string{"GET", "POST", "CONNECT"}},
+		{nginxPrefix + "auth-response-headers", headers},
+		{nginxPrefix + "auth-snippet", snippets},
+		{nginxPrefix + "auth-request-redirect", urls},
+		{nginxPrefix + "auth-always-set-cookie", booleans},
+		{nginxPrefix + "auth-tls-secret", secrets},
+		{nginxPrefix + "auth-tls-verify-client", []string{"on", "off", "optional", "optional_no_ca"}},
+		{nginxPrefix + "auth-tls-verify-depth", numbers},
+		{nginxPrefix + "auth-tls-error-page", urls},
+		{nginxPrefix + "auth-tls-match-cn", []string{"CN=(a|b)", "CN=a|.*", "CN=(a+)+$", "CN=a)|("}},
+		{nginxPrefix + "auth-tls-pass-certificate-to-upstream", booleans},
+		{nginxPrefix + "configuration-snippet", snippets},
+		{nginxPrefix + "server-snippet", snippets},
+		{nginxPrefix + "use-regex", booleans},
+		{nginxPrefix + "rewrite-target", []string{"/", "/$2", "/$1?a=$9", "/../$1", "https://shop.victim.example/$1", "/\\0"}},
+		{nginxPrefix + "x-forwarded-prefix", []string{"/app", "/$1"}},
+		{nginxPrefix + "upstream-vhost", []string{"shop.victim.example", "$service_name.$namespace:$service_port"}},
+		{nginxPrefix + "permanent-redirect", urls},
+		{nginxPrefix + "permanent-redirect-code", numbers},
+		{nginxPrefix + "temporal-redirect", urls},
+		{nginxPrefix + "temporal-redirect-code", numbers},
+		{nginxPrefix + "app-root", []string{"/app", "/", "//shop.victim.example"}},
+		{nginxPrefix + "from-to-www-redirect", booleans},
+		{nginxPrefix + "enable-cors", booleans},
+		{nginxPrefix + "cors-allow-origin", []string{"*", "https://origin.example", "https://*.example, http://a:1", "null"}},
+		{nginxPrefix + "cors-allow-credentials", booleans},
+		{nginxPrefix + "cors-allow-headers", headers},
+		{nginxPrefix + "cors-expose-headers", headers},
+		{nginxPrefix + "cors-allow-methods", []string{"GET, PUT", "*"}},
+		{nginxPrefix + "cors-max-age", numbers},
+		{nginxPrefix + "upstream-hash-by", []string{"$request_uri", "$remote_addr$host", "$http_x_user", "$cookie_a", "$arg_a", "$"}},
+		{nginxPrefix + "proxy-body-size", []string{"0", "1", "8m", "99999999999999g"}},
+		{nginxPrefix + "limit-rps", numbers},
+		{nginxPrefix + "limit-rpm", numbers},
+		{nginxPrefix + "limit-connections", numbers},
+		{nginxPrefix + "limit-burst-multiplier", numbers},
+		{nginxPrefix + "limit-allowlist", sourceLists},
+		{nginxPrefix + "limit-whitelist", sourceLists},
+		{"zalando.org/skipper-filter", []string{`basicAuth("/x")`}},
 		{nginxPrefix + "server-alias", []string{"shop.victim.example"}},
-		{nginxPrefix + "rewrite-target", []string{"/", "/$2"}},
 		{"haproxy.org/backend-config-snippet", []string{"http-request deny"}},
 		{"haproxy.org/ssl-redirect", booleans},
 		{"haproxy-ingress.github.io/auth-tls-secret", []string{victimNamespace + "/tls"}},
@@ -62,13 +130,39 @@ func (h hostile) annotations(limit int) map[string]string {
 			// In these patterns, @ is a placeholder for the value.
 			value = strings.ReplaceAll(h.oneOf([]string{
 				"", " @\n", "@ " + injected, "@\nbackend " + injected, "@\r\n" + injected + ": x", "@ }" + injected, "@#" + injected, `@"` + injected,
-				`@\` + injected, "@${" + injected + "}", "@%[" + injected + "]", "@\x00" + injected,
+				`@\` + injected, "@${" + injected + "}", "@%[" + injected + "]", "@\x00" + injected, "@|" + injected + "|,allow-http,", "@<no value>", "@\xff", "@\u2028",
+				"@\n" + victimNamespace + "/cors|cors " + injected, "@" + strings.Repeat("a", 7000+h.IntN(10000)),
 			}), "@", value)
 		}
 		out[choice.key] = value
-		if strings.Contains(choice.key, "session-cookie") {
-			out[nginxPrefix+"affinity"] = "cookie"
+		for _, c := range companions {
+			for prefix := range strings.FieldsSeq(c.prefixes) {
+				if _, set := out[nginxPrefix+c.key]; !set && strings.HasPrefix(choice.key, nginxPrefix+prefix) {
+					out[nginxPrefix+c.key] = c.value
+				}
+			}
 		}
 	}
 	return out
+}
+
+// The reference is generated from the table of annotations.
+func TestHostile_GeneratesEveryImplementedAnnotation(t *testing.T) {
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../../docs/reference/annotations.md"))), "\n## Implemented\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	implemented := map[string]bool{}
+	for _, row := range regexp.MustCompile(`\*\*(\S+/)\*\* ([^|*<]+)`).FindAllStringSubmatch(section, -1) {
+		for name := range strings.FieldsSeq(row[2]) {
+			implemented[row[1]+strings.Trim(name, "`,")] = true
+		}
+	}
+	if !implemented[nginxPrefix+"whitelist-source-range"] {
+		t.Fatal("cannot read the implemented annotations from the reference")
+	}
+	for _, choice := range annotationValues {
+		delete(implemented, choice.key)
+	}
+	for key := range implemented {
+		t.Errorf("annotationValues lacks %s", key)
+	}
 }

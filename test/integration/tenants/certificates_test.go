@@ -42,7 +42,7 @@ func (c certificate) pair() keyPair {
 		key = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	}
 	body := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: c.commonName}, DNSNames: c.names,
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: c.commonName}, DNSNames: c.names, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(c.year, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	return keyPair{

@@ -1,16 +1,18 @@
 // Package tenants is a randomized test of tenant isolation. A well-behaved tenant, the victim,
 // owns its hosts by age or through hostOwners. Each seed generates a set of hostile tenants whose
 // Ingresses, Services, EndpointSlices and Secrets contain common mistakes and deliberate attacks,
-// including values that the API server rejects today.
+// including values that the API server rejects today. They use every implemented annotation, wildcards,
+// regular expressions and long TLS lists, and some of their Ingresses are dormant or quarantined.
 //
 // The test renders the Ingress library with and without the hostile tenants, and serves the result
 // with a real HAProxy. The victim's responses, redirects, certificates and servers must be
 // identical. No private key may appear in text that tenants can read: problems, maps and the
 // configuration. No annotation may put unparsed text into the configuration.
 //
-// One HAProxy process serves many sets, each with its own frontends, backends and files, because
-// starting HAProxy costs more than all requests of a set. The only change in behavior is that each
-// backend responds with its own name.
+// The one exception is a host that the victim serves only through a wildcard that is not in hostOwners. Another
+// tenant can take such a host by naming it in a rule.
+//
+// Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //
 // If Go accepts a certificate and HAProxy rejects it, the test does what the controller does: it
 // holds back the suspected Secret, which must not be the victim's. Any other rejection, by the

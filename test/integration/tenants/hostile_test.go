@@ -3,6 +3,7 @@ package tenants
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -34,7 +35,15 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 			out = append(out, toUnstructured(secret(h.namespace, fmt.Sprint("tls", name), h.pair())))
 		}
 		for name := range 1 + h.IntN(3) {
-			out = append(out, toUnstructured(h.ingress(fmt.Sprint("ingress", name))))
+			out = append(out, h.revisions(h.ingress(fmt.Sprint("ingress", name)))...)
+		}
+		out = append(out, toUnstructured(credentials(h.namespace, h.pair().certificate)))
+		// The names are those of the victim's Ingresses, in case a key lacks the namespace.
+		for _, name := range []string{"limited", "private", "cors"} {
+			out = append(out, h.revisions(h.site(name))...)
+		}
+		if h.IntN(4) == 0 {
+			out = append(out, h.revisions(h.crowd())...)
 		}
 	}
 	return out
@@ -74,6 +83,7 @@ func (h hostile) unrelatedHost() string {
 	return h.oneOf([]string{
 		h.namespace + ".example", "*." + h.namespace + ".example", "other.example", "*.example", "victim.example", "*.shop.victim.example",
 		"one.one.apps.victim.example", "*.one.apps.victim.example", "older.apps.victim.example", "shop.victim.example.evil.example",
+		"*.victim.example", "www.shop.victim.example", "www.app.victim.example", "apps.victim.example", "shop-victim.example",
 	})
 }
 
@@ -153,6 +163,72 @@ func (h hostile) ingress(name string) *networkingv1.Ingress {
 	return i
 }
 
+// expressions include some that try to match beyond their host, to take long, or to break the map's syntax.
+var expressions = []string{
+	"/", "/(.*)", "/?(.*)", "/api(/|$)(.*)", "/[a-z]+/x$", "/(?!api)(.*)", "/a|/api", "/a|.*", "|", "/a)|(.*", "/a|^shop.victim.example/", `/\Q)|(\E`, "/(?s-i:.*)",
+	"/(?m)^shop", "/(a+)+$", "/.*.*.*.*x", "/(*ACCEPT)", "/(?R)", "/(?<=x)", "/a{1000}{1000}", "/x{0}", `/\x00`, `/[\s\S]`, `/[^\x00-\x{10FFFF}]`, `/\pL`, `/\b?`, "/$?",
+	"/a #", "/a\n.* m-victim_web_80", "/<no value>", "/" + strings.Repeat("(", 70) + strings.Repeat(")", 70),
+}
+
+// site returns an Ingress with a valid spec, so that its annotations and expressions reach the output.
+func (h hostile) site(name string) *networkingv1.Ingress {
+	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: h.namespace, Name: name, CreationTimestamp: h.created(true), Annotations: h.annotations(3)}}
+	i.Spec.IngressClassName = &class
+	choices := []string{"/", "/api", "/" + name}
+	if h.IntN(3) == 0 {
+		i.Annotations[nginxPrefix+"use-regex"] = "true"
+		choices = expressions
+	}
+	for _, host := range []string{"site." + h.namespace + ".example", h.unrelatedHost()} {
+		i.Spec.Rules = append(i.Spec.Rules, rule(host, path(h.oneOf(choices), networkingv1.PathTypeImplementationSpecific, "web")))
+	}
+	if h.IntN(4) == 0 || i.Annotations[nginxPrefix+"auth-tls-secret"] != "" {
+		i.Spec.TLS = []networkingv1.IngressTLS{{SecretName: "tls0"}, h.tls(i.Spec.Rules)}
+	}
+	return i
+}
+
+// crowd returns an Ingress with a wildcard and a long TLS list, and sometimes with a rule for each of its names. Tenants
+// compete for the same domains, so most such Ingresses are dormant.
+func (h hostile) crowd() *networkingv1.Ingress {
+	i := h.site("crowd")
+	i.CreationTimestamp = h.created(false)
+	domain := h.oneOf([]string{".victim.example", ".apps.victim.example", ".crowded.example"})
+	root := path("/", networkingv1.PathTypePrefix, "web")
+	i.Spec.Rules = []networkingv1.IngressRule{rule("*"+domain, root)}
+	entry := networkingv1.IngressTLS{SecretName: h.oneOf([]string{"tls0", ""})}
+	withRules := h.IntN(2) == 0
+	for n := range h.IntN(300) {
+		host := fmt.Sprintf("h%060d%s", n, domain)
+		entry.Hosts = append(entry.Hosts, host, h.oneOf([]string{"*" + domain, h.oneOf(requestHosts)}))
+		if withRules {
+			i.Spec.Rules = append(i.Spec.Rules, rule(host, root))
+		}
+	}
+	i.Spec.TLS = append(i.Spec.TLS, entry)
+	return i
+}
+
+// revisions returns the Ingress as accepted, as omitted, or as a quarantined edit with an earlier revision.
+func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstructured) {
+	switch h.IntN(8) {
+	case 0:
+		i.Labels = map[string]string{quarantineLabel: "omitted"}
+	case 1, 2:
+		// The earlier revision may have taken hosts from the victim, who must get them back.
+		accepted := i.DeepCopy()
+		other := h.ingress(i.Name)
+		accepted.Spec.Rules = slices.Concat(i.Spec.Rules[:h.IntN(len(i.Spec.Rules)+1)], other.Spec.Rules, []networkingv1.IngressRule{h.rule(h.oneOf(victimHosts))})
+		accepted.Spec.TLS = append(accepted.Spec.TLS, other.Spec.TLS...)
+		if h.IntN(2) == 0 {
+			accepted.Annotations = other.Annotations
+		}
+		out = append(out, toUnstructured(accepted))
+		i.Labels = map[string]string{quarantineLabel: "rejected"}
+	}
+	return append(out, toUnstructured(i))
+}
+
 func (h hostile) created(mayBeOlder bool) metav1.Time {
 	days := h.IntN(4)
 	switch {
@@ -205,7 +281,7 @@ func (h hostile) pair() keyPair {
 		c.bits = 2048
 	}
 	if h.IntN(3) > 0 {
-		c.names = []string{h.namespace + ".example", "*.victim.example", "*.apps.victim.example", "*.example", "other.example", "*.shop.victim.example", "older.apps.victim.example"}
+		c.names = []string{h.namespace + ".example", "*." + h.namespace + ".example", "*.victim.example", "*.apps.victim.example", "*.example", "other.example", "*.shop.victim.example", "older.apps.victim.example"}
 	}
 	for range h.IntN(5) {
 		c.names = append(c.names, h.oneOf([]string{

@@ -58,6 +58,16 @@ func secret(namespace, name string, pair keyPair) *corev1.Secret {
 	}
 }
 
+const passwordHash = "$apr1$abcdefgh$0123456789abcdefghijk."
+
+// credentials returns a Secret for basic authentication and client certificates.
+func credentials(namespace string, ca []byte) *corev1.Secret {
+	return &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "credentials"},
+		Data:       map[string][]byte{"auth": []byte("user:" + passwordHash), "ca.crt": ca},
+	}
+}
+
 // toUnstructured converts an object to the form in which the controller's informers deliver it.
 func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 	kinds, _, err := scheme.Scheme.ObjectKinds(o)
@@ -76,6 +86,9 @@ func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 // resources maps kinds to their names in the Ingress library's watchedResources.
 var resources = map[string]string{"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating"}
 
+// quarantineLabel is "omitted" or "rejected" on the revisions that belong in those fields of render.Kind.
+const quarantineLabel = "quarantine"
+
 func snapshotOf(objects []*unstructured.Unstructured) render.Snapshot {
 	out := render.Snapshot{}
 	for _, resource := range resources {
@@ -83,7 +96,14 @@ func snapshotOf(objects []*unstructured.Unstructured) render.Snapshot {
 	}
 	for _, o := range objects {
 		kind := out[resources[o.GetKind()]]
-		kind.Objects = append(kind.Objects, o)
+		switch o.GetLabels()[quarantineLabel] {
+		case "omitted":
+			kind.Omitted = append(kind.Omitted, o)
+		case "rejected":
+			kind.Rejected = append(kind.Rejected, o)
+		default:
+			kind.Objects = append(kind.Objects, o)
+		}
 		out[resources[o.GetKind()]] = kind
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,7 +15,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -23,40 +23,40 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// proxy is one HAProxy process that serves many outputs. Each output is called a site.
+// proxy is an HAProxy process that serves one output on Unix sockets.
 type proxy struct {
 	dir  string
 	stop func()
 }
 
 var (
-	backendLine = regexp.MustCompile(`(?m)^backend (\S+)(.*)$`)
-	bindLine    = regexp.MustCompile(`(?m)^ *bind "0.0.0.0:(\d+)" v6only`)
-	otherBind   = regexp.MustCompile(`(?m)^ *bind ":::.*\n`)
-	crtListLine = regexp.MustCompile(`(?m)^ssl/`)
-	siteInAlert = regexp.MustCompile(`(?m)^\[ALERT\].*?\bsite(\d+)\b`)
+	serviceBackend = regexp.MustCompile(`(?m)^backend [a-z]-(tenant|victim)_.*$`)
+	bindLine       = regexp.MustCompile(`(?m)^ *bind "0.0.0.0:(\d+)" v6only`)
+	otherBind      = regexp.MustCompile(`(?m)^ *bind ":::.*\n`)
 )
 
-// startProxy serves all outputs. If HAProxy fails to start, it returns a nil proxy and the indexes
-// of the outputs that HAProxy rejected.
-func startProxy(t *testing.T, outputs []*checkpoint.Output) (p *proxy, rejected map[int]bool) {
-	p = &proxy{dir: must(os.MkdirTemp("", "tenants"))}
-	common, _, _ := strings.Cut(string(outputs[0].Configuration), "\nfrontend ")
-	write(t, filepath.Join(p.dir, "common.cfg"), common+"\n")
-	arguments := []string{"-db", "-dr", "-f", filepath.Join(p.dir, "common.cfg")}
-	for i, output := range outputs {
-		arguments = append(arguments, "-f", p.addSite(t, fmt.Sprint("site", i), output))
-	}
+// echoRule runs after the rules of a backend's profile, and shows what the application would receive.
+const echoRule = `http-request return status 200 content-type text/plain lf-string "%[be_name] %[pathq] %[req.hdrs]"`
+
+// startProxy serves an output. If HAProxy does not start, the error has its messages.
+func startProxy(t *testing.T, output *checkpoint.Output) (*proxy, error) {
+	p := &proxy{dir: must(os.MkdirTemp("", "tenants"))}
+	text := serviceBackend.ReplaceAllString(string(output.Configuration), "$0\n    "+echoRule)
+	text = bindLine.ReplaceAllString(otherBind.ReplaceAllString(text, ""), "bind unix@"+p.dir+"/$1 accept-proxy")
+	text = strings.ReplaceAll(text, "/var/lib/holdfast/run", p.dir)
 	// HAProxy binds sockets in configuration order, so this last one signals readiness.
-	ready := filepath.Join(p.dir, "ready")
-	write(t, ready+".cfg", "frontend ready\n    bind unix@"+ready+"\n")
-	arguments = append(arguments, "-f", ready+".cfg")
+	text += "\nfrontend ready\n    bind unix@" + p.dir + "/ready\n"
+	// Loading the system CAs would take most of the startup time.
+	text += "global\n    httpclient.ssl.verify none\n"
+	p.write(output.ConfigurationPath, []byte(text))
+	for _, a := range output.Artifacts {
+		p.write(a.RuntimePath, a.Content)
+	}
 	logs := &bytes.Buffer{}
-	cmd := exec.CommandContext(t.Context(), requires.HAProxy(t), arguments...)
-	cmd.Stdout = logs
+	cmd := exec.CommandContext(t.Context(), requires.HAProxy(t), "-db", "-dr", "-f", filepath.Join(p.dir, output.ConfigurationPath))
 	cmd.Stderr = logs
 	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	ended := make(chan struct{})
 	go func() {
@@ -69,106 +69,96 @@ func startProxy(t *testing.T, outputs []*checkpoint.Output) (p *proxy, rejected 
 		_ = os.RemoveAll(p.dir)
 	}
 	for {
-		if connection, err := net.Dial("unix", ready); err == nil {
+		if connection, err := p.dial("ready"); err == nil {
 			_ = connection.Close()
 			return p, nil
 		}
 		select {
 		case <-ended:
 			p.stop()
-			return nil, rejectedSites(t, logs.String())
+			return nil, errors.New(logs.String())
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
-// rejectedSites returns the indexes of the outputs that HAProxy's alerts mention.
-func rejectedSites(t *testing.T, logs string) map[int]bool {
-	named := map[int]bool{}
-	for _, found := range siteInAlert.FindAllStringSubmatch(logs, -1) {
-		named[must(strconv.Atoi(found[1]))] = true
-	}
-	if len(named) == 0 {
-		t.Fatalf("haproxy exited without naming a site: %s", logs)
-	}
-	return named
+func (p *proxy) dial(socket string) (net.Conn, error) {
+	return net.Dial("unix", filepath.Join(p.dir, socket))
 }
 
-func (p *proxy) socket(site, port int) string {
-	return filepath.Join(p.dir, fmt.Sprintf("site%d", site), fmt.Sprint(port))
-}
-
-// addSite writes an output, with the site name prefixed to its frontend, backends and files. It
-// returns the path of the configuration file.
-func (p *proxy) addSite(t *testing.T, site string, output *checkpoint.Output) (configuration string) {
-	_, text, _ := strings.Cut(string(output.Configuration), "\nfrontend web\n")
-	text = strings.NewReplacer("maps/", site+"/maps/", "files/", site+"/files/", "use_backend ", "use_backend "+site+".",
-		" table ", " table "+site+".", "conn_cur(", "conn_cur("+site+".", "unix@/var/lib/holdfast/run/handover.sock", "unix@"+filepath.Join(p.dir, site, "handover")).Replace(text)
-	text = backendLine.ReplaceAllString(text, "backend "+site+".$1$2\n    http-request return status 200 content-type text/plain string \"$1\"")
-	text = bindLine.ReplaceAllString(otherBind.ReplaceAllString(text, ""), "bind unix@"+filepath.Join(p.dir, site)+"/$1")
-	for _, a := range output.Artifacts {
-		if strings.HasSuffix(a.RuntimePath, ".spoe") { // the same for all sites
-			write(t, filepath.Join(p.dir, a.RuntimePath), string(a.Content))
-		}
-		write(t, filepath.Join(p.dir, site, a.RuntimePath), crtListLine.ReplaceAllString(string(a.Content), site+"/ssl/"))
-	}
-	configuration = filepath.Join(p.dir, site+".cfg")
-	write(t, configuration, "frontend "+site+"\n"+text)
-	return configuration
-}
-
-func write(t *testing.T, path, content string) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
+func (p *proxy) write(name string, content []byte) {
+	path := filepath.Join(p.dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
+		panic(err)
 	}
 }
 
-// responses requests all of the victim's URLs from a site, and returns the results keyed by URL.
-func (p *proxy) responses(site int) map[string]string {
+// connect opens a connection from a fixed client address, which a Unix socket would otherwise lack.
+func (p *proxy) connect(port string) (net.Conn, error) {
+	connection, err := p.dial(port)
+	if err == nil {
+		fmt.Fprintf(connection, "PROXY TCP4 192.0.2.1 192.0.2.2 50000 %s\r\n", port)
+	}
+	return connection, err
+}
+
+// responses requests all paths of the hosts over HTTP and HTTPS, and returns the results keyed by URL.
+func (p *proxy) responses(hosts []string) map[string]string {
 	out := map[string]string{}
-	plain, err := net.Dial("unix", p.socket(site, 8080))
-	if err != nil {
-		return map[string]string{"http": err.Error()}
-	}
-	for _, host := range slices.Concat(requestHosts, hostSpellings) {
-		request(out, plain, "http://"+host)
-	}
-	_ = plain.Close()
-	for _, host := range requestHosts {
-		out["https://"+host] = "no certificate"
-		encrypted, err := net.Dial("unix", p.socket(site, 8443))
-		if err != nil {
-			continue // there is no HTTPS listener if no tenant has a certificate
+	for _, host := range hosts {
+		request(out, "http://"+host, func() (net.Conn, error) { return p.connect("8080") })
+		if slices.Contains(hostSpellings, host) {
+			continue
 		}
-		client := tls.Client(encrypted, &tls.Config{ServerName: host, InsecureSkipVerify: true}) //nolint:gosec // the test compares the certificate itself
-		if client.Handshake() == nil {
-			out["https://"+host] = fmt.Sprintf("certificate %x", sha256.Sum256(client.ConnectionState().PeerCertificates[0].Raw))
-			request(out, client, "https://"+host)
-		}
-		_ = encrypted.Close()
+		request(out, "https://"+host, func() (net.Conn, error) {
+			connection, err := p.connect("8443")
+			if err != nil {
+				return nil, err // there is no HTTPS listener if no tenant has a certificate
+			}
+			client := tls.Client(connection, &tls.Config{
+				ServerName: host, InsecureSkipVerify: true, //nolint:gosec // the test compares the certificate itself
+				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+					out["https://"+host+"/ asks for a client certificate"] = "yes"
+					return &tls.Certificate{}, nil
+				},
+			})
+			if err := client.Handshake(); err != nil {
+				_ = connection.Close()
+				return nil, err
+			}
+			out["https://"+host+"/ certificate"] = fmt.Sprintf("%x", sha256.Sum256(client.ConnectionState().PeerCertificates[0].Raw))
+			return client, nil
+		})
 	}
 	return out
 }
 
-// request pipelines requests for all paths of a host and stores the responses in out.
-func request(out map[string]string, connection net.Conn, url string) {
+// request pipelines requests for all paths of a host and stores the responses in out. It connects again if HAProxy
+// closes the connection after a response.
+func request(out map[string]string, url string, connect func() (net.Conn, error)) {
 	_, host, _ := strings.Cut(url, "://")
-	var all strings.Builder
-	for _, path := range paths {
-		fmt.Fprintf(&all, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, host)
-	}
-	_, err := io.WriteString(connection, all.String())
-	reader := bufio.NewReader(connection)
-	for _, path := range paths {
-		if err == nil {
-			out[url+path], err = readResponse(reader)
-		}
+	for pending := paths; len(pending) > 0; {
+		connection, err := connect()
 		if err != nil {
-			out[url+path] = err.Error()
+			return
 		}
+		var all bytes.Buffer
+		for _, path := range pending {
+			fmt.Fprintf(&all, "GET %s HTTP/1.1\r\nHost: %s\r\nOrigin: https://origin.example\r\nX-Request-ID: 1\r\n\r\n", path, host)
+		}
+		_, _ = all.WriteTo(connection) // if this fails, so does the first read
+		reader := bufio.NewReader(connection)
+		answered := 0
+		for _, path := range pending {
+			response, err := readResponse(reader)
+			if err != nil {
+				break
+			}
+			out[url+path] = response
+			answered++
+		}
+		_ = connection.Close()
+		pending = pending[max(1, answered):]
 	}
 }
 
@@ -178,5 +168,5 @@ func readResponse(from *bufio.Reader) (string, error) {
 		return "", err
 	}
 	body, err := io.ReadAll(response.Body)
-	return fmt.Sprint(response.StatusCode, " ", response.Header.Get("Location"), string(body)), err
+	return fmt.Sprint(response.StatusCode, " ", string(body), response.Header), err
 }

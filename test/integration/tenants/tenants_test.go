@@ -9,13 +9,13 @@ import (
 )
 
 var (
-	sets      = flag.Int("sets", 100, "number of random tenant sets to test")
+	sets      = flag.Int("sets", 48, "number of random tenant sets to test")
 	firstSeed = flag.Uint64("seed", 1, "seed of the first set")
 	duration  = flag.Duration("for", 0, "test random tenant sets for this long; overrides -sets")
 )
 
-// batchSize is the number of sets that one HAProxy process serves.
-const batchSize = 50
+// batchSize is the number of sets between two checks of the time and of failures.
+const batchSize = 16
 
 func TestIsolation_HostileTenantsDoNotAffectVictim(t *testing.T) {
 	requires.HAProxy(t)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -25,51 +26,41 @@ type tenantSet struct {
 	victim         *victim
 	hostileObjects []*unstructured.Unstructured
 
-	inputs    render.Snapshot
-	output    *render.Output
-	responses map[string]string
+	inputs                      render.Snapshot
+	output                      *render.Output
+	responses, hostileResponses map[string]string
 	// failure is empty unless the test case has failed.
 	failure string
 }
 
-// serve renders the sets and collects their responses from a single HAProxy.
+// serve renders the sets and collects their responses.
 func serve(t *testing.T, sets []*tenantSet) {
-	forEachParallel(sets, func(_ int, s *tenantSet) {
+	forEachParallel(sets, func(s *tenantSet) {
 		s.inputs = snapshotOf(slices.Concat(s.victim.objects, s.hostileObjects))
 		s.render(t)
-	})
-	for {
-		var served []*tenantSet
-		var outputs []*checkpoint.Output
-		for _, s := range sets {
-			if s.failure == "" {
-				served = append(served, s)
-				outputs = append(outputs, s.output.Output)
+		for s.failure == "" {
+			proxy, err := startProxy(t, s.output.Output)
+			if err != nil {
+				s.holdBackSuspects(t, err)
+				continue
 			}
-		}
-		if len(served) == 0 {
-			return
-		}
-		proxy, rejected := startProxy(t, outputs)
-		if proxy != nil {
-			forEachParallel(served, func(site int, s *tenantSet) { s.responses = proxy.responses(site) })
+			// Requests for a hostile tenant must leave nothing behind, such as the counter of a rate limit.
+			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example"})
+			s.responses = proxy.responses(slices.Concat(requestHosts, hostSpellings))
 			proxy.stop()
 			return
 		}
-		for site := range rejected {
-			served[site].holdBackSuspects(t)
-		}
-	}
+	})
 }
 
 // forEachParallel calls do for each set, on GOMAXPROCS goroutines.
-func forEachParallel(sets []*tenantSet, do func(at int, s *tenantSet)) {
+func forEachParallel(sets []*tenantSet, do func(s *tenantSet)) {
 	var running sync.WaitGroup
 	workers := runtime.GOMAXPROCS(0)
 	for first := range workers {
 		running.Go(func() {
 			for at := first; at < len(sets); at += workers {
-				do(at, sets[at])
+				do(sets[at])
 			}
 		})
 	}
@@ -86,10 +77,11 @@ func (s *tenantSet) render(t *testing.T) {
 
 // holdBackSuspects mimics the controller after HAProxy rejects a certificate: it holds back the
 // suspected Secrets and renders again.
-func (s *tenantSet) holdBackSuspects(t *testing.T) {
+func (s *tenantSet) holdBackSuspects(t *testing.T, startErr error) {
 	found, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), s.output.Output, haproxycheck.NewOutput)
 	if err != nil || found.Outcome != haproxycheck.Refused {
-		t.Fatalf("seed %d: HAProxy rejected the output in a batch, but checking it alone returned %+v, %v", s.seed, found, err)
+		s.failure = fmt.Sprintf("the check returned %+v, %v, but HAProxy did not start: %v", found, err, startErr)
+		return
 	}
 	without := map[render.ObjectKey]*unstructured.Unstructured{}
 	for _, suspect := range s.victim.renderer.Suspects(s.inputs, s.output.Output, found.File, found.Line, render.Options{}) {
@@ -110,7 +102,13 @@ func (s *tenantSet) check() {
 	if s.failure != "" {
 		return
 	}
-	if diff := cmp.Diff(s.victim.responses, s.responses); diff != "" {
+	want := maps.Clone(s.victim.responses)
+	for _, host := range s.takenFromWildcard() {
+		isTaken := func(url, _ string) bool { return strings.Contains(url, "//"+host+"/") }
+		maps.DeleteFunc(want, isTaken)
+		maps.DeleteFunc(s.responses, isTaken)
+	}
+	if diff := cmp.Diff(want, s.responses); diff != "" {
 		s.failure = "the victim's responses changed (-alone +with others):\n" + diff
 		return
 	}
@@ -124,7 +122,28 @@ func (s *tenantSet) check() {
 		s.failure = "the configuration contains unparsed text from an annotation"
 		return
 	}
+	for url, response := range s.hostileResponses {
+		if strings.HasPrefix(response, "200 "+victimNamespace) {
+			s.failure = url + " reaches the victim's backend"
+		}
+	}
 	s.checkKeys()
+}
+
+// takenFromWildcard returns the hosts below the victim's wildcard that another tenant names in a rule. They belong to
+// that tenant, unless the operator has assigned the domain.
+func (s *tenantSet) takenFromWildcard() (hosts []string) {
+	if s.victim.pinned {
+		return nil
+	}
+	for _, i := range slices.Concat(s.output.Served, s.output.Unserved) {
+		for _, r := range i.Spec.Rules {
+			if host := ingress.RuleHost(r.Host); strings.HasSuffix(host, ".apps.victim.example") {
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	return hosts
 }
 
 // checkKeys searches the text that tenants can read for parts of private keys. It skips
@@ -134,6 +153,11 @@ func (s *tenantSet) checkKeys() {
 	for _, a := range s.output.Artifacts {
 		if a.Family != checkpoint.Certificate {
 			readable[a.RuntimePath] = string(a.Content)
+		}
+	}
+	for where, text := range readable {
+		if !strings.HasPrefix(where, ingress.SecretDir) && strings.Contains(text, passwordHash) {
+			s.failure = where + " leaks a password hash"
 		}
 	}
 	for _, o := range s.inputs[resources["Secret"]].Objects {
@@ -159,7 +183,9 @@ func (s *tenantSet) minimize(t *testing.T) *tenantSet {
 		s = s.tryWithout(t, func(o *unstructured.Unstructured) bool { return o.GetNamespace() == namespace })
 	}
 	for _, left := range s.hostileObjects {
-		s = s.tryWithout(t, func(o *unstructured.Unstructured) bool { return o == left })
+		s = s.tryWithout(t, func(o *unstructured.Unstructured) bool {
+			return o.GetKind() == left.GetKind() && o.GetNamespace() == left.GetNamespace() && o.GetName() == left.GetName()
+		})
 	}
 	return s
 }

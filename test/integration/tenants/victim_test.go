@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,13 +51,13 @@ type victim struct {
 var (
 	victimHosts = []string{"shop.victim.example", "app.victim.example", "*.apps.victim.example"}
 	// requestHosts are the names that are requested, all of which match victimHosts.
-	requestHosts = []string{"shop.victim.example", "app.victim.example", "one.apps.victim.example", "api.apps.victim.example"}
+	requestHosts = []string{"shop.victim.example", "app.victim.example", "one.apps.victim.example", "www.apps.victim.example"}
 	// hostSpellings are alternative spellings of those names that clients may send.
 	hostSpellings = []string{"SHOP.victim.example", "shop.victim.example.", "app.victim.example:80"}
 	// paths are requested from each host.
 	paths = []string{
 		"/", "/api", "/api/v1?q=/", "/apiary", "/health", "/health/", "/app", "/app/x", "/API", "//api", "/%61pi", "/api/../app",
-		"/.well-known/acme-challenge/token", "/closed", "/private", "/plain",
+		"/.well-known/acme-challenge/token", "/closed", "/private", "/plain", "/rewritten/x", "/moved", "/cors", "/limited", "/headers",
 	}
 )
 
@@ -83,6 +84,8 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 	v.objects = append(v.objects, toUnstructured(ingress))
 	for _, extra := range []struct{ name, key, value string }{
 		{"closed", "auth-type", "basic"}, {"private", "allowlist-source-range", "10.0.0.0/8"}, {"plain", "ssl-redirect", "false"},
+		{"rewritten", "rewrite-target", "/new"}, {"moved", "permanent-redirect", "https://new.example"}, {"cors", "enable-cors", "true"},
+		{"limited", "limit-rpm", "2"}, {"headers", "configuration-snippet", "add_header X-Victim yes;"},
 	} {
 		annotated := ingress.DeepCopy()
 		annotated.Name = extra.name
@@ -107,7 +110,8 @@ func newVictims(t *testing.T) []*victim {
 	}
 	serve(t, alone)
 	for i, s := range alone {
-		if s.failure != "" || s.responses["http://app.victim.example/app"] != "200 m-victim_web_80" {
+		if s.failure != "" || !strings.HasPrefix(s.responses["http://app.victim.example/app"], "200 m-victim_web_80 ") ||
+			s.victim.tls && !strings.HasPrefix(s.responses["https://shop.victim.example/rewritten/x"], "200 m-victim_web_80.features /new ") {
 			t.Fatalf("the victim is not served even without other tenants: %s%v", s.failure, s.responses)
 		}
 		victims[i].responses = s.responses
@@ -127,6 +131,7 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 		t.Fatal(err)
 	}
 	options := values["ingress"].(map[string]any)
+	options["authURLs"] = []string{"https://login.example/auth"}
 	if variant.pinned {
 		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
 	}
