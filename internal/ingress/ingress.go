@@ -274,7 +274,8 @@ func (d *decision) mayServe(c *ingressInfo, host string) bool {
 
 func (d *decision) reportHostTaken(c *ingressInfo, host, owner string) {
 	message := fmt.Sprintf("host %s belongs to namespace %s, so this Ingress is ignored for that host", host, owner)
-	d.addProblem(Problem{Object: c.object(), Reason: ReasonHostTaken, Message: message, Host: host})
+	// maxProblems does not apply, because the end of this problem is reported as the gain of the host.
+	d.problems[Problem{Object: c.object(), Reason: ReasonHostTaken, Message: message, Host: host}] = true
 }
 
 func (d *decision) addPath(c *ingressInfo, host string, p *networkingv1.HTTPIngressPath) {

@@ -21,6 +21,8 @@ patches:
           listenAddresses: ["${POD_IP}"]
           # Traefik has no access log by default.
           accessLog: false
+          # All applications are in one namespace.
+          ingress: {namespaceLimits: {bench-apps: {routes: 0, endpoints: 0}}}
 - target: {kind: Deployment, name: proxy}
   patch: |-
     - op: replace
