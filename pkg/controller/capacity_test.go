@@ -92,6 +92,9 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True BelowHighWaterMark", "route units: 1, certificates: 1")
+		// Deleting this Ingress later makes room for the oldest refused one, whatever the size of the library.
+		s.setIngress("other/large", noise("other", 3000))
+		pass(time.Second)
 		s.fill()
 		pass(usageInterval)
 		s.expectWarning(eventQuarantined, "the fleet is full: new routes of namespace filler")
@@ -123,6 +126,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 		}
 
 		// Refused routes are admitted when there is room, whichever namespace makes it.
+		s.remove("Ingress", "other/large")
 		s.remove("Ingress", "shop/new")
 		s.remove("Ingress", "shop/web")
 		pass(10 * time.Second)
