@@ -70,6 +70,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 		"open-regex":       {[2]string{prefix(), expression("rewrite-target: /x")}, "200"},
 		"first-setting":    {[2]string{prefix(), prefix(admits)}, "200"},
 		"allow-list":       {[2]string{prefix(admits), prefix("allowlist-source-range: 127.0.0.0/8")}, "200"},
+		"hashing":          {[2]string{prefix("enable-cors: 'true'"), prefix("upstream-hash-by: $request_uri")}, "200"},
 		"other-backend":    {[2]string{prefix("affinity: cookie"), prefix("backend-protocol: GRPC", "proxy-read-timeout: '99'")}, "200"},
 	}
 	p, deploy := startPodWithoutReloads(t)
