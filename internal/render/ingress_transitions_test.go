@@ -115,7 +115,9 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 
 func TestIngressLibrary_RoutineChangesKeepTheWorker(t *testing.T) {
 	// Adding a server waits for all threads, which takes long on an overloaded machine.
-	_, deploy := startPodWithoutReloads(t, "default-path config\n", "default-path config\n    nbthread 1\n")
+	p, deploy := startPodWithoutReloads(t, "hard-stop-after", "nbthread 1\n    hard-stop-after")
+	p.options = `,"externalNames":{"namespaces":["shop"]}`
+	p.deploy()
 	site := servingYAML(8000, "{addresses: [192.0.2.1]}")
 	for _, annotations := range annotationEdits {
 		deploy(site + annotatedYAML("/app", annotations...))
@@ -132,6 +134,7 @@ func TestIngressLibrary_RoutineChangesKeepTheWorker(t *testing.T) {
 	}
 	deploy(servingYAML(8000, endpoints.String()))
 	deploy(sites.String())
+	deploy(site + externalYAML("outside", "192.0.2.1", 80))
 	deploy(site + paths.String())
 	deploy(servingYAML(8000, ""))
 }
