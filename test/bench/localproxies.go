@@ -91,7 +91,7 @@ func startPod(ctx context.Context, p *localProxy) error {
 		return err
 	}
 	pod := p.dir + "/pod"
-	configuration := bytes.Replace(output.Configuration, []byte("default-path config"), []byte("default-path origin "+p.dir), 1)
+	configuration := bytes.ReplaceAll(output.Configuration, []byte("default-path config"), []byte("default-path origin "+p.dir))
 	if err := agent.Initialize(ctx, pod, configuration); err != nil {
 		return err
 	}
