@@ -34,7 +34,7 @@ func TestIngressLibrary_UpstreamHashSelectsEndpoint(t *testing.T) {
 		objects += annotatedYAML(fmt.Sprint("/app", i), "upstream-hash-by: '"+tc.value+"'")
 	}
 	all := serveOnTCP(t, objects+strings.Join(endpoints, ""), unchanged)
-	fewer := serveOnTCP(t, objects+strings.Join(endpoints[2:], ""), unchanged)
+	fewer := serveOnTCP(t, objects+strings.Join(endpoints[1:], ""), unchanged)
 	for i, tc := range tests {
 		used := map[string]bool{}
 		for key := range 20 {
@@ -47,8 +47,8 @@ func TestIngressLibrary_UpstreamHashSelectsEndpoint(t *testing.T) {
 			if got := endpoint(all, "2"); got != first {
 				t.Fatalf("%s: one key reached the endpoints %q and %q", tc.value, first, got)
 			}
-			if got := endpoint(fewer, "3"); first >= "2" && got != first {
-				t.Fatalf("%s: a key moved from %q to %q when other endpoints were removed", tc.value, first, got)
+			if got := endpoint(fewer, "3"); first != "0" && got != first {
+				t.Fatalf("%s: a key moved from %q to %q when another endpoint was removed", tc.value, first, got)
 			}
 		}
 		if len(used) < 2 {
