@@ -32,6 +32,7 @@ linters:
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
           - "**/internal/ingress/*.go"
+          - "**/internal/preview/*.go"
           - "**/internal/routing/*.go"
           - "**/internal/fleetstatus/*.go"
           - "**/internal/changelog/*.go"

@@ -62,7 +62,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 					args = append(args, "--server", server)
 				}
 				run[args[1]] = true
-				exit, out, errOut := runPlugin(t, healthy, args...)
+				exit, out, errOut := runPlugin(t, healthy+plainIngress, args...)
 				if exit == exitError || out == "" && args[1] != "diff" {
 					t.Errorf("kubectl retained %s: exit code %d\n%s%s", command, exit, out, errOut)
 				}
@@ -82,7 +82,10 @@ func writeExampleFiles(t *testing.T, healthy string) {
 	if err := os.MkdirAll("backup/edge", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"edge.yaml": healthy, "backup/edge/all.yaml": healthy, "secrets.yaml": healthy} {
+	for name, text := range map[string]string{
+		"edge.yaml": healthy, "backup/edge/all.yaml": healthy, "secrets.yaml": healthy,
+		"ingresses.yaml": plainIngress, "values.yaml": "ingress: {extraContext: {ingress: {class: nginx}}}",
+	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -128,6 +131,9 @@ func storedObjects(t *testing.T) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		resource := r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]
 		items := []any{}
+		if resource == "ingresses" {
+			items = append(items, json.RawMessage(`{"metadata": {"namespace": "a", "name": "a"}, "spec": {"ingressClassName": "nginx"}}`))
+		}
 		for _, item := range list.Items {
 			if strings.ToLower(item["kind"].(string))+"s" == resource {
 				items = append(items, item)

@@ -3,6 +3,7 @@ package preview
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
+
+const acmePrefix = "/.well-known/acme-challenge/"
 
 func annotation(i *networkingv1.Ingress, name string) string {
 	return strings.TrimSpace(i.Annotations["nginx.ingress.kubernetes.io/"+name])
@@ -73,7 +76,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 		}
 		message := fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments", l.Path+"x")
 		switch {
-		case strings.HasPrefix(l.Path, "/.well-known/acme-challenge/"):
+		case strings.HasPrefix(l.Path, acmePrefix):
 			continue
 		case strings.ContainsAny(l.Path, `*()[]|$`):
 			message = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
@@ -85,7 +88,42 @@ func (p *preview) comparePaths(host string, locations []location) {
 	}
 }
 
+// compareRegexPaths handles a host on which ingress-nginx reads every path as an expression, and tries the longest first.
 func (p *preview) compareRegexPaths(host string, locations []location) {
+	for _, l := range locations {
+		differs := func(message, fix string) {
+			p.resultOf(l.owner).add(Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
+		}
+		switch {
+		case strings.HasPrefix(l.Path, acmePrefix):
+		case ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$"):
+			differs("ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too")
+		case !l.needsRegex() && len(l.Path) > 1:
+			differs("another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too")
+		}
+		if l.needsRegex() {
+			p.reportOverlaps(host, l, locations)
+		}
+	}
+}
+
+// reportOverlaps reports the paths of other Ingresses that an expression hides in ingress-nginx. Holdfast may serve
+// them, because it prefers protected paths and, on a shared host, specific ones.
+func (p *preview) reportOverlaps(host string, l location, locations []location) {
+	expression, err := regexp.Compile("(?i)^" + l.Path)
+	if err != nil {
+		return
+	}
+	for _, other := range locations {
+		literal := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
+		if other.owner == l.owner || len(other.Path) > len(l.Path) || !expression.MatchString(literal) {
+			continue
+		}
+		f := Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
+			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
+		p.resultOf(l.owner).add(f)
+		p.resultOf(other.owner).add(f)
+	}
 }
 
 func (p *preview) compareCanaries(host string, locations []location) {

@@ -109,3 +109,25 @@ func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
 		s.expect(t, "the new controller publishes the same address")
 	})
 }
+
+// docs/tasks/migrate-from-ingress-nginx.md relies on this.
+func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		in := &ingress.Input{Ingresses: []*networkingv1.Ingress{served("shop", "u", "1", "192.0.2.9"), served("refused", "v", "1", "192.0.2.9")}}
+		in.Ingresses[0].Spec.Rules = []networkingv1.IngressRule{{Host: "shop.example"}}
+		for _, i := range in.Ingresses {
+			i.Spec.IngressClassName = new("nginx")
+			s.store(i)
+		}
+		decider := ingress.Decider{Options: ingress.Options{Class: "nginx", PublishService: ingress.Object{Namespace: "edge"}}}
+		report := decider.Decide(in).Report
+		if len(report.Served) != 2 || len(report.Unserved) != 1 {
+			t.Fatalf("%d Ingresses are served and %d unserved, want 2 and 1", len(report.Served), len(report.Unserved))
+		}
+		report.Problems = nil
+		s.writer.Report(report)
+		time.Sleep(resyncInterval)
+		s.serve("")
+		s.expect(t, "the Ingresses were served, refused and released")
+	})
+}

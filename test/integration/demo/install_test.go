@@ -58,6 +58,10 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
 	fmt.Printf("install: a checkpoint was recoverable %.0f s after the first command\n", time.Since(began).Seconds())
 	examples = exampleReplacer(t)
+	// The migration guide expects an Ingress of ingress-nginx, and a values file.
+	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
+	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")
+	runDocumented(t, dir, "echo 'ingress: {extraContext: {ingress: {class: nginx}}}' > values.yaml")
 
 	run(documentedCommands(t, func(c docs.Command) bool {
 		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")

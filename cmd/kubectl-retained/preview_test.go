@@ -1,0 +1,188 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/preview"
+)
+
+// nginxIngress returns an Ingress for "namespace/name" that routes "host/path" to the Service web.
+func nginxIngress(id, route string, annotations ...string) string {
+	namespace, name, _ := strings.Cut(id, "/")
+	host, rest, _ := strings.Cut(route, "/")
+	entries := strings.Join(append([]string{"team: x"}, annotations...), ", nginx.ingress.kubernetes.io/")
+	return fmt.Sprintf("---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %s, name: %s, annotations: {%s}}, spec: {ingressClassName: nginx, "+
+		"rules: [{host: %q, http: {paths: [{path: %q, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}\n", namespace, name, entries, host, "/"+rest)
+}
+
+func nginxController(flags string) string {
+	return "---\n{apiVersion: apps/v1, kind: Deployment, metadata: {namespace: old, name: x}, spec: {template: {spec: {containers: [{args: [/nginx-ingress-controller, " + flags + "]}]}}}}\n"
+}
+
+func nginxConfigMap(data string) string {
+	return "---\n{apiVersion: v1, kind: ConfigMap, metadata: {namespace: old, name: ingress-nginx-controller}, data: {" + data + "}}\n"
+}
+
+func webService(spec string) string {
+	return "---\n{apiVersion: v1, kind: Service, metadata: {namespace: a, name: web}, spec: {" + spec + "}}\n"
+}
+
+var (
+	plainIngress = nginxIngress("a/a", "x.example/")
+	tlsIngress   = strings.Replace(plainIngress, "rules:", "tls: [{secretName: tls}], rules:", 1)
+)
+
+// previewSummary returns the exit code, each verdict with its reasons, and the reasons that concern the controller.
+func previewSummary(t *testing.T, stdin string, args ...string) (string, *preview.Report) {
+	t.Helper()
+	exit, out, errOut := runPlugin(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
+	if strings.Contains(out+errOut, "hunter2") {
+		t.Errorf("the output quotes a secret:\n%s%s", out, errOut)
+	}
+	t.Log(out, errOut)
+	report := &preview.Report{}
+	if err := json.Unmarshal([]byte(out), report); err != nil && exit != exitError {
+		t.Fatal(err)
+	}
+	words := []string{fmt.Sprint(exit)}
+	for _, i := range report.Ingresses {
+		words = append(words, i.Name+"="+string(i.Verdict))
+		for _, f := range i.Findings {
+			if f.Verdict != preview.Works {
+				words = append(words, f.Reason)
+			}
+		}
+	}
+	for _, f := range report.Controller {
+		words = append(words, "controller="+f.Reason)
+	}
+	return strings.Join(slices.Compact(words), " "), report
+}
+
+func TestPreview_Verdicts(t *testing.T) {
+	classless := strings.Replace(plainIngress, "ingressClassName: nginx,", "", 1)
+	sibling := func(path string, annotations ...string) string {
+		return nginxIngress("a/b", "x.example"+path, annotations...)
+	}
+	for _, tc := range []struct{ name, objects, flags, settings, want string }{
+		{name: "absent Service and Secret", objects: tlsIngress, want: "0 a=works"},
+		{name: "absent passwords", objects: sibling("/", "auth-type: basic", "auth-secret: users"), want: "0 b=works"},
+		{name: "absent password map", objects: sibling("/", "auth-type: basic", "auth-secret: users", "auth-secret-type: auth-map"), want: "0 b=works"},
+		{name: "absent authentication Service", objects: sibling("/", "auth-url: 'http://login.a.svc:4180/'"), want: "0 b=works"},
+		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
+		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
+		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},
+		{name: "wrong port", objects: plainIngress + webService("ports: [{port: 81}]"), want: "1 a=refused ServiceNotFound"},
+		{
+			name: "invalid certificate", want: "1 a=differs CertificateInvalid",
+			objects: tlsIngress + "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: tls}, stringData: {tls.key: hunter2}}",
+		},
+		{name: "no default certificate", objects: strings.Replace(tlsIngress, "secretName: tls", "", 1), want: "1 a=differs SecretNotFound"},
+		{name: "redirect without certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), want: "1 b=differs NoCertificate"},
+		{name: "default certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), settings: "ingress: {defaultCertificate: {namespace: a, name: b}}", want: "0 b=works"},
+		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", want: "1 b=refused HostTaken"},
+		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "1 b=differs PathMatching"},
+		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "1 a=works b=differs PathMatching"},
+		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported PathTaken Canary"},
+		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
+		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
+		{
+			name: "global source list", want: "1 a=differs GlobalProtection b=works controller=GlobalProtection",
+			objects: plainIngress + sibling("/b", "allowlist-source-range: 10.0.0.0/8") + nginxConfigMap("whitelist-source-range: hunter2"),
+		},
+		{name: "global setting", objects: plainIngress + nginxConfigMap("use-proxy-protocol: 'true'"), want: "1 a=works controller=GlobalSetting"},
+		{name: "replaced setting", objects: plainIngress + nginxConfigMap("use-proxy-protocol: 'true'"), settings: "proxyProtocol: true", want: "0 a=works"},
+		{name: "flag", objects: plainIngress + nginxController("--default-ssl-certificate, a/b"), want: "1 a=works controller=GlobalSetting"},
+		{name: "watched without class", objects: classless + nginxController("--watch-ingress-without-class"), want: "1 a=refused ClassMissing"},
+		{name: "default class", objects: classless, flags: "--default-class", want: "0 a=works"},
+		{name: "no match", objects: classless, want: "3"},
+		{name: "misspelled setting", objects: plainIngress, settings: "ingress: {sharedHost: []}", want: "3"},
+		{name: "List with aliases", objects: "kind: List\nitems:\n- &a " + plainIngress[4:] + "- *a\n", want: "0 a=works"},
+		{name: "alias bomb", objects: plainIngress + "---\na: &a " + strings.Repeat("x", 10000) + "\nb: [" + strings.Repeat("*a,", 100) + "]", want: "3"},
+		{name: "invalid YAML", objects: plainIngress + "---\na: *hunter2", want: "3"},
+		{name: "two revisions", objects: plainIngress + tlsIngress, want: "2 a=works"},
+		{name: "old API", objects: plainIngress + strings.Replace(sibling("/b"), "/v1", "/v1beta1", 1), want: "2 a=works"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			args := strings.Fields("-f - " + tc.flags)
+			if tc.settings != "" {
+				args = append(args, "--values", t.TempDir()+"/values.yaml")
+				write(t, args[len(args)-1], "ingress: {extraContext: {"+tc.settings+"}}")
+			}
+			if got, _ := previewSummary(t, tc.objects, args...); got != tc.want {
+				t.Errorf("result = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
+	objects := plainIngress + webService("type: ExternalName, externalName: x.test") + nginxIngress("b/shared", "x.example/b") + nginxIngress("b/hostless", "/") +
+		nginxIngress("b/public", "y.example/", "auth-url: 'https://login.test/auth?key=hunter2'") +
+		nginxIngress("b/internal", "z.example/", "auth-url: 'http://login.c.svc.cluster.local/auth$request_uri'") +
+		strings.Replace(nginxIngress("b/ca", "ca.example/", "auth-tls-secret: c/ca"), "rules:", "tls: [{secretName: tls}], rules:", 1)
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	if !strings.HasSuffix(out, "6 (works: 0, differs: 0, refused: 6)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
+		t.Fatalf("unexpected output:\n%s", out)
+	}
+	paragraphs := strings.Split(out, "\n\n")
+	values := t.TempDir() + "/values.yaml"
+	write(t, values, paragraphs[len(paragraphs)-2])
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got[0] != '0' || len(report.SuggestedSettings) > 0 {
+		t.Errorf("result = %q, want all to work without further suggestions", got)
+	}
+}
+
+func TestPreview_NamesSkippedFilesOfDirectory(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/a.yaml", plainIngress)
+	write(t, dir+"/unrelated.yaml", "- a: {{ b }")
+	write(t, dir+"/template.yaml", "kind: Ingress\n{{- end }}")
+	if got, report := previewSummary(t, "", "-f", dir); got != "2 a=works" || !strings.Contains(report.NotChecked[0], "template.yaml") || strings.Contains(report.NotChecked[1], "unrelated") {
+		t.Errorf("result = %q, not checked: %q", got, report.NotChecked)
+	}
+}
+
+func TestPreview_ReadsCluster(t *testing.T) {
+	list := func(object string) string { return "items:\n- " + object[4:] }
+	responses := map[string]string{
+		"ingresses": list(tlsIngress), "services": list(webService("ports: [{port: 80}]")), "ingressclasses": "{}", "daemonsets": "{}",
+		"deployments":              list(nginxController("--configmap=$(POD_NAMESPACE)/ingress-nginx-controller")),
+		"ingress-nginx-controller": nginxConfigMap("global-auth-url: hunter2"),
+	}
+	for _, tc := range []struct{ forbidden, flags, want string }{
+		{want: "1 a=differs SecretNotFound GlobalProtection controller=GlobalProtection"},
+		{forbidden: "/a/secrets /old/configmaps /services", want: "2 a=works"},
+		{forbidden: "/secrets /configmaps v1/ingresses /apps", flags: "-n a", want: "2 a=works"},
+		{forbidden: "v1/ingresses", want: "3"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			text, found := responses[path.Base(r.URL.Path)]
+			body, err := yaml.YAMLToJSON([]byte(text))
+			switch {
+			case err != nil || r.Method != http.MethodGet || path.Base(r.URL.Path) == "secrets":
+				t.Errorf("unexpected request %s %s: %v", r.Method, r.URL, err)
+			case slices.ContainsFunc(strings.Fields(tc.forbidden), func(part string) bool { return strings.Contains(r.URL.Path, part) }):
+				w.WriteHeader(http.StatusForbidden)
+			case !found:
+				w.WriteHeader(http.StatusNotFound)
+			default:
+				_, _ = w.Write(body)
+			}
+		}))
+		if got, _ := previewSummary(t, "", strings.Fields(tc.flags+" --server "+server.URL)...); got != tc.want {
+			t.Errorf("with %q forbidden: result = %q, want %q", tc.forbidden, got, tc.want)
+		}
+		server.Close()
+	}
+}

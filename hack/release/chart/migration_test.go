@@ -1,0 +1,23 @@
+package chart
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestChart_RunsBesideIngressNginxWithDocumentedValues(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/tasks/migrate-from-ingress-nginx.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, values, _ := strings.Cut(string(page), "```yaml\n")
+	values, _, _ = strings.Cut(values, "```")
+	all := render(t, values)
+	check(t, all, map[string]string{template + settings + "ingress.class": "nginx", template + settings + "ingress.publishService": `{namespace: edge, name: ""}`})
+	for key := range all {
+		if strings.Contains(key, "nginx") {
+			t.Errorf("the chart creates %s, which belongs to ingress-nginx", key)
+		}
+	}
+}
