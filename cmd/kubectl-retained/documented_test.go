@@ -62,7 +62,11 @@ func TestDocumentedCommands_Run(t *testing.T) {
 					args = append(args, "--server", server)
 				}
 				run[args[1]] = true
-				exit, out, errOut := runPlugin(t, healthy+plainIngress, args...)
+				stdin := healthy
+				if args[1] == "preview" {
+					stdin = plainIngress
+				}
+				exit, out, errOut := runPlugin(t, stdin, args...)
 				if exit == exitError || out == "" && args[1] != "diff" {
 					t.Errorf("kubectl retained %s: exit code %d\n%s%s", command, exit, out, errOut)
 				}

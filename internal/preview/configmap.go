@@ -92,9 +92,9 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 			continue
 		}
 		for _, key := range s.keysIn(c) {
-			f := Finding{Differs, reasonSetting, fmt.Sprintf("%s sets %s, which Holdfast does not read", configMapObject(c), key), s.fix}
+			f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which Holdfast does not read", configMapObject(c), key), s.fix}
 			if s.protects {
-				f.Reason = reasonProtection
+				f.Reason = findingProtection
 				f.Message += ", so this protection would be lost"
 			}
 			for _, i := range p.ingresses {

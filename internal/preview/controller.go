@@ -93,7 +93,7 @@ func (p *preview) compareController() {
 	}
 	p.reportClassless(slices.ContainsFunc(controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
 	if p.Settings["redirectToHTTPS"] == false {
-		p.addGlobal(Finding{Works, reasonSetting, "redirectToHTTPS is false, but ingress-nginx redirects the hosts in spec.tls by default", ""})
+		p.addGlobal(Finding{Works, findingSetting, "redirectToHTTPS is false, but ingress-nginx redirects the hosts in spec.tls by default", ""})
 	}
 
 	named := p.in.ConfigMapNames(p.Class)
@@ -135,7 +135,7 @@ func (p *preview) compareFlags(flags map[string]string) {
 		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
 	} {
 		if flags[flag.name] != "" && !flag.replaced {
-			p.addGlobal(Finding{Differs, reasonSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
+			p.addGlobal(Finding{Differs, findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (p *preview) reportClassless(servedBefore bool) {
 		switch {
 		case classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace):
 		case servedBefore:
-			p.resultOf(i).add(Finding{Refused, reasonClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
+			p.resultOf(i).add(Finding{Refused, findingClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
 				"set spec.ingressClassName, or make the IngressClass the default"})
 		default:
 			skipped++

@@ -83,7 +83,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 		case strings.HasSuffix(l.Path, "/"):
 			message = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
 		}
-		p.resultOf(l.owner).add(Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
+		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
 			"use the path type Prefix, or set use-regex"})
 	}
 }
@@ -92,7 +92,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 func (p *preview) compareRegexPaths(host string, locations []location) {
 	for _, l := range locations {
 		differs := func(message, fix string) {
-			p.resultOf(l.owner).add(Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
+			p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
 		}
 		switch {
 		case strings.HasPrefix(l.Path, acmePrefix):
@@ -119,7 +119,7 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 		if other.owner == l.owner || len(other.Path) > len(l.Path) || !expression.MatchString(literal) {
 			continue
 		}
-		f := Finding{Differs, reasonPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
+		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
 			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
 		p.resultOf(l.owner).add(f)
 		p.resultOf(other.owner).add(f)
@@ -135,7 +135,7 @@ func (p *preview) compareCanaries(host string, locations []location) {
 	}
 	for _, l := range locations {
 		if canary := canaries[l.Path]; canary != nil {
-			p.resultOf(l.owner).add(Finding{Differs, reasonCanary, fmt.Sprintf("host %s: requests are not split with the canary %s", host, objectOf(canary)),
+			p.resultOf(l.owner).add(Finding{Differs, findingCanary, fmt.Sprintf("host %s: requests are not split with the canary %s", host, objectOf(canary)),
 				"finish the rollout and delete the canary, or let one Service select the pods of both versions"})
 		}
 	}
@@ -151,7 +151,7 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		source := locations[at].owner
 		for _, l := range locations {
 			if annotation(l.owner, name) != annotation(source, name) {
-				p.resultOf(l.owner).add(Finding{Differs, reasonHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
+				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
 					"give all Ingresses of the host the same annotation, or remove it"})
 			}
 		}
@@ -170,10 +170,10 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		case explained:
 		case len(l.owner.Spec.TLS) > 0:
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
-			result.add(Finding{Differs, reasonNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
+			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !p.isSet("trustedProxies"):
-			result.add(Finding{Differs, reasonNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
+			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
 				"set defaultCertificate or, if a load balancer terminates TLS, add it to trustedProxies"})
 		}
 	}

@@ -201,7 +201,7 @@ func (p *preview) omitExcess(objects *ingress.Input) bool {
 			continue
 		}
 		objects.Omitted = append(objects.Omitted, i)
-		p.resultOf(i).add(Finding{Refused, reasonCapacity, fmt.Sprintf("namespace %s needs %d routes, and its limit is %d", i.Namespace, n.Routes, n.RouteLimit), "raise namespaceLimits"})
+		p.resultOf(i).add(Finding{Refused, findingCapacity, fmt.Sprintf("namespace %s needs %d routes, and its limit is %d", i.Namespace, n.Routes, n.RouteLimit), "raise namespaceLimits"})
 	}
 	return len(objects.Omitted) > 0
 }

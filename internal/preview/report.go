@@ -69,12 +69,12 @@ type Finding struct {
 
 // The reasons of findings that are not problems of package ingress.
 const (
-	reasonCapacity      = "CapacityExceeded"
-	reasonClass         = "ClassMissing"
-	reasonPathMatching  = "PathMatching"
-	reasonCanary        = "Canary"
-	reasonHostWide      = "HostWideAnnotation"
-	reasonNoCertificate = "NoCertificate"
-	reasonProtection    = "GlobalProtection"
-	reasonSetting       = "GlobalSetting"
+	findingCapacity      = "CapacityExceeded"
+	findingClass         = "ClassMissing"
+	findingPathMatching  = "PathMatching"
+	findingCanary        = "Canary"
+	findingHostWide      = "HostWideAnnotation"
+	findingNoCertificate = "NoCertificate"
+	findingProtection    = "GlobalProtection"
+	findingSetting       = "GlobalSetting"
 )
