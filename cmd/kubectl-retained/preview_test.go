@@ -86,6 +86,10 @@ func TestPreview_Verdicts(t *testing.T) {
 			name: "invalid certificate", want: "1 a=differs CertificateInvalid",
 			objects: tlsIngress + "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: tls}, stringData: {tls.key: hunter2}}",
 		},
+		{
+			name: "private ExternalName", objects: plainIngress + webService("type: ExternalName, externalName: web.b.svc.cluster.local"),
+			settings: "ingress: {externalNames: {namespaces: [a]}}", want: "1 a=refused ExternalName",
+		},
 		{name: "no default certificate", objects: strings.Replace(tlsIngress, "secretName: tls", "", 1), want: "1 a=differs SecretNotFound"},
 		{name: "redirect without certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), want: "1 b=differs NoCertificate"},
 		{name: "default certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), settings: "ingress: {defaultCertificate: {namespace: a, name: b}}", want: "0 b=works"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -47,6 +48,12 @@ func (e *Explanation) MissingEntries(namespace string) map[string][]string {
 		for _, host := range c.hosts {
 			if host != "" && d.owners.ownerOf(host) != c.Namespace && !d.options.isShared(host) {
 				add("sharedHosts", host)
+			}
+		}
+		for port := range servicePortsOf(c.Ingress) {
+			s := d.services[Object{"Service", c.Namespace, port.Name}]
+			if s != nil && s.Spec.Type == corev1.ServiceTypeExternalName && !d.options.ExternalNames.allows(c.Namespace) {
+				add("externalNames.namespaces", c.Namespace)
 			}
 		}
 		if ca, ok := annotatedSecret(c.Ingress, "auth-tls-secret"); ok && !d.options.mayUseCA(c.Namespace, ca) {

@@ -67,6 +67,10 @@ func (e *ExternalNames) complete() error {
 	return nil
 }
 
+func (e *ExternalNames) allows(namespace string) bool {
+	return slices.Contains(e.Namespaces, namespace) || slices.Contains(e.Namespaces, "*")
+}
+
 // externalServer connects to the address that the library's rules set for each request.
 func externalServer(port *corev1.ServicePort) plan.Server {
 	number := cmp.Or(port.TargetPort.IntVal, port.Port)
@@ -75,8 +79,7 @@ func externalServer(port *corev1.ServicePort) plan.Server {
 
 // routeExternally makes a route lead to the name in an ExternalName Service, and returns the Service's port.
 func (r *routeConfig) routeExternally(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
-	allowed := r.d.options.ExternalNames.Namespaces
-	if !slices.Contains(allowed, service.Namespace) && !slices.Contains(allowed, "*") {
+	if !r.d.options.ExternalNames.allows(service.Namespace) {
 		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces")
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")

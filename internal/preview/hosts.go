@@ -143,16 +143,17 @@ func (p *preview) compareCanaries(host string, locations []location) {
 
 // compareHostWide reports the annotations that ingress-nginx takes from the oldest Ingress for the whole host.
 func (p *preview) compareHostWide(host string, locations []location) {
-	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough"} {
+	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough", "auth-tls-secret"} {
 		at := slices.IndexFunc(locations, func(l location) bool { return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false" })
 		if at < 0 {
 			continue
 		}
 		source := locations[at].owner
 		for _, l := range locations {
-			if annotation(l.owner, name) != annotation(source, name) {
+			isInherited := name == "auth-tls-secret" && l.owner.Namespace == source.Namespace
+			if !isInherited && annotation(l.owner, name) != annotation(source, name) {
 				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
-					"give all Ingresses of the host the same annotation, or remove it"})
+					"keep the Ingresses of the host in one namespace and give them the same annotation, or remove it"})
 			}
 		}
 	}

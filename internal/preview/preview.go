@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -101,11 +102,18 @@ func Run(in *Input, request Request) (*Report, error) {
 	}
 
 	// 2. Compare with ingress-nginx.
+	p.checkExternalNames()
+	p.noteBodyLimits()
 	p.compareHosts()
 	p.compareController()
 
 	// 3. Summarize.
-	p.report.SuggestedSettings = p.decision.MissingEntries(p.Namespace)
+	p.report.SuggestedSettings = map[string]any{}
+	for option, entries := range p.decision.MissingEntries(p.Namespace) {
+		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
+			return nil, fmt.Errorf("suggesting %s: %w", option, err)
+		}
+	}
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
 			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })

@@ -28,8 +28,8 @@ type Report struct {
 	NotChecked []string `json:"notChecked"`
 	// Incomplete is true if an input exists but could not be read.
 	Incomplete bool `json:"incomplete"`
-	// SuggestedSettings has, for some lists in extraContext.ingress, the entries that refused Ingresses need.
-	SuggestedSettings map[string][]string `json:"suggestedSettings"`
+	// SuggestedSettings has the entries that refused Ingresses need, in the form of extraContext.ingress.
+	SuggestedSettings map[string]any `json:"suggestedSettings"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Verdict]int `json:"summary"`
 }
@@ -72,6 +72,8 @@ const (
 	findingCapacity      = "CapacityExceeded"
 	findingClass         = "ClassMissing"
 	findingPathMatching  = "PathMatching"
+	findingBodySize      = "BodySize"
+	findingExternalName  = "ExternalName"
 	findingCanary        = "Canary"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"

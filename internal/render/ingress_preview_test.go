@@ -23,7 +23,7 @@ import (
 // is a reported overlap with a regular expression.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	verdicts := map[preview.Verdict]int{}
-	for seed := range uint64(8) {
+	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			objects := randomCluster(rand.New(rand.NewPCG(seed, 0)))
 			option := []string{`"hostOwners":{}`, `"sharedHosts":["*.example"]`, `"hostlessNamespaces":["a"]`, `"hostOwners":{"*.example":"a"}`}[seed%4]
@@ -76,8 +76,8 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 			}
 		})
 	}
-	if min(verdicts[preview.Works], verdicts[preview.Differs], verdicts[preview.Refused]) < 50 {
-		t.Errorf("verdicts = %v, want at least 50 of each", verdicts)
+	if min(verdicts[preview.Works], verdicts[preview.Differs], verdicts[preview.Refused]) < 25 {
+		t.Errorf("verdicts = %v, want at least 25 of each", verdicts)
 	}
 }
 

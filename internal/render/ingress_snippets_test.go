@@ -40,6 +40,7 @@ func TestIngressLibrary_HeaderSnippets(t *testing.T) {
 			name: "hostile", snippet: `more_set_headers "A: $http_origin" "B: $host";`, send: []string{`Origin: %0d%0a?+;host=%01x<\1>é`},
 			want: map[string]string{"A": `%0d%0a?+;host=%01x<\1>é`, "B": "shop.example"},
 		},
+		{name: "client", snippet: "add_header A $remote_addr;", send: []string{"X-Real-IP: 10.0.0.1"}, want: map[string]string{"A": "127.0.0.1"}},
 		{name: "cut", snippet: "add_header A $http_origin;", send: []string{"Origin: " + long(300)}, want: map[string]string{"A": long(239)}},
 		{name: "server", server: "add_header A a; proxy_hide_header App; proxy_set_header B b;", want: map[string]string{"A": "a", "App": "", "Got-B": ""}},
 		{name: "inheritance", server: "add_header A a; more_set_headers 'B: b';", snippet: "add_header C c;", want: map[string]string{"A": "", "B": "b", "C": "c"}},
@@ -56,8 +57,10 @@ func TestIngressLibrary_HeaderSnippets(t *testing.T) {
 	for _, tc := range tests {
 		objects += annotatedYAML("/"+tc.name, fmt.Sprintf("configuration-snippet: %q", tc.snippet), fmt.Sprintf("server-snippet: %q", tc.server))
 	}
+	objects += annotatedYAML("/id", `configuration-snippet: 'more_set_headers "Request-Id: $req_id";'`) +
+		annotatedYAML("/denied", "allowlist-source-range: 192.0.2.1", "configuration-snippet: 'add_header A a always;'")
 	address := serveOnTCP(t, objects+annotatedYAML("/other", "proxy-read-timeout: '50'"), unchanged)
-	isSupported := true
+	isSupported := haproxyAtLeast(t, "3.4")
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			got := getFrom(t, "127.0.0.1", address, "/"+tc.name+tc.query, tc.send...)
@@ -70,6 +73,12 @@ func TestIngressLibrary_HeaderSnippets(t *testing.T) {
 				}
 			}
 		})
+	}
+	if got := getFrom(t, "127.0.0.1", address, "/id").header; isSupported && (got.Get("Request-Id") == "" || got.Get("Request-Id") != got.Get("Got-X-Request-Id")) {
+		t.Errorf("the client and the application got different request IDs: %v", got)
+	}
+	if got := getFrom(t, "127.0.0.1", address, "/denied"); got.status != http.StatusForbidden || isSupported && got.header.Get("A") != "a" {
+		t.Errorf("a denied client got %v, want 403 with the header", got)
 	}
 	if got := getFrom(t, "127.0.0.1", address, "/other"); got.header.Get("App") != "own" || got.header.Get("A") != "" {
 		t.Errorf("another Ingress of the Service got the headers %v", got.header)

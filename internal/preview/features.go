@@ -1,0 +1,45 @@
+package preview
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+)
+
+// noteBodyLimits points out that HAProxy cannot limit every body.
+func (p *preview) noteBodyLimits() {
+	for _, i := range p.ingresses {
+		if size := annotation(i, "proxy-body-size"); size != "" && size[0] != '0' {
+			p.resultOf(i).add(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header", ""})
+		}
+	}
+}
+
+var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
+
+// checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.
+func (p *preview) checkExternalNames() {
+	names := map[ingress.Object]string{}
+	for _, s := range p.in.Services {
+		if s.Spec.Type == corev1.ServiceTypeExternalName {
+			names[ingress.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
+		}
+	}
+	for _, d := range ingress.Dependencies(p.ingresses, &p.options) {
+		name, isExternal := names[d.Object]
+		result := p.results[d.Ingress]
+		if !isExternal || result == nil {
+			continue
+		}
+		address, _ := netip.ParseAddr(name) // the zero address is not private
+		if len(p.options.ExternalNames.AllowedNetworks) == 0 && (address.IsPrivate() || privateName.MatchString(name)) {
+			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), "add its network to externalNames.allowedNetworks"})
+			continue
+		}
+		result.add(Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""})
+	}
+}
