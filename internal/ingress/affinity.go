@@ -11,10 +11,10 @@ import (
 
 // affinity holds the attributes of the affinity cookie.
 type affinity struct {
-	enabled              bool
-	name, path, sameSite string
-	maxAgeSeconds        uint64
-	secure               bool
+	enabled                      bool
+	name, path, domain, sameSite string
+	maxAgeSeconds                uint64
+	secure                       bool
 }
 
 var _ = register(feature[affinity]{
@@ -34,6 +34,10 @@ var _ = register(feature[affinity]{
 		{
 			keys: keys(ingressNginx, "session-cookie-max-age session-cookie-expires"), parse: parseCookieMaxAge,
 			description: "The lifetime of the cookie in seconds. `session-cookie-max-age` takes precedence. By default, the cookie ends with the browser session.",
+		},
+		{
+			keys: keys(ingressNginx, "session-cookie-domain"), parse: parseCookieDomain,
+			description: "The cookie's `Domain` attribute. By default, the cookie is valid for one host.",
 		},
 		{
 			keys: keys(ingressNginx, "session-cookie-secure"), parse: parseCookieSecure,
@@ -56,6 +60,9 @@ func (s *affinity) apply(r *routeConfig) {
 		path = "/"
 	}
 	attributes := "Path=" + path + "; HttpOnly"
+	if s.domain != "" {
+		r.set("cookie-domain", "; Domain="+s.domain)
+	}
 	if s.secure || s.sameSite == "None" {
 		attributes += "; Secure"
 	}
@@ -69,6 +76,14 @@ func (s *affinity) apply(r *routeConfig) {
 	r.flag("affinity")
 	r.set("cookie-name", cmp.Or(s.name, "INGRESSCOOKIE"))
 	r.setForPath("cookie-attributes", attributes)
+}
+
+func parseCookieDomain(s *affinity, value string) (err error) {
+	s.domain, err = canonicalHost(strings.TrimPrefix(value, "."))
+	if err != nil || strings.HasPrefix(s.domain, "*") {
+		return errors.New("expected a DNS name")
+	}
+	return nil
 }
 
 func parseAffinity(s *affinity, value string) error {

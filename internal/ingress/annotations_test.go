@@ -38,6 +38,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "cert-manager.io/cluster-issuer=x & meta.helm.sh/release-name=x & notnginx.org/x=y", want: open},
 		{ingress: "whitelist-source-range=0.0.0.0/0,::/0", want: open},
 		{ingress: "proxy-buffering=off & proxy-buffer-size=16k & service-upstream=false", want: ignored},
+		{ingress: "affinity=cookie & session-cookie-domain=a; Secure", want: invalid},
 		{ingress: "service-upstream=true", want: differs},
 		{ingress: "proxy-buffer-size=128k", want: differs},
 		{ingress: "server-alias=y.example", want: differs},

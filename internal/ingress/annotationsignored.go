@@ -141,8 +141,8 @@ var noticeableAnnotations = []annotationGroup{
 		description: "pods get the Host header as the TLS server name; change it with upstream-vhost",
 	},
 	{
-		support: noticeable, harmlessIf: isOneOf("false"), keys: keys(ingressNginx, "session-cookie-domain session-cookie-conditional-samesite-none"),
-		description: "the affinity cookie is valid for one host, and is the same for all browsers; check whether your clients depend on more",
+		support: noticeable, harmlessIf: isFalseOrLacksSameSiteNone, keys: keys(ingressNginx, "session-cookie-conditional-samesite-none"),
+		description: "old browsers that reject SameSite=None get that attribute too; check whether your clients include them",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("false"), keys: keys(ingressNginx, "upstream-hash-by-subset"),
@@ -180,6 +180,10 @@ var noticeableAnnotations = []annotationGroup{
 		support: noticeable, harmlessIf: isOneOf("true"), keys: slices.Concat(keys(traefik, "router.priority priority service.passhostheader"), keys(kong, "preserve-host")),
 		description: "the longest path wins and the Host header is passed on; check overlapping paths, or set upstream-vhost",
 	},
+}
+
+func isFalseOrLacksSameSiteNone(value string, i *networkingv1.Ingress) bool {
+	return value == "false" || i == nil || !isOneOf("none")(i.Annotations[ingressNginx+"session-cookie-samesite"], i)
 }
 
 var upTo16KiB = regexp.MustCompile(`^([0-9]{1,4}|([0-9]|1[0-6])[kK])$`)

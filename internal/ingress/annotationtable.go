@@ -106,7 +106,7 @@ var annotationTable = slices.Concat(ignorableAnnotations, noticeableAnnotations,
 var unsupportedAnnotations = []annotationGroup{
 	{
 		support: unsupported, description: "Web application firewalls, TLS policies, client certificates toward pods, and headers from a ConfigMap.",
-		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret custom-headers"),
+		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret custom-headers auth-proxy-set-headers"),
 	},
 	{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",

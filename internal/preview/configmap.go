@@ -95,7 +95,7 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 			f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which Holdfast does not read", configMapObject(c), key), s.fix}
 			if s.protects {
 				f.Reason = findingProtection
-				f.Message += ", so this protection would be lost"
+				f.Message += ", so any protection in it would be lost"
 			}
 			for _, i := range p.ingresses {
 				if !p.shows(i.Namespace) || s.isOverridden != nil && s.isOverridden(i, key) {

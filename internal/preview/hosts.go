@@ -116,7 +116,7 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 	}
 	for _, other := range locations {
 		literal := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
-		if other.owner == l.owner || len(other.Path) > len(l.Path) || !expression.MatchString(literal) {
+		if other.owner == l.owner || other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType) || len(other.Path) > len(l.Path) || !expression.MatchString(literal) {
 			continue
 		}
 		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
@@ -169,7 +169,7 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		})
 		switch {
 		case explained:
-		case len(l.owner.Spec.TLS) > 0:
+		case len(l.owner.Spec.TLS) > 0, hasAnnotation(l.owner, "auth-tls-secret"):
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})

@@ -251,6 +251,8 @@ func (p *preview) verdictOf(problem ingress.Problem) Verdict {
 		return Differs
 	case p.decision.AffectsRoutes(problem):
 		return Refused
+	case problem.Reason == ingress.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
+		return Works // both controllers serve the default certificate
 	case problem.Reason == ingress.ReasonHostMissing:
 		return Works // ingress-nginx serves no certificate for a host without a rule either
 	case problem.Reason == ingress.ReasonHostTaken:

@@ -300,3 +300,10 @@ func TestIngressLibrary_TerminatingNamespaceReleasesHost(t *testing.T) {
 		t.Errorf("the host is routed to %s, want new_web_80", got)
 	}
 }
+
+func TestIngressLibrary_AffinityCookieHasDomain(t *testing.T) {
+	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/app", "affinity: cookie", "session-cookie-domain: .Shop.example"), unchanged)
+	if got := getFrom(t, "127.0.0.1", address, "/app").header.Get("Set-Cookie"); !strings.HasSuffix(got, "; HttpOnly; Domain=shop.example") {
+		t.Errorf("Set-Cookie = %q, want the domain shop.example", got)
+	}
+}

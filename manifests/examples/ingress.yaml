@@ -464,10 +464,11 @@ spec:
         dynamic-cookie-key {{ sha256sum .template.uid }}
         http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
         http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
+        http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
         http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
         http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
         http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
-        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes)]'
+        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
   maps:
     # Maps each host or wildcard to the backend for requests that match none of its paths.
     hosts.map:
