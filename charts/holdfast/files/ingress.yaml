@@ -21,6 +21,8 @@ spec:
     certificates: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: type=kubernetes.io/tls}
     # The issuer's Secrets have no type, so the line above does not select this one.
     fallback: {apiVersion: v1, resources: secrets, fieldSelector: "metadata.name=holdfast-fallback-certificate,type!=kubernetes.io/tls"}
+    # Other Secrets are watched one by one, and only while a served Ingress names them.
+    referenced: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"}
   # A change to this template is rejected if it breaks one of these probes on the first pod. If you
   # move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
   rollout:
@@ -40,6 +42,8 @@ spec:
         # The generated certificate that is served if there is no usable default certificate. No
         # client trusts it. With an empty name, the TLS handshake fails instead.
         fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}
+        # The authentication servers that every namespace may name in auth-url, besides its own.
+        authURLs: []
         # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
       # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
@@ -60,9 +64,21 @@ spec:
       proxyProtocol: false
       # Log every request to standard output.
       accessLog: true
+      # text, json, or an HAProxy log format. See docs/tasks/access-log.md.
+      accessLogFormat: text
       # The connection limit of each pod, and how much of it is reserved for health probes.
       maxConnections: 5000
       probeConnections: 200
+      # The size limit for the headers of a request or response. Memory per request grows with it.
+      maxHeaderBytes: 24576
+      # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
+      hsts: ""
+      # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply
+      # to the hosts of Ingresses. Use "" for none.
+      healthPath: /holdfast-healthz
+      # Repeat a GET or HEAD request if its pod closes the connection without a response. Every
+      # request then gets 3 attempts to reach a pod instead of 11.
+      retryUnanswered: false
       # Values for your own snippets. Any other setting that the library does not know is an error.
       custom: {}
   templateSnippets:
@@ -70,23 +86,443 @@ spec:
     requestRules:
       template: |
         {{- "" -}}
+    # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
+    accessLogFormat:
+      template: |
+        {{- $fields := list
+          `time="%[date,utime(%FT%TZ)]"` `client="%ci"` `status=%ST` `bytes=%B` `duration_ms=%Ta` `server_ms=%Tr` `state="%ts"`
+          `connection_error="%[fc_err]"` `namespace="%[var(txn.route),field(2,|)]"` `ingress="%[var(txn.route),field(3,|)]"` `service="%[var(txn.route),field(4,|)]"`
+          `endpoint="%si"` `request_id="%[var(txn.request_id)]"` `method="%[capture.req.method,bytes(0,256),json]"`
+          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[capture.req.uri,json,regsub(\x5c/,/,g)]"` `protocol="%[capture.req.ver]"`
+          `user_agent="%[var(txn.user_agent),json,regsub(\x5c/,/,g)]"` }}
+        {{- if eq .accessLogFormat "text" }}{{ join " " $fields }}
+        {{- else if eq .accessLogFormat "json" }}{"{{ join `,"` $fields | replace "=" `":` }}}
+        {{- else if regexMatch `^[^'\n]*%[^'\n]*$` (trim .accessLogFormat) }}{{ trim .accessLogFormat }}
+        {{- else }}{{ fail "accessLogFormat must be text, json, or an HAProxy log format on one line and without single quotation marks" }}
+        {{- end -}}
+    # The remaining snippets implement annotations. Their rules are fixed, and read each route's flags and
+    # settings from maps, so that an edit needs no reload. See docs/design/route-settings.md.
+    has:
+      template: |-
+        { var(txn.flags) -m sub ,{{ . }}, }
+    setting:
+      template: |-
+        var(txn.id),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+    pathSetting:
+      template: |-
+        var(txn.pathid),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+    # The rules of all profiles for routes with annotations, in order.
+    features:
+      template: |
+        http-request set-var(txn.id) var(txn.route),field(5,|)
+        http-request set-var(txn.flags) var(txn.route),field(6,|)
+        http-request set-var(txn.pathid) var(txn.route),field(7,|)
+        http-request deny unless { var(txn.flags) -m beg , }
+        {{ include "clientAddress" . }}
+        {{ include "clientCertificates" . }}
+        {{ include "headerSettings" . }}
+        {{ include "sourceLists" . }}
+        {{ include "cors" . }}
+        {{ include "rateLimits" . }}
+        {{ include "redirects" . }}
+        {{ include "bodySize" . }}
+        {{ include "authentication" . }}
+        {{ include "headers" . }}
+        {{ include "rewrite" . }}
+        {{ include "externalName" . }}
+        {{ include "timeouts" . }}
+    # Tells the application who the client is. Behind trusted proxies, that is the last address in
+    # X-Forwarded-For that is not a trusted proxy. txn.bits is unset if there is no such address.
+    forwardedFor:
+      template: |
+        {{- if .trustedProxies }}
+        http-request set-var(txn.client) src
+        {{ include "clientBits" "TRUE" }}
+        acl client_is_proxy var(txn.bits),map_beg({{ mapPath "sources.map" }}) -m found
+        # HAProxy does not split a header at quoted commas, so a quote could hide the address that a proxy appends.
+        http-request unset-var(txn.bits) if { req.fhdr(X-Forwarded-For) -m sub '"' }
+        {{- range list 1 2 3 4 }}
+        acl has_hop{{ . }} req.hdr(X-Forwarded-For,-{{ . }}) -m found
+        http-request unset-var(txn.bits) if has_hop{{ . }} client_is_proxy !{ req.hdr_ip(X-Forwarded-For,-{{ . }}),set-var(txn.client) -m found }
+        {{ include "clientBits" (printf "has_hop%d client_is_proxy" .) }}
+        {{- end }}
+        http-request unset-var(txn.bits) if { req.hdr(X-Forwarded-For,-5) -m found } client_is_proxy
+        http-request del-header X-Real-IP
+        http-request add-header X-Real-IP %[var(txn.client)] if { var(txn.bits) -m found }
+        # Many applications read only one line, so join the last five.
+        http-request set-header X-Forwarded-For "{{ range list 5 4 3 2 1 }}%[req.fhdr(X-Forwarded-For,-{{ . }}),concat(', ')]{{ end }}%[src]"
+        {{- else }}
+        http-request add-header X-Real-IP %[src]
+        http-request add-header X-Forwarded-For %[src]
+        {{- end }}
+    # Provides txn.client and txn.bits to the routes that need them, or denies the request.
+    clientAddress:
+      template: |
+        {{- $needed := include "has" "client" }}
+        {{- if not .trustedProxies }}
+        http-request set-var(txn.client) src if {{ $needed }}
+        {{ include "clientBits" $needed }}
+        {{- end }}
+        http-request deny if {{ $needed }} !{ var(txn.bits) -m found }
+    # Sets txn.bits to the family and the bits of txn.client, if a condition holds. An IPv4-mapped address
+    # counts as IPv4. The variable must hold an address and not text; ipmask would turn 6to4 into IPv4.
+    clientBits:
+      template: |
+        {{- $family := "regsub(^,6:),regsub('^6:(0{80}1{16})?(?!.{33})',4:)" }}
+        .if version_atleast(3.4)
+        http-request set-var(txn.bits) "var(txn.client),base2,{{ $family }}" if {{ . }}
+        .else
+        http-request set-var(txn.bits) "var(txn.client),hex,regsub(0,0000,g)
+        {{- range untilStep 1 16 1 }},regsub({{ printf "%X,%04b" . . }},g){{ end }},{{ $family }}" if {{ . }}
+        .endif
+    # Sets txn.listed to the value of the longest network in a list that contains the client, or to "none".
+    matchClient:
+      template: |
+        http-request set-var(txn.listed) var(txn.id),concat(|{{ .list }}|,txn.bits),map_beg({{ mapPath "sources.map" }},none) if {{ include "has" .flag }}
+    # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
+    # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
+    ambiguousPath:
+      template: |
+        acl guarded var(txn.route),field(8,|),set-var(txn.depth) -m reg .
+        # /admin/;/../x, if dot segments are not resolved
+        acl ambiguous_path path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)'
+        # /admin\x in WHATWG URL parsers, and //x/admin in parsers that read x as a host
+        acl ambiguous_path path -m reg '\\|^//'
+        # /;%2Fx/admin in servlet containers, and /;%%32Fx/admin, which hides the escape
+        acl ambiguous_path path -m reg -i ';[^/]*%2f|%[0-9a-f]?%'
+        # /café without escapes, which does not match the route /caf%C3%A9. Browsers escape all of these.
+        acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
+        # /admin/., which servlet containers and Go read as the exact path /admin
+        acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
+        # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
+        acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
+    # auth-tls-*
+    clientCertificates:
+      template: |
+        # txn.tls_policy is "CA|policy|,option,option,". It stays unset for an ACME challenge.
+        acl tls_challenge var(txn.flags) -m sub ,client-cert-acme,
+        http-request set-var(txn.tls_policy) var(txn.site),concat(|client-cert),map_str({{ mapPath "settings.map" }},missing) if {{ include "has" "client-cert" }}
+        acl tls_checked var(txn.tls_policy) -m found
+        http-request unset-var(txn.tls_policy) if tls_checked tls_challenge METH_GET { pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$' }
+        # Earlier versions resume a session that another CA has verified, or do not tell which CA a handshake has used.
+        .if version_atleast(3.4.4)
+        acl tls_required var(txn.tls_policy) -m sub ,on,
+        acl tls_port ssl_fc
+        acl tls_port dst_port {{ .httpsPort }}
+        http-request deny if { var(txn.tls_policy) -m str missing } || tls_required !tls_port
+        # The handshake must have used this host's name and current CA, whose ID ends the name of the server's
+        # certificate. Otherwise, and for a request from an old worker, 421 asks for a new connection.
+        http-request set-var(txn.tls_ca) var(txn.tls_policy),field(1,|),regsub(^,trust_),concat(.pem) if tls_checked
+        acl tls_same_ca ssl_fc_crtname,field(-1,_,2),strcmp(txn.tls_ca) eq 0
+        acl tls_same_host ssl_fc_sni,lower,strcmp(txn.host) eq 0
+        # No response ends an HTTP/2 connection, and many clients would go on using it.
+        http-request reject if tls_checked { fc_http_major 2 } tls_same_host !tls_same_ca
+        http-request return status 421 hdr Connection close content-type text/plain string "open a new connection for this host\n" if tls_checked tls_port !tls_same_ca || tls_checked tls_port !tls_same_host
+        # These OpenSSL errors mean that the issuer is unknown, which optional_no_ca accepts.
+        acl tls_accepted ssl_c_verify 0
+        acl tls_accepted ssl_c_verify,concat(|,txn.tls_policy) -m reg '^(18|19|20|21|27)[|].*,optional_no_ca,'
+        {{- $refused := "tls_required !{ ssl_c_used } || tls_checked { ssl_c_used } !tls_accepted" }}
+        http-request set-var(txn.tls_refused) var(txn.tls_policy),field(2,|),concat(|client-error-page),map_str({{ mapPath "settings.map" }},none) if {{ $refused }}
+        http-request redirect location %[var(txn.tls_refused)] if { var(txn.tls_refused) -m beg http }
+        http-request return status 400 content-type text/plain string "a valid client certificate is required\n" if {{ $refused }}
+        http-request set-var-fmt(txn.tls_subject) %[var(txn.tls_policy),field(2,|)]%[ssl_c_s_dn(,0,rfc2253)] if { var(txn.tls_policy) -m sub ,subject, }
+        # The length is that of the policy's ID plus 512.
+        http-request deny if { var(txn.tls_subject),length gt 528 } || { var(txn.tls_policy) -m sub ,subject, } !{ var(txn.tls_subject),map_reg({{ mapPath "subjects.map" }}) -m found }
+        # Even a trusted proxy must not supply these headers.
+        http-request del-header ^ssl[-_]client[-_] -m reg if tls_checked
+        http-request add-header ssl-client-verify NONE if tls_checked !{ ssl_c_used }
+        http-request add-header ssl-client-verify "%[ssl_c_verify,iif('FAILED:unable to verify the first certificate',SUCCESS)]" if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
+        http-request add-header ssl-client-cert '-----BEGIN%%20CERTIFICATE-----%%0A%[ssl_c_der,base64,regsub("(.{1,64})",\1!,g),url_enc,regsub(%21,%0A,g)]-----END%%20CERTIFICATE-----%%0A' if { var(txn.tls_policy) -m sub ,pass, } { ssl_c_used }
+        .else
+        http-request return status 403 content-type text/plain string "client certificates need HAProxy 3.4.4\n" if tls_checked
+        .endif
+    # allowlist-source-range and denylist-source-range
+    sourceLists:
+      template: |
+        {{- range list "allow" "deny" }}
+        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
+        http-request deny if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
+        {{- end }}
+        # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
+        http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
+    # limit-*
+    rateLimits:
+      template: |
+        {{ include "matchClient" (dict "list" "unlimited" "flag" "limits") }}
+        http-request deny if {{ include "has" "limits" }} !{ var(txn.listed) -m str exempt } !{ {{ include "setting" "limits" }},set-var(txn.limits) -m found }
+        acl limited var(txn.limits) -m found
+        # The first table never evicts a client. The second rule has an effect only if that table is full.
+        {{- range list "rate_limits" "rate_limits_overflow" }}
+        http-request track-sc2 var(txn.id),concat(|,txn.limits),concat(|,txn.bits),sha1 table {{ . }} if limited
+        {{- end }}
+        acl over_limit sc2_conn_cur,neg,add(txn.connections) -m int lt 0
+        http-request set-var(txn.connections) var(txn.limits),field(7,:) if limited
+        # Each client has a leaky bucket per second and one per minute. Tags 0 and 1 hold their levels, and
+        # tag 2 the time of the last accepted request. That time can be ahead if another thread has set it.
+        http-request set-var(txn.now) date(0,ms),and(4294967295) if limited
+        http-request set-var(txn.elapsed) sc_get_gpt(2,2),neg,add(txn.now),and(4294967295) if limited
+        http-request set-var(txn.elapsed) int(0) if { var(txn.elapsed) -m int gt 4294900000 }
+        {{- range $tag, $field := list 1 4 }}
+        http-request set-var(txn.leaked) var(txn.limits),field({{ add $field 1 }},:),mul(txn.elapsed) if limited
+        http-request set-var(txn.level{{ $tag }}) int(0) if limited !{ sc_get_gpt({{ $tag }},2),sub(txn.leaked),set-var(txn.level{{ $tag }}) -m int gt 0 }
+        acl over_limit var(txn.limits),field({{ add $field 2 }},:),sub(txn.level{{ $tag }}) -m int lt 0
+        {{- end }}
+        http-request return status 503 content-type text/plain string "too many requests from this client\n" if limited over_limit
+        http-request sc-set-gpt(2,2) var(txn.now) if limited
+        http-request sc-set-gpt(0,2) var(txn.limits),field(1,:),add(txn.level0) if limited
+        http-request sc-set-gpt(1,2) var(txn.limits),field(4,:),add(txn.level1) if limited
+    # Redirects other than those to HTTPS.
+    # A row has the code, the start of the URL, and then "+" and the following text for each variable in use.
+    redirects:
+      template: |
+        {{- $scheme := "req.fhdr(X-Forwarded-Proto),field(1,','),regsub('^(?!http(?!.)).*',https)" }}
+        http-request set-var(txn.redirect) {{ include "setting" "redirect" }} if {{ include "has" "redirect" }}
+        http-request set-var(txn.redirect) {{ include "setting" "app-root" }} if {{ include "has" "app-root" }}
+        http-request set-var-fmt(txn.location) %[var(txn.redirect),field(2,|)] if { var(txn.redirect) -m found }
+        {{- range $at, $value := list $scheme "var(txn.host)" "req.fhdr(Host)" "pathq" "var(txn.path)" "query,regsub(.+,?)" "query" }}
+        {{- $field := printf "var(txn.redirect),field(%d,|)" (add $at 3) }}
+        http-request set-var-fmt(txn.location) "%[var(txn.location)]%[{{ $value }}]%[{{ $field }},regsub(^.,)]" if { {{ $field }} -m beg + }
+        {{- end }}
+        {{- range list 301 302 303 307 308 }}
+        http-request redirect location %[var(txn.location)] code {{ . }} if { var(txn.redirect) -m beg {{ . }} }
+        {{- end }}
+        http-request redirect location "%[{{ $scheme }}]://www.%[var(txn.site)]%[pathq]" code 308 if {{ include "has" "add-www" }}
+        http-request redirect location "%[{{ $scheme }}]://%[var(txn.site),field(2,.,0)]%[pathq]" code 308 if {{ include "has" "remove-www" }}
+    # enable-cors and cors-*
+    cors:
+      template: |
+        http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
+        acl cors_has_list var(txn.cors) -m beg listed
+        acl cors_has_origin req.fhdr(Origin,1),lower,set-var(txn.origin) -m reg '^[^*]{1,300}$'
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
+        http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
+        http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
+        acl cors_allowed var(txn.cors_origin) -m found
+        http-request return status 204 if cors_allowed METH_OPTIONS
+        http-after-response add-header Vary Origin if cors_has_list !{ res.hdr(Vary) -i -m str Origin }
+        http-after-response set-header Access-Control-Allow-Origin %[var(txn.cors_origin)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Credentials true if cors_allowed { var(txn.cors),field(2,|) -m str true }
+        http-after-response set-header Access-Control-Allow-Methods %[var(txn.cors),field(3,|)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Headers %[var(txn.cors),field(4,|)] if cors_allowed
+        http-after-response set-header Access-Control-Expose-Headers %[var(txn.cors),field(5,|)] if cors_allowed { var(txn.cors),field(5,|) -m reg . }
+        http-after-response set-header Access-Control-Max-Age %[var(txn.cors),field(6,|)] if cors_allowed
+    # proxy-body-size
+    bodySize:
+      template: |
+        acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
+        # Unlike req.hdr_val, the conversion from text does not overflow.
+        http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
+    # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
+    authentication:
+      template: |
+        {{- $external := include "has" "auth-url" }}
+        http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
+        .if !version_atleast(3.4)
+        http-request deny if {{ $external }}
+        .endif
+        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
+        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
+        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
+        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 }
+        {{- range list 400 500 503 }}
+        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
+        {{- end }}
+        http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
+        http-request del-header Authorization if {{ include "has" "auth-basic" }}
+        .if version_atleast(3.4)
+        http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
+        http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
+        acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
+        acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
+        http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
+        .endif
+    # Loads the header edits early, so that they also apply to redirects and denials.
+    headerSettings:
+      template: |
+        http-request deny if {{ include "has" "headers" }} !{ {{ include "setting" "headers" }},set-var(txn.headers) -m found }
+        # Store each variable as ;name= followed by its length and its value, both percent-encoded.
+        http-request set-var-fmt(txn.variables) '
+        {{- range $name, $value := dict "id" "req.fhdr(X-Request-ID)" "client" "req.fhdr(X-Real-IP)" "host" "var(txn.host)" "authority" "req.fhdr(Host)"
+            "scheme" "req.hdr(X-Forwarded-Proto,1)" "method" "method,concat()" "origin" "req.fhdr(Origin)" -}}
+        ;{{ $name }}=%%%[{{ $value }},bytes(0,239),length,hex,bytes(14)]%[{{ $value }},bytes(0,239),url_enc]
+        {{- end }}' if {{ include "has" "header-variables" }}
+    # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
+    headers:
+      template: |
+        .if version_atleast(3.4)
+        {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}
+        {{- $expand := print `concat(,txn.variables),regsub("<([^:]*):([a-z]+)>(?=.*;\2=(%[0-9A-F]{2}[^;]+))","\1\3",g),`
+            `regsub("<[^>]*>|;.*",,g),url_dec,base64,regsub(=,A,g),concat(AAAA),b64dec` }}
+        {{- $success := "{ status 200 201 204 206 301 302 303 304 307 308 }" }}
+        # A rule does nothing if txn.headers is not set.
+        http-request del-headers-bin var(txn.headers),field(1,|),b64dec
+        http-request add-headers-bin var(txn.headers),field(4,|),b64dec
+        http-request add-headers-bin 'var(txn.headers),field(5,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-response del-headers-bin var(txn.headers),field(2,|),b64dec
+        http-after-response del-headers-bin var(txn.headers),field(3,|),b64dec
+        http-after-response add-headers-bin var(txn.headers),field(6,|),b64dec
+        http-after-response add-headers-bin 'var(txn.headers),field(7,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-after-response add-headers-bin var(txn.headers),field(8,|),b64dec if {{ $success }}
+        http-after-response add-headers-bin 'var(txn.headers),field(9,|),{{ $expand }}' if { var(txn.variables) -m found } {{ $success }}
+        .else
+        http-request deny if {{ include "has" "headers" }}
+        .endif
+    # The ACL scan_paths looks up txn.subject in the host's map of regular expressions, and stores the value
+    # in txn.match. It is false if the path is too long. The converter field skips the other maps.
+    scanPaths:
+      template: |
+        {{- range until 8 }}
+        acl scan_paths var(txn.regex_map),field(2,{{ . }}),concat(,txn.site,|),concat(,txn.subject),map_regm({{ mapPath (printf "regex-%d.map" .) }},-),set-var(txn.match) -m reg ^[^!]
+        {{- end }}
+    # Replaces txn.route on hosts with regular expressions. The ACLs set variables, so that other hosts
+    # pay for only two rules.
+    regexPaths:
+      template: |
+        acl has_expressions var(txn.site),concat(|regex),map_str({{ mapPath "settings.map" }}),set-var(txn.regex_map) -m found
+        # Expressions match the decoded path. Invalid escapes, NUL and newline stay as they are.
+        acl decode_path 'var(txn.path),regsub("%(?![0-9A-F]{2}(?<!00|0A))",%25,g),url_dec,set-var(txn.subject)' -m found
+        {{- include "scanPaths" . }}
+        http-request return status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
+        http-request set-var(txn.route) var(txn.match),field(1,>),ltrim(=) if { var(txn.match) -m sub | }
+    # rewrite-target, x-forwarded-prefix and upstream-vhost
+    rewrite:
+      template: |
+        acl rewrites var(txn.target) -m found
+        # The lines of txn.target are the path, the query, the prefix header, and the length of the fixed part of the path.
+        http-request set-var(txn.target) var(txn.match),field(2,>,0) if {{ include "has" "rewrite" }}
+        http-request deny deny_status 400 if rewrites { var(txn.path) -m reg '%(?![0-9A-F]{2}(?<!00|0A))' }
+        # Routing ignores path parameters. Keep them if the path has the same route with them.
+        {{- include "scanPaths" . }}
+        acl has_parameters path,set-var(txn.subject) -m reg '^(?!.*(%|//)).*;'
+        http-request set-var(txn.target) var(txn.match),field(2,>,0) if rewrites has_parameters scan_paths { var(txn.match),field(1,>),strcmp(txn.route) eq 0 }
+        # A group can complete a dot segment, or a path that another Ingress protects.
+        http-request set-var(txn.target) var(txn.target),regsub(^/*,/) if rewrites
+        http-request deny deny_status 400 if rewrites { var(txn.target) -m reg '^.*[/\\][.][.]?[/\\;\n]' }
+        acl guarded_rewrite var(txn.route),field(8,|) -m reg .
+        http-request set-var-fmt(txn.protected) "%[var(txn.site)]|%[var(txn.route),field(2,|)]|%[var(txn.route),field(4,|)]|%[var(txn.target),field(1,\n),regsub(';[^/]*',,g),concat(/),regsub('[/\\x5c]+',/,g),bytes(0,512),lower,hex]" if rewrites guarded_rewrite
+        acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),set-var(txn.protector) -m found
+        acl own_target var(txn.route),field(3,|),strcmp(txn.protector) eq 0
+        http-request deny if protected_target !own_target { "var(txn.target),field(4,\n),set-var(txn.fixed)" -m found } { var(txn.protected),field(1,|),sub(txn.fixed) gt 0 }
+        # Encode the path again, except for the characters that need no escape.
+        http-request set-var(txn.target) "var(txn.target),url_enc,regsub(%0A,?,g)
+        {{- range $code, $char := dict "21" "!" "24" `\$` "26" "&" "28" "(" "29" ")" "2A" "*" "2B" "+" "2C" "," "2F" "/" "3A" ":" "3D" "=" "40" "@" }},regsub(%{{ $code }},'{{ $char }}',g){{ end }}" if rewrites { var(txn.path) -m sub % }
+        http-request set-var(txn.target) "var(txn.target),regsub(\n,?,g)" if rewrites
+        # The last line is missing if the result did not fit into a buffer.
+        http-request return status 414 if {{ include "has" "rewrite" }} !{ var(txn.target),field(4,?) -m reg ^[0-9]+$ }
+        http-request set-var(txn.query) query if rewrites !{{ include "has" "drop-query" }}
+        http-request set-pathq %[var(txn.target),field(1,?,2),concat(&,txn.query),regsub(\'[?]&$|&$|(?<=[?])&\',)] if rewrites
+        http-request redirect location %[{{ include "setting" "rewrite-origin" }}]%[pathq] code 302 if rewrites {{ include "has" "rewrite-redirect" }}
+        http-request set-header X-Forwarded-Prefix %[var(txn.target),field(3,?)] if { var(txn.target),field(3,?) -m reg . }
+        http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
+        http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
+    # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
+    externalName:
+      template: |
+        {{- with (ingress).ExternalNetworks }}
+        {{- $external := include "has" "external" }}
+        http-request set-var(txn.external) {{ include "pathSetting" "external" }} if {{ $external }}
+        http-request set-var(txn.address) var(txn.external),field(2,:) if { var(txn.external) -m beg address: }
+        http-request do-resolve(txn.address,cluster,ipv4) var(txn.external),field(2,:) if { var(txn.external) -m beg name: }
+        http-request return status 503 content-type text/plain string "the external name does not resolve\n" if {{ $external }} !{ var(txn.address) -m found }
+        {{- range chunk 40 .Allowed }}
+        acl allowed_address var(txn.address) -m ip {{ join " " . }}
+        {{- end }}
+        {{- range chunk 40 .Denied }}
+        acl denied_address var(txn.address) -m ip {{ join " " . }}
+        {{- end }}
+        http-request return status 503 content-type text/plain string "the external name has an address that is not allowed\n" if {{ $external }} !allowed_address || {{ $external }} denied_address
+        http-request set-dst var(txn.address) if {{ $external }}
+        {{- end }}
+    # upstream-hash-by
+    hash:
+      template: |
+        balance hash var(txn.hash),sha1
+        hash-type consistent
+        http-request set-var(txn.hash) str(key)
+        {{- range $part, $value := dict "host" "var(txn.host)" "path" "var(txn.path)" "query" "query" "client" "req.fhdr(X-Real-IP)" }}
+        http-request set-var(txn.hash) {{ $value }},concat(|,txn.hash) if {{ include "has" (print "hash-" $part) }}
+        {{- end }}
+        # Fetches need a fixed name, so put the name in front of the text, and find it again with a backreference.
+        {{- range list (list "http" "req.hdrs" `\n` ": " `\r`) (list "cookie" "req.fhdr(Cookie)" "; *" "=" ";") (list "arg" "query" "&" "=" "&") }}
+        {{- $name := print "hash-" (first .) }}
+        {{- $pattern := printf `(?is)^([^;]++);(?:.*?%s)??\1%s([^%s]*).*|.+` (index . 2) (index . 3) (index . 4) }}
+        http-request set-var(txn.hash) '{{ include "setting" $name }},concat(;,txn.text),regsub("{{ $pattern }}",\2),concat(,txn.hash)' if {{ include "has" $name }} { {{ index . 1 }},set-var(txn.text) -m found }
+        {{- end }}
+    # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
+    timeouts:
+      template: |
+        http-request set-timeout server {{ include "setting" "timeout" }} if {{ include "has" "timeout" }}
+        http-request set-timeout tunnel {{ include "setting" "timeout" }} if {{ include "has" "tunnel-timeout" }}
+    # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
+    affinity:
+      template: |
+        cookie holdfast-affinity insert indirect nocache dynamic
+        # Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
+        dynamic-cookie-key {{ sha256sum .template.uid }}
+        http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
+        http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
+        http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
+        http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
+        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
+        http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
+        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
   maps:
     # Maps each host or wildcard to the backend for requests that match none of its paths.
     hosts.map:
       template: |
-        {{ (ingress).Hosts | join "\n" }}
+        {{ (ingress).Map "hosts" }}
     # These two map host and path to a backend. Prefixes end with a slash.
     exact.map:
       template: |
-        {{ (ingress).Exact | join "\n" }}
+        {{ (ingress).Map "exact" }}
     prefix.map:
       template: |
-        {{ (ingress).Prefixes | join "\n" }}
+        {{ (ingress).Map "prefix" }}
+    # The paths of hosts with regular expressions. A request is compared with the rows of only one map.
+    regex-0.map: {template: "{{ (ingress).Map `regex-0` }}\n"}
+    regex-1.map: {template: "{{ (ingress).Map `regex-1` }}\n"}
+    regex-2.map: {template: "{{ (ingress).Map `regex-2` }}\n"}
+    regex-3.map: {template: "{{ (ingress).Map `regex-3` }}\n"}
+    regex-4.map: {template: "{{ (ingress).Map `regex-4` }}\n"}
+    regex-5.map: {template: "{{ (ingress).Map `regex-5` }}\n"}
+    regex-6.map: {template: "{{ (ingress).Map `regex-6` }}\n"}
+    regex-7.map: {template: "{{ (ingress).Map `regex-7` }}\n"}
+    # The values of annotations, and the networks of source lists.
+    settings.map:
+      template: |
+        {{ (ingress).Map "settings" }}
+    sources.map:
+      template: |
+        {{ (ingress).Map "sources" }}
+    # The expressions of auth-tls-match-cn.
+    subjects.map:
+      template: |
+        {{ (ingress).Map "subjects" }}
     # Hosts that ask for TLS.
     tls.map:
       template: |
         {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
   files:
+    # The message with which HAProxy asks holdfast-auth about a request.
+    auth.spoe:
+      template: |
+        [auth]
+        spoe-agent auth
+            groups auth
+            use-backend holdfast_auth
+            # holdfast-auth gives up after 15s. Since HAProxy 3.1, only the first timeout applies.
+            timeout processing 20s
+            timeout hello 5s
+            timeout idle 30s
+        spoe-group auth
+            messages request
+        spoe-message request
+            args ingress=var(txn.route),field(5,|) policy=var(req.policy)
+            args site=var(txn.site) host=var(txn.host) method=method,concat() uri=pathq headers=req.hdrs_bin
+            args peer=src,concat() client=var(txn.client),concat()
     trusted-proxies.txt:
       template: |
         {{ .trustedProxies | join "\n" }}
@@ -106,10 +542,46 @@ spec:
           hard-stop-after 24h
           # The agent sets this variable before it reloads. See the backend current_worker.
           set-var proc.replaced bool(false)
+          # The agent sets this variable when its pod is deleted.
+          set-var proc.terminating bool(false)
+          {{- if or (lt (int .maxHeaderBytes) 8192) (gt (int .maxHeaderBytes) 262144) }}{{ fail "maxHeaderBytes must be between 8192 and 262144" }}{{ end }}
+          # A part of each buffer is reserved for the headers that rules add.
+          tune.bufsize {{ add .maxHeaderBytes 8192 }}
+          tune.maxrewrite 8192
           # Required by normalize-uri.
           expose-experimental-directives
           # Current browsers do not support older versions either.
           ssl-default-bind-options ssl-min-ver TLSv1.2
+
+      # The pod's container "auth". This backend comes first, so that it inherits no HTTP settings.
+      backend holdfast_auth
+          mode tcp
+          timeout connect 1s
+          timeout server 35s
+          server auth /var/lib/holdfast-auth/spoe.sock
+
+      {{ if (ingress).ExternalNetworks -}}
+      resolvers cluster
+          parse-resolv-conf
+          accepted_payload_size 4096
+
+      {{ end -}}
+      # The agent computes the traffic metrics from one line per response. See docs/design/agent.md.
+      .if version_atleast(3.1)
+      ring traffic
+          format short
+          size 2097152
+          timeout connect 1s
+          timeout server 1m
+          server agent uxst@/var/lib/holdfast/run/traffic.sock
+
+      log-profile traffic
+          on http-after-res format "%ST %ts %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
+          on any drop
+
+      log-profile access
+          on http-after-res drop
+      .endif
 
       # Settings for all frontends and backends.
       defaults services
@@ -118,7 +590,6 @@ spec:
           option httplog
           # Do not log load balancer health checks, which connect and send nothing.
           option dontlognull
-          option forwardfor
           balance roundrobin
           # Within a cluster, a pod either accepts a connection quickly or is gone. With this
           # timeout, skipping two dead pods takes less than a second.
@@ -129,14 +600,21 @@ spec:
           srvtcpka-idle 5s
           srvtcpka-intvl 2s
           srvtcpka-cnt 3
-          # During a rollout, several listed endpoints may already be gone.
+          # During a rollout, several listed endpoints may already be gone. HAProxy has one limit for
+          # all kinds of retries, and a request that crashes its application must not reach every pod.
+      {{- if .retryUnanswered }}
+          retry-on conn-failure empty-response
+          retries 2
+      {{- else }}
+          retry-on conn-failure
           retries 10
+      {{- end }}
           option redispatch 1
           # A stopping worker serves one more request on each idle connection. Closing the
           # connection right away could lose that request.
           option idle-close-on-response
-          # A terminating pod may close a connection just as a request arrives.
-          retry-on conn-failure empty-response
+          # Otherwise the kernel holds each small chunk of an HTTP/1.1 stream back for 200 ms.
+          option http-no-delay
           # Maximum inactivity within a request or response.
           timeout client 60s
           timeout server 60s
@@ -147,6 +625,9 @@ spec:
           # WebSockets may idle for an hour, but only briefly once the client has closed its side.
           timeout tunnel 1h
           timeout client-fin 10s
+
+      # HAProxy warns if sections inherit from the same defaults both by name and by position.
+      defaults frontends from services
 
       # Kubelet probes. Connections are closed quickly, so that other clients cannot block them.
       frontend status
@@ -181,13 +662,39 @@ spec:
       frontend web
           {{- $clients := sub .maxConnections (add .probeConnections 10) }}
           maxconn {{ $clients }}
-      {{- if not .accessLog }}
           no log
+      {{- if .accessLog }}
+          log-format '{{ include "accessLogFormat" . }}'
+          error-log-format '{{ include "accessLogFormat" . }}'
+          http-request set-var(txn.user_agent) req.fhdr(User-Agent),bytes(0,256)
+      .if version_atleast(3.1)
+          log stdout len 16384 format raw profile access local0
+      .else
+          log stdout len 16384 format raw local0
+      .endif
       {{- end }}
+      .if version_atleast(3.1)
+      {{- if not .accessLog }}
+          # HAProxy formats this line even if no log uses it.
+          log-format -
+      {{- end }}
+          log ring@traffic profile traffic local0
+          # A stopping worker disconnects the ring, so it sends datagrams. Each socket queues only a few.
+          # In descending order, a thread that overtakes another one rarely misses its turn.
+      {{- range untilStep 24 0 -1 }}
+          log uxdg@/var/lib/holdfast/run/traffic-{{ . }}.sock format raw sample {{ . }}:24 profile traffic local0 notice
+      {{- end }}
+          http-after-response set-log-level notice if { stopping } !{ var(txn.handover) -m found }
+          # Count a response when it starts, so that the duration of a stream is not taken for latency.
+          http-after-response do-log
+          # The line at the end of the request must not take a socket's turn.
+          http-after-response set-log-level info if { stopping } !{ var(txn.handover) -m found }
+      .endif
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
-          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
+          {{- /* The snippet clientCertificates rejects invalid client certificates, so the handshake does not. */}}
+          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} ca-ignore-err all crt-ignore-err all alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
       {{- end }}
       {{- end }}
           # This socket trusts the client address that it is told. Only the pod's user can open its
@@ -199,8 +706,15 @@ spec:
       {{- end }}
           # After a reload, an old worker skips all rules and passes its requests on.
           http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
+      .if version_atleast(3.0)
+          http-request set-timeout client 24h if { var(txn.handover) -m found }
+      .endif
+          http-request set-log-level silent if { var(txn.handover) -m found }
           http-request allow if { var(txn.handover) -m found }
-          http-request del-header X-Holdfast-Handover
+          # Keep the client's request ID only if it is safe to log.
+          http-request set-var(txn.request_id) uuid unless { req.fhdr(X-Request-ID,1),set-var(txn.request_id) -m reg '^[A-Za-z0-9_.:=+/-]{1,128}$' }
+          http-request set-header X-Request-ID %[var(txn.request_id)]
+          unique-id-format %[var(txn.request_id)]
           # Break loops. If an endpoint points back to this proxy, a single request could use up
           # all connections.
           http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
@@ -221,13 +735,26 @@ spec:
           http-request add-header X-Forwarded-Proto https if arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
           http-request add-header X-Forwarded-Proto http if !arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
           http-request add-header X-Forwarded-Host %[req.hdr(Host)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
+          acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
+          # Services and load balancers translate ports, so only the Host header has the client's port.
+          acl has_port req.fhdr(X-Forwarded-Port) -m found
+          http-request add-header X-Forwarded-Port %[req.fhdr(Host),field(-1,:)] if { req.fhdr(Host) -m reg ':[0-9]{1,5}$' } !has_port
+          http-request add-header X-Forwarded-Port 80 if plain_http !has_port
+          http-request add-header X-Forwarded-Port 443 unless has_port
+      {{- with .hsts }}
+          {{- if not (regexMatch "^(?i)max-age=[0-9]+(; ?(includeSubDomains|preload))*$" (toString .)) }}{{ fail "hsts must look like max-age=31536000; includeSubDomains" }}{{ end }}
+          http-request set-var(txn.hsts) bool(true) unless plain_http
+          http-after-response set-header Strict-Transport-Security "{{ . }}" if { var(txn.hsts) -m found } !{ res.fhdr(Strict-Transport-Security) -m found }
+      {{- end }}
+      {{- if .retryUnanswered }}
           # Retry only GET and HEAD, because other methods may have side effects.
           http-request disable-l7-retry unless METH_GET
+      {{- end }}
           http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
           # The application still receives the original path. These rules have no effect unless
-          # the path or query contains "%", ";", "//" or "/.", so most requests can skip them.
-          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;]|/[/.]' }
+          # the path or query contains "%", ";", "\", "//", "/." or a character that must be escaped.
+          http-request set-var(txn.pathq) pathq if { pathq -m reg '[%;\\"<>`{}[:^graph:]]|/[/.]' }
           acl unusual_path var(txn.pathq) -m found
           # Do not add a condition to these two. Some HAProxy releases then silently skip them.
           http-request normalize-uri percent-decode-unreserved
@@ -241,14 +768,35 @@ spec:
           http-request set-var(txn.path) path
           http-request set-pathq %[var(txn.pathq)] if unusual_path
       {{- include "requestRules" . }}
+          {{- include "forwardedFor" . | trim | nindent 4 }}
           # Select the most specific host: the exact name, then its wildcard, then "*".
           http-request set-var(txn.site) var(txn.host)
           http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
           http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
-          # Select the backend: an exact path, then the longest prefix, then the host's default.
-          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
-          http-request set-var(txn.backend) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.backend) -m found }
-          http-request set-var(txn.backend) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.backend) -m found }
+      {{- with .healthPath }}
+          {{- if not (regexMatch "^/[A-Za-z0-9/_.~-]*$" .) }}{{ fail "healthPath must be a path such as /healthz" }}{{ end }}
+          # An address counts even if it has an owner, because a tenant's wildcard such as *.0.0.7 matches it.
+          acl unnamed_host var(txn.site) -m str *
+          acl unnamed_host var(txn.host) -m reg '^[0-9.]+$'
+          acl health_check var(txn.path) -m str {{ . }}
+          http-request return status 200 content-type text/plain string "ok\n" if health_check unnamed_host !{ stopping } !{ var(proc.terminating) -m bool }
+          http-request return status 503 content-type text/plain string "terminating\n" if health_check unnamed_host
+      {{- end }}
+          # Select the route: an exact path, then the longest prefix, then the host's default.
+          http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
+          http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.route) -m found }
+          http-request set-var(txn.route) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.route) -m found }
+          {{- include "regexPaths" . | trim | nindent 4 }}
+          http-request set-var(txn.backend) var(txn.route),field(1,|)
+          {{- include "ambiguousPath" . | trim | nindent 4 }}
+          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
+          http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
+          http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
+      .if version_atleast(3.0)
+          http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
+      .endif
       {{- if .redirectToHTTPS }}
           # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
           http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
@@ -261,10 +809,9 @@ spec:
           acl acme_route var(txn.site),concat(,txn.path,/),map_str({{ mapPath "prefix.map" }}) -m found
           acl acme_route var(txn.site),concat(/.well-known/acme-challenge/),map_str({{ mapPath "prefix.map" }}) -m found
           http-request unset-var(txn.secure) if METH_GET acme_request acme_route
-          # The backends of Ingresses with ssl-redirect: "false" have this suffix.
-          http-request unset-var(txn.secure) if { var(txn.backend) -m end .plain }
-          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } { req.fhdr(X-Forwarded-Proto),field(1,\,) http }
+          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } plain_http !{ var(txn.route) -m sub ,allow-http, }
       {{- end }}
+          http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
           # send many.
           http-request track-sc1 str(all) table requests
@@ -273,35 +820,72 @@ spec:
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          # A profile cannot have a filter, so the frontend asks, and the snippet "authentication" enforces.
+          http-request send-spoe-group auth auth if { var(txn.route) -m sub ,auth, } { var(txn.route),field(5,|),concat(|auth),map_str({{ mapPath "settings.map" }}),set-var(req.policy) -m found }
           use_backend current_worker if { var(txn.handover) -m found }
           use_backend %[var(txn.backend)]
           # The Ingress conformance suite expects a Server header in every response.
           http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
           # Disable keep-alive when connections run short.
           http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
+          # Keep this line last. After it, HAProxy finds no files until default-path is set again.
+          filter spoe engine auth config {{ filePath "auth.spoe" }}
+
+      global
+          default-path config
+
+      # The profiles of the routes' backends. HAProxy 3.4 adds such backends without a reload.
+      {{- range $kind := list "features" "affinity" "hash" }}
+      {{- $rules := include "features" $ }}
+      {{- if ne $kind "features" }}{{ $rules = print $rules (include $kind $) }}{{ end }}
+      {{- range list "" "-tls" }}
+      defaults {{ $kind }}{{ . }} from services
+          {{- if . }}
+          timeout connect 5s
+          {{- end }}
+          {{- range splitList "\n" $rules }}{{ if and (trim .) (not (hasPrefix "#" (trim .))) }}
+          {{ trim . }}
+          {{- end }}{{ end }}
+      {{ end }}
+      {{- end }}
+      defaults tls from services
+          # The connect timeout includes the TLS handshake, which can be slow.
+          timeout connect 5s
+
+      defaults closed from services
+          http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"
+
+      # This profile comes last, because it applies to all later sections that name none.
+      defaults plain from services
 
       {{ backend (ingress).Backends }}
 
       # The servers and access rules of an old worker are never updated. It therefore passes the
       # last request of each idle connection on to the current worker, which applies all rules.
+      # When that worker stops too, the agent resets proc.replaced.
       backend current_worker
-          # The current worker adds X-Forwarded-For, so add a different header here.
-          option forwardfor header X-Holdfast-Handover
           retry-on conn-failure
           timeout server 24h
           timeout tunnel 24h
           http-reuse never
           use-server http2 if { fc_http_major 2 }
           server http1 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2
-          server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 weight 0
+          server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 ws h1 weight 0
 
       backend requests
           stick-table type string len 100 size 10k expire 1m store conn_cur
+
+      backend rate_limits
+          stick-table type binary len 20 size 50k expire 10m nopurge store conn_cur,gpt(3)
+
+      backend rate_limits_overflow
+          stick-table type binary len 20 size 50k expire 10m store conn_cur,gpt(3)
 
       backend no_route
           http-request return status 404 content-type text/plain string "no such host or path\n"
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "redirectToHTTPS" "listenAddresses" "statusAddresses" "metricsAddresses"
-          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "maxConnections" "probeConnections" }}
+          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered"
+          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}

@@ -16,6 +16,19 @@ spec:
         summary: No proxy of {{ $labels.template_namespace }}/{{ $labels.template }} is Ready
         description: 'The fleet serves no requests. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynoreadyproxy
+    # The second condition ignores a few errors of a site that has almost no traffic.
+    - alert: HAProxyIngressFailing
+      expr: |-
+        sum by (namespace, ingress_namespace, ingress) (rate(holdfast_agent_ingress_requests_total{status_class="5xx", ingress!=""}[5m]))
+        / sum by (namespace, ingress_namespace, ingress) (rate(holdfast_agent_ingress_requests_total[5m])) > 0.05
+        and sum by (namespace, ingress_namespace, ingress) (increase(holdfast_agent_ingress_requests_total{status_class="5xx"}[5m])) > 4
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} responds with 5xx
+        description: '{{ $value | humanizePercentage }} of its requests through the fleet in {{ $labels.namespace }} fail.'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
     # The reason is not a label of the alerts, because a change of reason would reset them.
     # max_over_time bridges a change of leader, during which the verdicts are Unknown.
     - alert: HAProxyNotServing
