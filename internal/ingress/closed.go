@@ -157,6 +157,10 @@ func (d *decision) protectPath(subject Object, a *annotations, host string, p *n
 	e, expressionErr := a.expressionOf(p)
 	if e != nil {
 		if _, served := d.routes[expressionMatch(host, e.pattern)]; served {
+			if e.maxPathBytes > 0 && p.Backend.Service != nil {
+				key := protectedTarget{host: host, service: Object{"Service", subject.Namespace, p.Backend.Service.Name}}
+				d.protectedPatterns[key] = append(d.protectedPatterns[key], subject)
+			}
 			d.addProtectedPrefix(host+escape(cleanPrefix(e.prefix+"/")), subject)
 			for _, prefix := range rewriteFeature.of(&a.settings).targetPrefixes(e) {
 				d.addProtectedTarget(host, prefix, p, subject)
@@ -292,6 +296,8 @@ func (d *decision) guardProtectedServices() {
 		route.needsGuard = d.enforcedServices[route.service]
 		if route.guarded {
 			route.literalSegments = d.exceptionDepth(route.Ingress, path)
+			host, _, _ := strings.Cut(path, "/")
+			route.literalSeparators = d.needsLiteralSeparators(host, route)
 		}
 	}
 	r := d.result
@@ -304,8 +310,14 @@ func (d *decision) guardProtectedServices() {
 		guard(&r.Prefixes[i], strings.TrimSuffix(r.Prefixes[i].Match, "/"))
 	}
 	for _, host := range d.hosts {
-		guard(&host.route, "")
+		guard(&host.route, host.Name)
 	}
+}
+
+// needsLiteralSeparators reports whether another Ingress protects an expression such as /users/[^/]+/edit for the
+// route's Service. Many servers match /users/;a/edit and /users/a%2Fb/edit against it, but the router does not.
+func (d *decision) needsLiteralSeparators(host string, route *Route) bool {
+	return slices.ContainsFunc(d.protectedPatterns[protectedTarget{host: host, service: route.service}], func(o Object) bool { return o != route.Ingress })
 }
 
 // exceptionDepth returns the number of segments of a route that is an exception to another Ingress's protected prefix,

@@ -73,6 +73,8 @@ type decision struct {
 	protectedServices map[Object]bool
 	// protectedTargets has the Ingress that protects each target.
 	protectedTargets map[protectedTarget]Object
+	// protectedPatterns has the Ingresses that protect an expression with variable text before its end. The keys have no prefix.
+	protectedPatterns map[protectedTarget][]Object
 	// enforcedServices are the protectedServices that do not depend on a quarantined revision.
 	enforcedServices map[Object]bool
 	// respellings has Route.Match for the results of respelledPrefixes.
@@ -132,7 +134,8 @@ func newDecision(in *Input, options *Options) *decision {
 	size := len(in.Ingresses)
 	d := &decision{
 		rowKeys: map[string]bool{}, protectedTargets: map[protectedTarget]Object{}, enforcedServices: map[Object]bool{},
-		respellings: map[string]bool{}, expressions: map[string][]scanRow{}, expressionSteps: map[namespaceHost]int{},
+		protectedPatterns: map[protectedTarget][]Object{},
+		respellings:       map[string]bool{}, expressions: map[string][]scanRow{}, expressionSteps: map[namespaceHost]int{},
 		in: in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
 		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),

@@ -67,6 +67,8 @@ func writeRow(out *strings.Builder, key, value string) {
 func (r Route) value() string {
 	value := r.Backend + "|" + cmp.Or(r.Ingress.Namespace, r.service.Namespace) + "|" + r.Ingress.Name + "|" + r.service.Name
 	switch {
+	case r.guarded && r.literalSeparators:
+		return value + "|" + cmp.Or(r.settings, "||") + "|+" + strconv.Itoa(r.literalSegments)
 	case r.guarded:
 		return value + "|" + cmp.Or(r.settings, "||") + "|" + strconv.Itoa(r.literalSegments)
 	case r.settings != "":

@@ -158,6 +158,7 @@ func (d *decision) scanRows() map[string][]scanRow {
 		for _, row := range expressions {
 			row.route = d.closeIfShadowed(row.route, host, row.prefix, row.length)
 			row.route.guarded = d.protectedServices[row.route.service]
+			row.route.literalSeparators = row.rewrite == "" && d.needsLiteralSeparators(host, &row.route)
 			// After a rewrite, the application does not see how the client spelled the path.
 			if row.route.guarded && row.rewrite == "" && d.exceptionDepth(row.route.Ingress, host+escape(row.prefix)) > 0 {
 				row.route.literalSegments = max(1, strings.Count(strings.TrimSuffix(row.prefix, "/"), "/"))

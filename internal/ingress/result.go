@@ -112,6 +112,8 @@ type Route struct {
 	// guarded and literalSegments are set by guardProtectedServices.
 	guarded         bool
 	literalSegments int
+	// literalSeparators is the result of needsLiteralSeparators.
+	literalSeparators bool
 	// needsGuard is false if only a quarantined revision makes the route guarded. That must not fail a render.
 	needsGuard bool
 }

@@ -48,6 +48,7 @@ var protectedSites = []protectedSite{
 	{host: "root.example", prefixes: []string{"/"}, open: []string{"/public"}},
 	{
 		host: "regex.example", expressions: []string{"/admin(/|$)", "/users/[^/]+/edit$", "/@[a-z]+$", "/.*[.]php$"},
+		prefixes: []string{"/private"}, open: []string{"/private/public"},
 		examples: []string{"/admin", "/users/a/edit", "/@me", "/a.php", "/files/admin"},
 	},
 }
@@ -298,6 +299,14 @@ func TestIngressLibrary_DeniesPathsThatServersReadAsProtected(t *testing.T) {
 		{"paths.example", "http://paths.example", false}:         false,
 		{"root.example", "http://root.example?/public", false}:   false,
 		{"root.example", "http://root.example/public", false}:    false,
+		{"regex.example", "/users/;a/edit", false}:               false,
+		{"regex.example", "/users/a%2Fb/edit", false}:            false,
+		{"regex.example", "/users/./edit", false}:                false,
+		{"regex.example", "/private/%70ublic", false}:            false,
+		{"regex.example", "/;a.php", true}:                       false,
+		{"regex.example", "/users/a%20b?next=//x;", false}:       true,
+		{"regex.example", "/files/a%20b", false}:                 true,
+		{"paths.example", "/cart;id=1", false}:                   true,
 		{"root.example:80?", "/public", false}:                   false,
 		{"root.example:80#", "/public", true}:                    false,
 		{"paths.example:80/admin", "/x", false}:                  false,

@@ -194,6 +194,8 @@ spec:
         acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
         # /admin/., which servlet containers and Go read as the exact path /admin
         acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
+        # /users/;a/edit, if /users/[^/]+/edit is protected. The depth then starts with a plus sign.
+        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|/([.]|%2e)?/)'
         # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
         acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
     # auth-tls-*
