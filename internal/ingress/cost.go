@@ -107,7 +107,7 @@ func annotationBytes(i *networkingv1.Ingress) (bytes int) {
 }
 
 // perPathAnnotations are the annotations whose value is printed for each path.
-var perPathAnnotations = keys(ingressNginx, "rewrite-target x-forwarded-prefix upstream-vhost session-cookie-path")
+var perPathAnnotations = keys(ingressNginx, "rewrite-target x-forwarded-prefix upstream-vhost session-cookie-path session-cookie-domain")
 
 // repeatedBytes estimates the size of the map rows of an Ingress, in which names and values are repeated.
 func repeatedBytes(i *networkingv1.Ingress) (bytes int) {

@@ -59,6 +59,7 @@ var (
 		{nginxPrefix + "affinity", []string{"cookie"}},
 		{nginxPrefix + "session-cookie-name", []string{"route", "insert", "-", ".if", strings.Repeat("c", 64), strings.Repeat("c", 20000)}},
 		{nginxPrefix + "session-cookie-path", []string{"/", "/a/../b", "/;Domain=" + injected}},
+		{nginxPrefix + "session-cookie-domain", []string{".victim.example", "a.example; Secure"}},
 		{nginxPrefix + "session-cookie-max-age", timeouts},
 		{nginxPrefix + "session-cookie-expires", timeouts},
 		{nginxPrefix + "session-cookie-secure", booleans},
