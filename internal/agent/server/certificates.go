@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/sha1" //nolint:gosec // the one fingerprint that HAProxy shows
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"slices"
@@ -36,57 +37,85 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 			paths = append(paths, path)
 		}
 	}
-	verified := make(map[string]bool, len(paths))
+	for path := range c.changed {
+		if c.files[path].Kind == plan.FileCert && !slices.Contains(paths, path) {
+			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
+		}
+	}
 	for batch := range slices.Chunk(paths, certificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
 		if err != nil {
 			return err
 		}
+		descriptions := make(map[string]string, len(batch))
 		for shown := range strings.SplitSeq("\n"+response, "\nFilename: ") {
-			path, shown, _ := strings.Cut(shown, "\n")
-			got, ok := parseFingerprint(shown)
-			if !ok {
-				continue // This HAProxy version does not show fingerprints.
+			path, _, _ := strings.Cut(shown, "\n")
+			descriptions[path] = shown
+		}
+		for _, path := range batch {
+			if c.compareCertificate(path, descriptions[path]) == nil {
+				continue
 			}
-			verified[path] = true
-			content, err := c.root.ReadFile(path)
+			// HAProxy prints names without escaping them, so one certificate can imitate the description of another.
+			shown, err := c.queryWithRetry(ctx, "show ssl cert "+path)
 			if err != nil {
 				return err
 			}
-			if want := fingerprint(content); want != "" && got != want {
-				return &driftError{violationCertificates, path + ": the worker has a different certificate"}
+			if err := c.compareCertificate(path, shown); err != nil {
+				return err
 			}
-			// A worker can lose track of the listeners that use a certificate. An update then
-			// succeeds, but clients never see the new certificate.
-			if c.changed != nil && !strings.Contains("\n"+shown, "\nStatus: Used\n") {
-				return &driftError{violationCertificates, path + ": the worker does not use the certificate"}
-			}
-		}
-	}
-	for path := range c.changed {
-		if c.files[path].Kind == plan.FileCert && !verified[path] {
-			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
 		}
 	}
 	return nil
 }
 
-// parseFingerprint extracts the fingerprint from a "show ssl cert" response.
-func parseFingerprint(response string) (string, bool) {
-	_, after, ok := strings.Cut(response, "SHA1 FingerPrint: ")
-	got, _, _ := strings.Cut(after, "\n")
-	return strings.ToLower(strings.TrimSpace(got)), ok
+// compareCertificate compares a file with the worker's description of it.
+func (c *runtimeClient) compareCertificate(path, shown string) error {
+	content, err := c.root.ReadFile(path)
+	switch {
+	case err != nil:
+		return err
+	case !strings.Contains(shown, "\nStatus: "):
+		return opError("worker did not describe a certificate")
+	case !describesCertificate(shown, content):
+		return &driftError{violationCertificates, path + ": the worker has a different certificate"}
+	// A worker can lose track of the listeners that use a certificate. An update then
+	// succeeds, but clients never see the new certificate.
+	case c.changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
+		return &driftError{violationCertificates, path + ": the worker does not use the certificate"}
+	}
+	return nil
 }
 
-// fingerprint returns the SHA-1 fingerprint of the first certificate in a PEM file, or "" if there
-// is none.
-func fingerprint(content []byte) string {
+// describesCertificate reports whether a "show ssl cert" response matches the first certificate of a PEM file, if it
+// has one. The certificate's names precede the fingerprint and can contain any text.
+func describesCertificate(shown string, content []byte) bool {
+	const label = "\nSHA1 FingerPrint: "
+	der := firstCertificate(content)
+	if der == nil || strings.Contains(shown, fmt.Sprintf("%s%X", label, sha1.Sum(der))) { //nolint:gosec // HAProxy reports SHA-1 fingerprints
+		return true
+	}
+	// HAProxy ends the description at a field that it cannot print, such as an Ed25519 key. The serial number comes first.
+	leaf, err := x509.ParseCertificate(der)
+	if err != nil {
+		return !strings.Contains(shown, label)
+	}
+	if leaf.PublicKeyAlgorithm != x509.Ed25519 && strings.Contains(shown, label) {
+		return false
+	}
+	_, serial, _ := strings.Cut(shown, "\nSerial: ")
+	serial, _, found := strings.Cut(serial, "\n")
+	return found && strings.TrimLeft(serial, "0") == strings.TrimLeft(fmt.Sprintf("%X", leaf.SerialNumber), "0")
+}
+
+// firstCertificate returns the DER form of the first certificate in a PEM file, or nil.
+func firstCertificate(content []byte) []byte {
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
-			return fmt.Sprintf("%x", sha1.Sum(block.Bytes)) //nolint:gosec // HAProxy reports SHA-1 fingerprints
+			return block.Bytes
 		}
 	}
-	return ""
+	return nil
 }
 
 // isPlainPath reports whether a path is safe as a CLI argument without escaping.
@@ -192,7 +221,7 @@ func (c *runtimeClient) storeCertificate(ctx context.Context, file string) error
 	if err != nil {
 		return err
 	}
-	if err := c.commitCertificate(ctx, file, payload, fingerprint(content)); err != nil {
+	if err := c.commitCertificate(ctx, file, payload); err != nil {
 		// Abort even if it is unclear whether a transaction is open, because an open one would
 		// block the next update.
 		_, _ = c.query(context.WithoutCancel(ctx), "abort ssl cert "+file) // Fails if no transaction is open.
@@ -203,7 +232,7 @@ func (c *runtimeClient) storeCertificate(ctx context.Context, file string) error
 
 // commitCertificate uploads a certificate, verifies that the worker parsed the expected one, and
 // commits it. compareCertificates verifies the result once all operations have run.
-func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload, want string) error {
+func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload string) error {
 	if err := c.exec(ctx, "set ssl cert "+file+" <<\n"+payload, "Transaction created for certificate"); err != nil {
 		return err
 	}
@@ -211,7 +240,7 @@ func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload, wa
 	if err != nil {
 		return err
 	}
-	if got, _ := parseFingerprint(shown); got != want {
+	if !describesCertificate(shown, []byte(payload)) {
 		return opError("worker reports a different certificate fingerprint")
 	}
 	response, err := c.query(ctx, "commit ssl cert "+file)

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"crypto/x509"
-	"encoding/pem"
 	"maps"
 	"regexp"
 	"slices"
@@ -108,14 +107,8 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 // keyType returns the key type of the first certificate in a file of the set.
 func (c *runtimeClient) keyType(path string) x509.PublicKeyAlgorithm {
 	content, _ := c.root.ReadFile(path) // An unreadable file has an unknown type.
-	block, rest := pem.Decode(content)
-	for block != nil && block.Type != "CERTIFICATE" {
-		block, rest = pem.Decode(rest)
-	}
-	if block != nil {
-		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
-			return leaf.PublicKeyAlgorithm
-		}
+	if leaf, err := x509.ParseCertificate(firstCertificate(content)); err == nil {
+		return leaf.PublicKeyAlgorithm
 	}
 	return x509.UnknownPublicKeyAlgorithm
 }

@@ -139,3 +139,12 @@ func (a *Agent) queryMaster(command string) string {
 	response, _ := io.ReadAll(connection)
 	return string(response)
 }
+
+// Verify compares HAProxy's worker with its files. It also fails if the agent has found drift earlier.
+func (a *Agent) Verify() error {
+	state, err := a.client.State(a.t.Context(), a.Target(), client.StateOptions{Verify: true})
+	if err == nil && state.LastDrift != nil {
+		return fmt.Errorf("the agent found drift: %s", state.LastDrift.Detail)
+	}
+	return err
+}
