@@ -35,13 +35,24 @@ type KeyPair struct {
 // Errors contain no certificate or key data.
 func ParseKeyPair(text string) (*KeyPair, error) {
 	hasKey := false
-	normalized, wellFormed := reencodePEM(text, func(kind string) bool {
+	isCostly := false
+	normalized, wellFormed := reencodePEM(text, func(block *pem.Block) bool {
+		// Go ignores headers and this label, but the agent would have to reload for them.
+		block.Headers = nil
+		isKey := strings.HasSuffix(block.Type, "PRIVATE KEY")
+		if isKey && strings.Contains(block.Type, "ENCRYPTED") {
+			block.Type = "PRIVATE KEY"
+		}
+		isCostly = isCostly || isKey && isCostlyKey(block.Bytes)
 		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
 		// would serve a certificate that was not validated.
-		isKey := strings.HasSuffix(kind, "PRIVATE KEY") && !hasKey
+		isFirstKey := isKey && !hasKey
 		hasKey = hasKey || isKey
-		return isKey || kind == "CERTIFICATE"
+		return isFirstKey || block.Type == "CERTIFICATE"
 	})
+	if isCostly {
+		return nil, errCostlyKey
+	}
 	encoded := []byte(normalized)
 	pair, err := tls.X509KeyPair(encoded, encoded)
 	if err != nil {
@@ -69,16 +80,16 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 // normalizes line endings. If a block is malformed, it returns the text unchanged and leaves the
 // error to HAProxy.
 func NormalizePEM(text string) string {
-	normalized, _ := reencodePEM(text, func(string) bool { return true })
+	normalized, _ := reencodePEM(text, func(*pem.Block) bool { return true })
 	return normalized
 }
 
-func reencodePEM(text string, keep func(kind string) bool) (_ string, wellFormed bool) {
+func reencodePEM(text string, keep func(*pem.Block) bool) (_ string, wellFormed bool) {
 	var out strings.Builder
 	blocks := 0
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		blocks++
-		if keep(block.Type) {
+		if keep(block) {
 			out.Write(pem.EncodeToMemory(block))
 		}
 	}
@@ -142,6 +153,10 @@ func ParseSecret(s *corev1.Secret) *Secret {
 		}
 	}
 	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
+	if errors.Is(err, errCostlyKey) {
+		out.invalidReason = "is refused because " + err.Error()
+		return out
+	}
 	if err != nil {
 		// Do not include err, which may quote the Secret's content.
 		out.invalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
@@ -159,7 +174,7 @@ func ParseSecret(s *corev1.Secret) *Secret {
 func (d *decision) secretsByName() map[Object]*Secret {
 	secrets := make(map[Object]*Secret, len(d.in.Secrets))
 	for _, s := range d.in.Secrets {
-		secrets[s.Object] = s
+		secrets[s.Object] = d.options.withinPEMLimit(s)
 	}
 	for _, s := range d.in.RejectedSecrets {
 		// An accepted revision stands in for a rejected one, unless the Secret was recreated.

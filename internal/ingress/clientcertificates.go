@@ -247,6 +247,9 @@ func (d *decision) resolveClientCA(c *ingressInfo, a *clientAuth) (*ClientCA, er
 		}
 		d.clients.depths[use]++
 		parsed.ca, parsed.err = parseClientCA(secret, a.depth)
+		if parsed.err == nil && d.options.exceedsPEMLimit(secret.Object, parsed.ca.revocations) {
+			parsed = parsedClientCA{err: fmt.Errorf("ca.crl of %s has %s", secret, tooLargeAdvice)}
+		}
 		d.clients.cas[key] = parsed
 	}
 	return parsed.ca, parsed.err

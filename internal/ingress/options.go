@@ -36,6 +36,9 @@ type Options struct {
 	// SharedClientCAs are the Secrets, as "namespace/name", that Ingresses of all namespaces may use to verify
 	// client certificates.
 	SharedClientCAs []string `json:"sharedClientCAs"`
+	// LargeCertificateNamespaces may use certificates and revocation lists that are too large to be
+	// loaded without a reload. "*" stands for all namespaces.
+	LargeCertificateNamespaces []string `json:"largeCertificateNamespaces"`
 	// PublishService is the Service through which clients reach the proxies. Its addresses are
 	// written to the status of all served Ingresses.
 	PublishService Object `json:"publishService"`
