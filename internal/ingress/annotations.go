@@ -70,6 +70,14 @@ func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.inv
 // protects reports whether the annotations deny some or all requests, by closing the routes or through access rules.
 func (a *annotations) protects() bool { return a.closes() || a.hasAccessRules() }
 
+// selectsClients reports whether the routes exclude clients that other routes of the host admit. Rate limits exclude
+// nobody, and client certificates apply to the whole host.
+func (a *annotations) selectsClients() bool {
+	lists := sourceListsFeature.of(&a.settings)
+	auth := authenticationFeature.of(&a.settings)
+	return lists != nil && lists.protects() || auth != nil && auth.protects()
+}
+
 // changesAccess reports whether a revision adds or changes an access rule, compared with an
 // earlier one. An unsupported annotation counts as an access rule. Neither revision may be resolved.
 func (a *annotations) changesAccess(earlier *annotations) bool {

@@ -18,7 +18,7 @@ type authentication struct {
 	policy string
 }
 
-var _ = register(feature[authentication]{
+var authenticationFeature = register(feature[authentication]{
 	annotations: slices.Concat(basicAuthAnnotations, externalAuthAnnotations, []annotation[authentication]{{
 		keys: keys(ingressNginx, "satisfy"), parse: parseSatisfy,
 		description: "`any` admits a request that passes the allow list, basic authentication or external authentication. The default is `all`. A deny list always applies.",
@@ -60,7 +60,7 @@ func (a *authentication) resolve(d *decision, c *ingressInfo) (err error) {
 func (a *authentication) apply(r *routeConfig) {
 	// cert-manager can add the path of a challenge to an existing Ingress. ingress-nginx exempts it too.
 	token, isChallenge := strings.CutPrefix(r.path, acmePath+"/")
-	if !a.protects() || isChallenge && token != "" {
+	if !a.protects() || isChallenge && token != "" && r.expression == nil {
 		return
 	}
 	r.flag("auth")

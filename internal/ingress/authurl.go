@@ -222,6 +222,8 @@ func (e *externalAuth) routeTarget(d *decision, c *ingressInfo, host string) (po
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
 	case !to.ingress.isServed():
 		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", to.ingress.object())
+	case annotations[ingressNginx+"permanent-redirect"] != "", annotations[ingressNginx+"temporal-redirect"] != "":
+		return policy.Target{}, fmt.Errorf("it leads to %s, which redirects; name the authentication server itself", to.ingress.object())
 	case annotations[ingressNginx+"auth-url"] != "", annotations[ingressNginx+"auth-type"] != "", rewrite != "" && rewrite != to.path.Path, to.closed:
 		return policy.Target{}, fmt.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", to.ingress.object())
 	}

@@ -40,7 +40,11 @@ type expression struct {
 	captures []*syntax.Regexp
 	// steps bounds the work for a path of up to maxPathBytes. If that is 0, the work does not depend on the path.
 	steps, maxPathBytes int
+	// isCatchAll is true for the usual ways to match everything below a prefix, such as /app(/|$)(.*).
+	isCatchAll bool
 }
+
+var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]|\.[*+])*\$?$`)
 
 // parseExpression validates an expression. If exact is true, it must match the whole path.
 func parseExpression(source string, exact bool) (*expression, error) {
@@ -60,7 +64,7 @@ func parseExpression(source string, exact bool) (*expression, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	e := &expression{source: source, pattern: p.String(), captures: p.captures}
+	e := &expression{source: source, pattern: p.String(), captures: p.captures, isCatchAll: catchAllSource.MatchString(source)}
 	if strings.Count(e.pattern, "(") > maxGroups || len(e.pattern) > 4*maxExpressionBytes {
 		return nil, errors.New("the regular expression has too many groups or classes; split it into several paths")
 	}

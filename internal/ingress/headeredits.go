@@ -29,6 +29,8 @@ type headerEdits struct {
 	// hidden removes headers that the application sent. replaced also replaces those that annotations added.
 	hidden, replaced      headerList
 	added, addedOnSuccess headerList
+	// passesAuthorization keeps the header that basic authentication would remove.
+	passesAuthorization bool
 }
 
 // snippetVariables maps nginx variables to their names in the Ingress library.
@@ -93,14 +95,11 @@ func (l headerList) lastOfEachName() (out headerList) {
 	return out
 }
 
-// encodeNames returns the argument of del-headers-bin in base64. Some applications read _ in a name as -, so that
-// spelling is removed too.
+// encodeNames returns the argument of del-headers-bin in base64.
 func (l headerList) encodeNames() string {
 	var out []byte
 	for _, h := range l {
-		for _, name := range slices.Compact([]string{h.name, strings.ReplaceAll(h.name, "-", "_")}) {
-			out = appendWithLength(out, name)
-		}
+		out = appendWithLength(out, h.name)
 	}
 	return base64.StdEncoding.EncodeToString(append(out, 0))
 }

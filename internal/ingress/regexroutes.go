@@ -57,6 +57,8 @@ type scanRow struct {
 	length           int
 	name             string
 	exact, protected bool
+	// selectsClients is true if the route is closed, or has a source list or authentication.
+	selectsClients bool
 	// path is the decoded form of an ordinary path.
 	path string
 }
@@ -131,6 +133,7 @@ func (d *decision) buildRegexMaps() {
 		rows := byHost[host]
 		for i := range rows {
 			rows[i].protected = rows[i].route.Backend == Forbidden || ingresses[rows[i].route.Ingress].parsed.protects()
+			rows[i].selectsClients = rows[i].route.Backend == Forbidden || ingresses[rows[i].route.Ingress].parsed.selectsClients()
 		}
 		slices.SortStableFunc(rows, byLength)
 		if host == AnyHost || d.options.isShared(host) {
@@ -212,15 +215,28 @@ func (r *scanRow) encloses(other *scanRow) bool {
 	return r.expression != nil && len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix) && r.route.Ingress != other.route.Ingress
 }
 
+// outranks reports whether an enclosing expression that ingress-nginx tries first must keep the requests that it shares
+// with other. A rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
+func (r *scanRow) outranks(other *scanRow) bool {
+	switch {
+	case !r.encloses(other), other.route.Backend == Forbidden:
+		return false
+	case !other.protected:
+		return r.protected
+	}
+	return r.selectsClients && !(other.selectsClients && r.expression.isCatchAll)
+}
+
 // raiseProtected moves each protected path, with its exceptions, before the expressions that enclose it. In
 // ingress-nginx, /app(/|$)(.*) hides a protected /app/admin only because it is longer.
 func raiseProtected(rows []scanRow) {
 	for i := range rows {
 		raised := rows[i]
+		rises := func(r *scanRow) bool { return strings.HasPrefix(r.prefix, raised.prefix) || r.outranks(&raised) }
 		for first := 0; raised.protected && first < i; first++ {
-			if rows[first].encloses(&raised) {
+			if rows[first].encloses(&raised) && !rises(&rows[first]) {
 				slices.SortStableFunc(rows[first:i+1], func(a, b scanRow) int {
-					return trueFirst(strings.HasPrefix(a.prefix, raised.prefix), strings.HasPrefix(b.prefix, raised.prefix))
+					return trueFirst(rises(&a), rises(&b))
 				})
 				break
 			}
@@ -242,7 +258,8 @@ func (d *decision) orderSharedHost(host string, rows []scanRow, ingresses map[Ob
 		}
 		if row.protected {
 			protected[subject.Namespace] = append(protected[subject.Namespace], row)
-		} else if !row.isChallenge() && slices.ContainsFunc(protected[subject.Namespace], func(p *scanRow) bool { return p.encloses(row) }) {
+		}
+		if !row.isChallenge() && slices.ContainsFunc(protected[subject.Namespace], func(p *scanRow) bool { return p.outranks(row) }) {
 			row.route = Route{Match: row.route.Match, Backend: d.addForbidden(), Ingress: subject}
 			d.report(subject, ReasonPathTaken, "host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix",
 				host, quoteTruncated(row.prefix))

@@ -36,6 +36,12 @@ var _ = register(feature[snippets]{
 			r.flag("headers")
 			r.set("headers", s.row)
 		}
+		if len(s.location.request) > 0 {
+			r.flag("request-headers")
+		}
+		if s.location.passesAuthorization {
+			r.flag("pass-authorization")
+		}
 		if strings.Contains(s.row, "<") {
 			r.flag("header-variables")
 		}
@@ -91,6 +97,7 @@ func (e *headerEdits) addDirective(name string, args []string, inServer bool) er
 		return e.hidden.add(args[0], "")
 	case (name == "proxy_set_header" || name == "grpc_set_header") && len(args) == 2:
 		if restatesDefault(args[0], args[1]) {
+			e.passesAuthorization = e.passesAuthorization || strings.EqualFold(args[0], "Authorization")
 			return nil
 		}
 		return e.request.add(args[0], args[1])
