@@ -82,8 +82,13 @@ var clientAuthFeature = register(feature[clientAuth]{
 			}),
 	},
 	protects: (*clientAuth).protects,
-	resolve:  func(_ *clientAuth, _ *decision, c *ingressInfo) error { return c.clientAuthErr },
-	apply:    func(*clientAuth, *routeConfig) {},
+	resolve: func(_ *clientAuth, _ *decision, c *ingressInfo) error {
+		if c.clientAuthErr != nil {
+			return fmt.Errorf("annotation %sauth-tls-secret cannot be enforced: %w", ingressNginx, c.clientAuthErr)
+		}
+		return nil
+	},
+	apply: func(*clientAuth, *routeConfig) {},
 })
 
 func clientAnnotation(name, description string, parse func(*clientAuth, string) error) annotation[clientAuth] {
