@@ -100,7 +100,17 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 		f.metrics.Ready.Reset()
 	}
 	f.deps.Sink.OnRehearsal(result)
+	if refused && refusal.Reason == checkpoint.ReasonIntentOutranCheckpoint && f.deployedRecently() {
+		return min(checkpointGrace, f.settings.DriftInterval) // the next intent's server delta may end this refusal
+	}
 	return f.settings.DriftInterval
+}
+
+// deployedRecently reports whether the checkpoint of the last deployment is not overdue yet.
+func (f *Fleet) deployedRecently() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return time.Since(f.deployedAt) < f.settings.PublishInterval+checkpointGrace
 }
 
 // untilOverdue returns how much longer a refusal may be attributed to a deployment in progress instead of being

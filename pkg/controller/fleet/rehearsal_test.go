@@ -88,6 +88,30 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 	}
 }
 
+// A server delta can make the fleet recoverable just after a promotion, and no signal announces that.
+func TestRehearsal_RepeatsSoonIfDeploymentsOutranTheCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		next, err := Prepare(siteOutput(t, "two"), 1, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		env.add("a", bootstrapState())
+		env.intent = intentFor(next.Output)
+		no := "False IntentOutranCheckpoint " + next.Checksum() + " []"
+		env.runRehearsing(t, func(running *runningFleet) {
+			for sequence := range uint64(20) {
+				running.Deploy(next.WithSequence(sequence + 1))
+				env.advanceTime(time.Second)
+			}
+			env.wantRehearsals(t, "under steady deployments", no)
+			env.store.promote(t, publish(t, next.Output))
+			env.advanceTime(checkpointGrace)
+			env.wantRehearsals(t, "after the store has caught up", no, "True Recoverable "+next.Checksum()+" []")
+		})
+	})
+}
+
 func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := siteOutput(t, "one")
