@@ -114,10 +114,16 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 
 	// 4. Compute the key of each line.
 	settingsDigest := settings.Sum(nil)
+	// Thousands of lines can share one large CA file.
+	digests := make(map[string][]byte, len(lineFiles))
+	for file := range lineFiles {
+		sum := sha256.Sum256(files[file])
+		digests[file] = sum[:]
+	}
 	for list, entries := range lists.entries {
 		for i, e := range entries {
 			h := sha256.New()
-			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate], files[e.caFile], files[e.crlFile])
+			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate], digests[e.caFile], digests[e.crlFile])
 			entries[i].key = entryKey(h.Sum(nil))
 		}
 	}

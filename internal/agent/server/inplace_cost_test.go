@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,6 +21,8 @@ import (
 type workCounter struct {
 	mu     sync.Mutex
 	counts map[string]int
+	// serverConnections counts the connections that add or change servers.
+	serverConnections atomic.Int64
 }
 
 func (c *workCounter) add(what string) {
@@ -69,6 +72,9 @@ func (c *workCounter) relay(conn net.Conn, socket string) {
 	defer conn.Close()
 	request, _ := io.ReadAll(conn)
 	line, _, _ := strings.Cut(string(request), "\n")
+	if strings.HasPrefix(line, "add server ") || strings.HasPrefix(line, "set server ") {
+		c.serverConnections.Add(1)
+	}
 	for command := range strings.SplitSeq(line, ";") {
 		if words := strings.Fields(command); len(words) > 2 && words[1] == "ssl" {
 			c.add(strings.Join(words[:3], " "))

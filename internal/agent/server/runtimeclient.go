@@ -94,6 +94,7 @@ func (r opError) Error() string { return string(r) }
 
 const (
 	errRejectedByWorker = opError("worker rejected the command")
+	errDefaultServer    = opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
 	errCommandTooLarge  = opError("command exceeds HAProxy's size limit")
 )
 
@@ -101,7 +102,9 @@ const (
 func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
 	rerouted := false // requests may be in progress that read a route map before its last change
-	for i, op := range ops {
+	for len(results) < len(ops) {
+		i := len(results)
+		op := ops[i]
 		changesRoutes := plan.IsRouteMap(op.Path)
 		switch {
 		case rerouted && changesRoutes:
@@ -110,18 +113,38 @@ func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.Op
 			c.awaitRouting(ctx, c.routingWait)
 		}
 		rerouted = changesRoutes
-		if err := c.runOp(ctx, op); err != nil {
+		count, err := c.runNext(ctx, ops[i:])
+		if err != nil {
 			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
 			return results, fmt.Errorf("operation %d, %s: %w", i, op.Kind, err)
 		}
-		results = append(results, api.OpResult{Kind: op.Kind, OK: true})
+		for range count {
+			results = append(results, api.OpResult{Kind: op.Kind, OK: true})
+		}
 	}
 	return results, nil
 }
 
+// runNext executes the first operation, or the batch that starts with it, and returns the number of operations.
+func (c *runtimeClient) runNext(ctx context.Context, ops []plan.Operation) (int, error) {
+	batch := c.serverBatch(ops)
+	switch {
+	case batch == nil:
+		return 1, c.runOp(ctx, ops[0])
+	case batch[0].Kind == plan.OpServerAdd:
+		return len(batch), c.addServers(ctx, batch)
+	}
+	return len(batch), c.removeServers(ctx, batch)
+}
+
+// canVerify reports whether the servers of a backend can be compared with the configuration.
+func (c *runtimeClient) canVerify(backend string) bool {
+	return c.servers() != nil && !c.servers().conditional.Has(backend)
+}
+
 func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
 	server := op.Backend + "/" + op.Server
-	if op.Backend != "" && (c.servers() == nil || c.servers().conditional.Has(op.Backend)) {
+	if op.Backend != "" && !c.canVerify(op.Backend) {
 		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
 	}
 	switch op.Kind {
@@ -225,7 +248,7 @@ func (c *runtimeClient) setState(ctx context.Context, server string, disabled bo
 func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(op.Backend)
 	if !ok {
-		return opError("configuration has default-server settings that cannot be repeated for a server added at runtime")
+		return errDefaultServer
 	}
 	if c.reclaim(server) && c.reuseServer(ctx, op) == nil {
 		return nil
