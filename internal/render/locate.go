@@ -33,6 +33,14 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 		insertLocationMarks(tree, r.sources[tree.ParseName])
 		template.Must(state.templates.AddParseTree(t.Name(), tree))
 	}
+	// A template that trims or splits the text of a snippet must not see its marks.
+	state.templates.Funcs(template.FuncMap{
+		includeWithMarks: state.include,
+		"include": func(name string, data ...any) (string, error) {
+			text, err := state.include(name, data...)
+			return locationMark.ReplaceAllString(text, ""), err
+		},
+	})
 	state.inMainConfig = true
 	text, err := state.renderFile(configTemplate)
 	if err != nil {
@@ -80,6 +88,7 @@ func insertLocationMarks(tree *parse.Tree, source string) {
 	rewriteNodes(tree.Root, func(node parse.Node) (out []parse.Node) {
 		switch n := node.(type) {
 		case *parse.ActionNode:
+			keepMarksOfSnippet(n.Pipe)
 			out = append(out, mark(n.Line))
 		case *parse.TemplateNode:
 			out = append(out, mark(n.Line))
@@ -93,6 +102,24 @@ func insertLocationMarks(tree *parse.Tree, source string) {
 		}
 		return append(out, node)
 	})
+}
+
+// includeWithMarks is the variant of the "include" function whose result keeps its location marks.
+const includeWithMarks = "includeWithMarks"
+
+// keepMarksOfSnippet makes a pipeline call includeWithMarks if it only prints a snippet, with or without indentation.
+// The lines of any other snippet get the location of the action that prints them.
+func keepMarksOfSnippet(pipe *parse.PipeNode) {
+	function, ok := pipe.Cmds[0].Args[0].(*parse.IdentifierNode)
+	if !ok || function.Ident != "include" || len(pipe.Decl) > 0 {
+		return
+	}
+	for _, command := range pipe.Cmds[1:] {
+		if name := command.Args[0].String(); name != "indent" && name != "nindent" {
+			return
+		}
+	}
+	function.Ident = includeWithMarks
 }
 
 // withTemplateLocation changes an error's location from a rendered line to the template line that
