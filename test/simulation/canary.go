@@ -49,6 +49,8 @@ type canaryChecker struct {
 	template inputs
 	// passed holds, by process, the templates whose canary a pod has committed.
 	passed map[string][]inputs
+	// proven is the template of the last output that a pod has loaded outside a canary.
+	proven inputs
 	// attempted maps each pod to the last process that sent it an output other than a canary.
 	attempted map[string]string
 }
@@ -89,6 +91,10 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 	if before.Inputs.Template != "" && before.Inputs.Template == next.Inputs.Template {
 		return
 	}
+	// Returning from an output that no pod can load to the template that the pods run needs no canary.
+	if c.w.isUnloadable(before.PlanID) && recorded.template == c.proven {
+		return
+	}
 	if !slices.Contains(passed, recorded.template) && !p.sawStrictMode && !p.sawNothingServed {
 		c.w.violate(invariantCanary, "%s recorded %v, whose template has not passed a canary", p.name, recorded)
 	}
@@ -116,6 +122,8 @@ func (c *canaryChecker) onApply(process, pod string, m *api.Manifest) {
 func (c *canaryChecker) onLoad(l load) {
 	if l.canary {
 		c.passed[l.process] = append(c.passed[l.process], c.w.output(l.plan).template)
+	} else {
+		c.proven = c.w.output(l.plan).template
 	}
 }
 
