@@ -11,7 +11,7 @@ import (
 )
 
 // defaultLimits apply unless Options.NamespaceLimits has an entry for the namespace or for "*".
-var defaultLimits = Limits{Routes: 1000, Endpoints: 10000}
+var defaultLimits = Limits{Routes: 1000, Endpoints: 3000}
 
 // Limits bound what one namespace may use. Zero means no limit.
 type Limits struct {
