@@ -30,7 +30,7 @@ func TestIngressLibrary_ConnectOpensNoTunnel(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer socket.Close()
-	connection, err := new(http2.Transport).NewClientConn(socket)
+	connection, err := new(http2.Transport).NewClientConn(socket) //nolint:staticcheck // the test needs HTTP/2 on its own socket
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
-// routes reach.
+// routes reach. The library itself takes more than half of it.
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *scenario)) {
 	t.Helper()
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.sizeLimit = 40 << 10
+		s.sizeLimit = 48 << 10
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.spec.Rollout = v1alpha1.Rollout{}
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
@@ -147,6 +147,8 @@ func TestCapacity_LargestConsumerLosesEndpointsFirst(t *testing.T) {
 		}
 		s.putYAML("Service", "big/web", `spec: {ports: [{name: http, port: 80}]}`)
 		s.setIngress("big/web", "")
+		// Deleting this Ingress later frees more than the tolerance of the server budget.
+		s.setIngress("shop/large", noise("large", 2000))
 		s.restart()
 		s.setEndpoints("big", "fd01", 1000)
 		pass(time.Second)
@@ -163,6 +165,7 @@ func TestCapacity_LargestConsumerLosesEndpointsFirst(t *testing.T) {
 		expectFairShares("fd02", "fd03")
 
 		before := s.countServers("fd03")
+		s.remove("Ingress", "shop/large")
 		s.remove("Ingress", "shop/web")
 		pass(time.Second)
 		if got := s.countServers("fd03"); got <= before+20 {
@@ -221,9 +224,9 @@ func TestCapacity_NewLeaderFitsServersToOtherLimits(t *testing.T) {
 		s.spec.Rollout = v1alpha1.Rollout{}
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(0))
 		// One stored object has room for this file with 12 servers.
-		s.spec.Files = map[string]v1alpha1.Template{"servers": {
+		s.spec.Files["servers"] = v1alpha1.Template{
 			Template: `{{ range (ingress).Backends }}{{ range .Servers }}{{ printf "%100000d" 0 }}{{ end }}{{ end }}`,
-		}}
+		}
 		s.setEndpoints("shop", "fd01", 14)
 		s.restart()
 		s.expectQuarantined()

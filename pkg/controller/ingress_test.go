@@ -153,7 +153,7 @@ func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 
 		setAnnotations("nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24")
 		s.expectQuarantined()
-		s.expectServed("192.0.2.0/24", "10.0.0.1")
+		s.expectServed(fmt.Sprintf("|allow|4:%08b%08b%08b pass", 192, 0, 2), "10.0.0.1")
 	})
 }
 

@@ -556,9 +556,13 @@ func (s *tenants) watchOnly(resource string, namespaces ...string) {
 
 func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 	mistakes := map[string]func(s *tenants){
-		"routes":    func(s *tenants) { s.setClass("holdfast", "holdfst") },
-		"servers":   func(s *tenants) { s.watchOnly("endpoints", "edge") },
-		"TLS names": func(s *tenants) { s.watchOnly("certificates", "edge") },
+		"routes":  func(s *tenants) { s.setClass("holdfast", "holdfst") },
+		"servers": func(s *tenants) { s.watchOnly("endpoints", "edge") },
+		"TLS names": func(s *tenants) {
+			s.spec.Files["certificates.txt"] = v1alpha1.Template{Template: "{{ index (ingress).Certificates 0 }}\n"}
+			config := &s.spec.HAProxyConfig.Template
+			*config = strings.Replace(*config, "certificates (ingress).Certificates", "certificates (slice (ingress).Certificates 0 1)", 1)
+		},
 	}
 	for name, mistake := range mistakes {
 		t.Run(name, func(t *testing.T) {

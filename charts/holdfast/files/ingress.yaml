@@ -111,19 +111,36 @@ spec:
     pathSetting:
       template: |-
         var(txn.pathid),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+    # The last request rules of the frontend. A profile cannot have a filter, so the frontend asks holdfast-auth,
+    # and first applies the other protections. The profile responds, so that denials get the route's headers.
+    access:
+      template: |
+        # "allow" skips only the remaining rules of the frontend.
+        http-request allow unless { var(txn.route) -m sub ,client, ,client-cert, ,auth, }
+        http-request set-var(txn.id) var(txn.route),field(5,|)
+        http-request set-var(txn.flags) var(txn.route),field(6,|)
+        {{ include "clientAddress" . }}
+        {{ include "clientCertificates" . }}
+        {{ include "sourceLists" . }}
+        {{ include "corsOrigin" . }}
+        http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS
+        {{ include "rateLimits" . }}
+        http-request send-spoe-group auth auth if {{ include "has" "auth" }} { {{ include "setting" "auth" }},set-var(req.policy) -m found }
     # The rules of all profiles for routes with annotations, in order.
     features:
       template: |
+        # Fail closed if a frontend has not run the snippet "access".
+        http-request deny if !{ var(txn.id) -m found } { var(txn.route) -m sub ,client, ,client-cert, }
         http-request set-var(txn.id) var(txn.route),field(5,|)
         http-request set-var(txn.flags) var(txn.route),field(6,|)
         http-request set-var(txn.pathid) var(txn.route),field(7,|)
         http-request deny unless { var(txn.flags) -m beg , }
-        {{ include "clientAddress" . }}
-        {{ include "clientCertificates" . }}
         {{ include "headerSettings" . }}
-        {{ include "sourceLists" . }}
+        http-request deny if { var(txn.denied) -m found }
+        # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
+        http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
         {{ include "cors" . }}
-        {{ include "rateLimits" . }}
+        http-request return status 503 content-type text/plain string "too many requests from this client\n" if { var(txn.over_limit) -m found }
         {{ include "redirects" . }}
         {{ include "bodySize" . }}
         {{ include "authentication" . }}
@@ -194,6 +211,8 @@ spec:
         acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
         # /admin/., which servlet containers and Go read as the exact path /admin
         acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
+        # /users/;a/edit, if /users/[^/]+/edit is protected. The depth then starts with a plus sign.
+        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|/([.]|%2e)?/)'
         # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
         acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
     # auth-tls-*
@@ -229,7 +248,7 @@ spec:
         # The length is that of the policy's ID plus 512.
         http-request deny if { var(txn.tls_subject),length gt 528 } || { var(txn.tls_policy) -m sub ,subject, } !{ var(txn.tls_subject),map_reg({{ mapPath "subjects.map" }}) -m found }
         # Even a trusted proxy must not supply these headers.
-        http-request del-header ^ssl[-_]client[-_] -m reg if tls_checked
+        http-request del-header ^ssl[-_.]client[-_.] -m reg if tls_checked
         http-request add-header ssl-client-verify NONE if tls_checked !{ ssl_c_used }
         http-request add-header ssl-client-verify "%[ssl_c_verify,iif('FAILED:unable to verify the first certificate',SUCCESS)]" if tls_checked { ssl_c_used }
         http-request add-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
@@ -243,10 +262,8 @@ spec:
       template: |
         {{- range list "allow" "deny" }}
         {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
-        http-request deny if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
+        http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
         {{- end }}
-        # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
-        http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
     # limit-*
     rateLimits:
       template: |
@@ -269,7 +286,7 @@ spec:
         http-request set-var(txn.level{{ $tag }}) int(0) if limited !{ sc_get_gpt({{ $tag }},2),sub(txn.leaked),set-var(txn.level{{ $tag }}) -m int gt 0 }
         acl over_limit var(txn.limits),field({{ add $field 2 }},:),sub(txn.level{{ $tag }}) -m int lt 0
         {{- end }}
-        http-request return status 503 content-type text/plain string "too many requests from this client\n" if limited over_limit
+        http-request allow if limited over_limit { bool(true),set-var(txn.over_limit) -m found }
         http-request sc-set-gpt(2,2) var(txn.now) if limited
         http-request sc-set-gpt(0,2) var(txn.limits),field(1,:),add(txn.level0) if limited
         http-request sc-set-gpt(1,2) var(txn.limits),field(4,:),add(txn.level1) if limited
@@ -290,8 +307,8 @@ spec:
         {{- end }}
         http-request redirect location "%[{{ $scheme }}]://www.%[var(txn.site)]%[pathq]" code 308 if {{ include "has" "add-www" }}
         http-request redirect location "%[{{ $scheme }}]://%[var(txn.site),field(2,.,0)]%[pathq]" code 308 if {{ include "has" "remove-www" }}
-    # enable-cors and cors-*
-    cors:
+    # The ACL cors_allowed matches if the route allows the request's origin.
+    corsOrigin:
       template: |
         http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
         acl cors_has_list var(txn.cors) -m beg listed
@@ -301,6 +318,10 @@ spec:
         http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
         http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
         acl cors_allowed var(txn.cors_origin) -m found
+    # enable-cors and cors-*
+    cors:
+      template: |
+        {{ include "corsOrigin" . }}
         http-request return status 204 if cors_allowed METH_OPTIONS
         http-after-response add-header Vary Origin if cors_has_list !{ res.hdr(Vary) -i -m str Origin }
         http-after-response set-header Access-Control-Allow-Origin %[var(txn.cors_origin)] if cors_allowed
@@ -331,7 +352,7 @@ spec:
         http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
         {{- end }}
         http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
-        http-request del-header Authorization if {{ include "has" "auth-basic" }}
+        http-request del-header Authorization if {{ include "has" "auth-basic" }} !{{ include "has" "pass-authorization" }}
         .if version_atleast(3.4)
         http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
         http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
@@ -343,6 +364,8 @@ spec:
     headerSettings:
       template: |
         http-request deny if {{ include "has" "headers" }} !{ {{ include "setting" "headers" }},set-var(txn.headers) -m found }
+        # Some applications read X-Auth_User and X.Auth.User as the header that the snippet replaces.
+        http-request del-header [^a-z0-9-] -m reg if {{ include "has" "request-headers" }}
         # Store each variable as ;name= followed by its length and its value, both percent-encoded.
         http-request set-var-fmt(txn.variables) '
         {{- range $name, $value := dict "id" "req.fhdr(X-Request-ID)" "client" "req.fhdr(X-Real-IP)" "host" "var(txn.host)" "authority" "req.fhdr(Host)"
@@ -397,7 +420,10 @@ spec:
         # Routing ignores path parameters. Keep them if the path has the same route with them.
         {{- include "scanPaths" . }}
         acl has_parameters path,set-var(txn.subject) -m reg '^(?!.*(%|//)).*;'
-        http-request set-var(txn.target) var(txn.match),field(2,>,0) if rewrites has_parameters scan_paths { var(txn.match),field(1,>),strcmp(txn.route) eq 0 }
+        http-request set-var(txn.with_parameters) var(txn.match),field(2,>,0) if rewrites has_parameters scan_paths { var(txn.match),field(1,>),strcmp(txn.route) eq 0 }
+        http-request set-var(txn.target) var(txn.with_parameters)
+        # The authentication server has judged /admin;%41.css, so the application must not receive /admin.
+        http-request deny deny_status 400 if rewrites {{ include "has" "auth-url" }} { path -m sub ; } !{ var(txn.with_parameters) -m found }
         # A group can complete a dot segment, or a path that another Ingress protects.
         http-request set-var(txn.target) var(txn.target),regsub(^/*,/) if rewrites
         http-request deny deny_status 400 if rewrites { var(txn.target) -m reg '^.*[/\\][.][.]?[/\\;\n]' }
@@ -720,9 +746,9 @@ spec:
           http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
           http-request add-header CDN-Loop holdfast
           # Remove the forwarding headers that applications trust, so that clients cannot spoof
-          # them. Some applications treat _ as -. The pattern runs on every header name, so it
+          # them. Some applications treat _ and . as -. The pattern runs on every header name, so it
           # captures nothing, and (?=...) checks the end of a name before the costly last part.
-          http-request del-header '^(?:proxy|(?:x[-_])?forwarded(?:[-_].*)?|x[-_]original(?:[-_].*)?|x[-_](?:(?:url[-_])?scheme|host|rewrite[-_]url)|front[-_]end[-_]https|cf[-_]pseudo[-_]ipv4|x[-_]envoy[-_].*|(?:x[-_])?ssl[-_]client[-_].*|(?=.*+(?<=ip|ipv6|addr))(?:.*[-_])?(?:client|real|remote|user|proxyuser|socket|connecting|originating)[-_]?(?:ip(?:v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
+          http-request del-header '^(?:proxy|(?:x[-_.])?forwarded(?:[-_.].*)?|x[-_.]original(?:[-_.].*)?|x[-_.](?:(?:url[-_.])?scheme|host|rewrite[-_.]url)|front[-_.]end[-_.]https|cf[-_.]pseudo[-_.]ipv4|x[-_.]envoy[-_.].*|(?:x[-_.])?ssl[-_.]client[-_.].*|(?=.*+(?<=ip|ipv6|addr))(?:.*[-_.])?(?:client|real|remote|user|proxyuser|socket|connecting|originating)[-_.]?(?:ip(?:v6)?|addr))$' -m reg{{ if .trustedProxies }} unless { src -f {{ filePath "trusted-proxies.txt" }} }{{ end }}
           # Clients must not suppress these headers either. The next proxy drops the headers
           # listed in Connection, and an h2c upgrade would bypass all proxy rules.
           http-request del-header Upgrade if { req.hdr(Upgrade) -i -m sub h2c }
@@ -793,6 +819,9 @@ spec:
           http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
           http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # If an application responded to CONNECT with 200, HAProxy would pass on further requests unchecked. WebSockets
+          # over HTTP/2 count as GET. The host %61dmin.example matches *.example, but URL parsers read admin.example.
+          http-request deny deny_status 400 if METH_CONNECT || { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
           # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
       .if version_atleast(3.0)
           http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
@@ -820,8 +849,9 @@ spec:
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
-          # A profile cannot have a filter, so the frontend asks, and the snippet "authentication" enforces.
-          http-request send-spoe-group auth auth if { var(txn.route) -m sub ,auth, } { var(txn.route),field(5,|),concat(|auth),map_str({{ mapPath "settings.map" }}),set-var(req.policy) -m found }
+          {{- range splitList "\n" (include "access" .) }}{{ with trim . }}
+          {{ . }}
+          {{- end }}{{ end }}
           use_backend current_worker if { var(txn.handover) -m found }
           use_backend %[var(txn.backend)]
           # The Ingress conformance suite expects a Server header in every response.

@@ -34,7 +34,7 @@ type Client struct {
 type Conn struct {
 	client  Client
 	socket  net.Conn
-	http2   *http2.ClientConn
+	http2   *http2.ClientConn //nolint:staticcheck // net/http rejects the header :protocol, which WebSockets need
 	grpc    *grpc.ClientConn
 	running sync.WaitGroup
 }
@@ -124,7 +124,7 @@ func (c *Conn) roundTrip(request *http.Request) (*http.Response, error) {
 		return http.ReadResponse(bufio.NewReader(c.socket), request)
 	}
 	if c.http2 == nil {
-		connection, err := new(http2.Transport).NewClientConn(c.socket)
+		connection, err := new(http2.Transport).NewClientConn(c.socket) //nolint:staticcheck // net/http rejects the header :protocol, which WebSockets need
 		if err != nil {
 			return nil, err
 		}
