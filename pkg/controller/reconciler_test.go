@@ -80,8 +80,8 @@ func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
 			pass(maxQuiet / 2)
 		}
 		pass(time.Second)
-		if got := s.renders() - before; got < 3 || got > 6 {
-			t.Errorf("got %d renders in three seconds of changes, want about one per second", got)
+		if got := s.renders() - before; got < 8 || got > 13 {
+			t.Errorf("got %d renders in three seconds of changes, want three or four per second", got)
 		}
 	})
 }

@@ -5,9 +5,12 @@ import "time"
 const (
 	// minQuiet is how long inputs must be unchanged before they are read, because one change can arrive as
 	// several events. If changes arrived while the loop was working, the wait grows to the duration of that work,
-	// up to maxQuiet, so that a burst uses at most half of a core. No change waits longer than maxDelay.
+	// up to maxQuiet.
 	minQuiet = 2 * time.Millisecond
 	maxQuiet = 100 * time.Millisecond
+	// If the inputs keep changing, they are read after the duration of the last work, within these bounds. A busy tenant
+	// then uses at most about half of a core, and delays the changes of others no more than that requires.
+	minDelay = 250 * time.Millisecond
 	maxDelay = time.Second
 )
 
@@ -17,7 +20,8 @@ type timer struct {
 	// changedSince is the time of the first unread change, and readAt the end of its debounce. wake is the
 	// earliest retry. Each is zero if there is none.
 	changedSince, readAt, wake time.Time
-	quiet                      time.Duration
+	// quiet is the wait that was last asked for, before it was bounded.
+	quiet time.Duration
 	// idleSince and took describe the loop's last work.
 	idleSince time.Time
 	took      time.Duration
@@ -42,8 +46,10 @@ func (t *timer) waitForQuiet(d time.Duration) {
 	if t.changedSince.IsZero() {
 		t.changedSince = now
 	}
-	t.quiet = min(max(minQuiet, d), maxQuiet)
-	t.readAt = now.Add(min(t.quiet, t.changedSince.Add(maxDelay).Sub(now)))
+	t.quiet = d
+	quiet := min(max(minQuiet, d), maxQuiet)
+	latest := t.changedSince.Add(min(max(minDelay, d), maxDelay))
+	t.readAt = now.Add(min(quiet, latest.Sub(now)))
 	t.arm()
 }
 
