@@ -365,7 +365,8 @@ func (c *Certificate) addFilter(words string) {
 }
 
 // sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate.
-// HAProxy applies negative filters only within one line, so the newest hosts are left out beyond maxFilterBytes.
+// HAProxy applies negative filters only within one line, so hosts are left out beyond maxFilterBytes, first those of the
+// namespace that has the most.
 // Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *decision) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
 	var urgent, foreign []string
@@ -378,9 +379,19 @@ func (d *decision) sniFilter(host string, c candidate, chosen map[string][]candi
 			foreign = append(foreign, below)
 		}
 	}
+	excluded := slices.Concat(urgent, foreign)
+	// offset is the position of a host's filter among those of its namespace, in bytes.
+	offset := map[string]int{}
+	used := map[string]int{}
+	for _, below := range excluded {
+		owner := d.owners.ownerOf(below)
+		offset[below] = used[owner]
+		used[owner] += len(" !") + len(below)
+	}
+	slices.SortStableFunc(excluded, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
 	var out strings.Builder
 	out.WriteString(host)
-	for _, below := range slices.Concat(urgent, foreign) {
+	for _, below := range excluded {
 		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
 			out.WriteString(" !" + below)
 		}

@@ -254,3 +254,15 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 		})
 	}
 }
+
+func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
+	lines := "1 a/one *.x.example tls:s:*.x.example; 3 victim/web the-newest-host.x.example"
+	for i := range 1000 {
+		lines += fmt.Sprintf("; 2 b/i%d host-%d.x.example", i, i)
+	}
+	in := inputOf(t, lines)
+	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}
+	if filter := decide(t, in, Options{}).Certificates[0].Filters[0]; !strings.Contains(filter, " !the-newest-host.x.example") {
+		t.Error("the wildcard's certificate is served for the victim's host")
+	}
+}
