@@ -65,9 +65,9 @@ test-all: ## Run what make test runs, the slower integration tests, the race det
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-demo test-integration test-install acceptance outages: export GOGC := 400
 
-# The upgrade test runs only if FROM is set, because it needs the binaries of an older release.
+# The upgrade test runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
-nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=directory-with-older-binaries].
+nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=built-checkout].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
 		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz path-readings haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
@@ -234,10 +234,13 @@ bystander: build ## Check that a busy tenant does not harm another: make bystand
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
 
 .PHONY: test-upgrade
-test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=directory-with-older-binaries.
-	$(if $(FROM),,$(error set FROM to a directory with the older holdfast-controller and holdfast-agent))
-	for name in holdfast-controller holdfast-agent; do cp '$(FROM)'/$$name $(BIN)/previous-$$name; done
-	$(OUTAGES) -run '^TestUpgrade_' -upgrade
+test-upgrade: build ## Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
+	$(if $(FROM),,$(error set FROM to a checkout of the previous release in which you have run make build))
+	rm -rf $(BIN)/previous && mkdir $(BIN)/previous
+	cp '$(FROM)'/bin/holdfast-* $(BIN)/previous
+	hack/haproxy.sh "$$(sed -n 's/.*image: haproxy://p' '$(FROM)/manifests/base/proxy/deployment.yaml')" $(BIN)/previous-haproxy
+	cp $(BIN)/containers/previous-haproxy $(BIN)/previous/haproxy
+	$(OUTAGES) -run '^TestUpgrade_' -wait 2m -upgrade-from '$(abspath $(FROM))'
 
 OAUTH2_PROXY ?= $(BIN)/oauth2-proxy
 

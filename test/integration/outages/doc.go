@@ -31,5 +31,5 @@
 //
 // "make healthy-churn" checks that Serving is never False during routine operations.
 //
-// "make test-upgrade FROM=directory" checks an upgrade from the binaries in that directory.
+// "make test-upgrade FROM=directory" checks an upgrade from a built checkout of the previous release.
 package outages

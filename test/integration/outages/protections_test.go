@@ -17,6 +17,9 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
+// passwordFile gives the user "ann" the password "secret".
+const passwordFile = "ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/"
+
 // protectionCheck is a request to a protected site, and the status that it must get.
 type protectionCheck struct {
 	site        *site
@@ -74,7 +77,7 @@ func (s *scenario) protectSites() []protectionCheck {
 	client := clients.Pair("ann", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
 	s.put(secrets, object{
 		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": tenant, "name": "credentials"},
-		"data": object{"auth": []byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/"), "ca.crt": clients.PEM},
+		"data": object{"auth": []byte(passwordFile), "ca.crt": clients.PEM},
 	}.String())
 	s.newApplication(s.t, tenant, "login")
 	basic := protect(s.newSite(tenant, "basic"), "auth-type=basic", "auth-secret=credentials")

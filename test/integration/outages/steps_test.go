@@ -144,11 +144,8 @@ func (s *scenario) awaitNormal(what string) bool {
 		if err := served(ctx); err != nil {
 			return err
 		}
-		// The controllers of the previous release may not write a report.
-		if !*upgrade {
-			if err := s.checkReady(ctx, template); err != nil {
-				return err
-			}
+		if err := s.checkReady(ctx, template); err != nil {
+			return err
 		}
 		metrics, err := s.controllerMetrics(ctx)
 		if err != nil {

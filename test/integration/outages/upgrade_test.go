@@ -4,80 +4,198 @@ package outages
 
 import (
 	"context"
-	"regexp"
+	"net/http"
+	"path/filepath"
+	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// previousPrefix starts the names under which "make test-upgrade" provides the previous binaries.
-const previousPrefix = "previous-"
+// previousPrograms is where containers find the binaries and the HAProxy that "make test-upgrade" provides.
+const previousPrograms = "/opt/holdfast/bin/previous"
 
-// These match the commands of the controller and agent containers, in YAML and in JSON.
-var (
-	fleetCommand     = regexp.MustCompile(`(?m)(command:\n *- )(holdfast-(controller|agent))$`)
-	fleetCommandJSON = regexp.MustCompile(`("command":\[")(?:` + previousPrefix + `)?(holdfast-(controller|agent)")`)
-)
+// releaseManifests are the parts of a release that an upgrade can apply at different times.
+type releaseManifests struct {
+	library, proxies string
+	// controlPlane has the controllers and all remaining objects.
+	controlPlane string
+}
 
-// Controllers and agents of adjacent releases work together in both directions, and an upgrade keeps
-// the routes of quarantined objects.
+// Upgrades and rollbacks fail no request, open no protected site, and keep the routes of quarantined objects.
 func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
-	if !*upgrade || *kubeContext != "" {
+	if *upgradeFrom == "" || *kubeContext != "" {
 		t.Skip("run make test-upgrade FROM=directory")
 	}
-	manifests := shippedManifests(t)
-	previous := fleetCommand.ReplaceAllString(manifests, "${1}"+previousPrefix+"${2}")
-	if !containsAll(previous, "previous-holdfast-controller", "previous-holdfast-agent") {
-		t.Fatal("the manifests do not have the expected commands")
-	}
-	applyManifests(t, previous)
+	current := splitRelease(t, shippedManifests(t), "")
+	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
+	applyManifests(t, previous.controlPlane+previous.proxies+previous.library)
+	suite := newSuite(t)
 
-	newSuite(t).run(t, "UpgradeAndRollBack", func(s *scenario) (repair func()) {
-		// 1. The previous release quarantines one object that it has served, and one that it has not.
-		kiosk := s.newHTTPSSite(tenant, "kiosk")
-		shop := s.newSite(bystander, "shop")
-		s.serve(kiosk, shop)
-		never := invalidSite(kiosk.app, "never")
-		s.put(ingresses, never.manifest())
-		s.renewWithWeakKey(kiosk)
-		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
-
-		// 2. The current controllers restore the stored inputs, and deploy to the previous agents.
-		s.restartControllers(func() { s.useBinaries(controllerDeployment, "") })
+	// This is Helm's order, with a pause in each state that its rollouts can pass through.
+	suite.run(t, "LibraryFirst", func(s *scenario) (repair func()) {
+		shop, repair := s.serveUpgradeSites()
+		s.useLibrary(current)
 		s.rollOut(shop)
-		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
+		s.useWorkloads(current.controlPlane)
+		s.awaitLibraryServed(shop)
+		s.useWorkloads(current.proxies)
+		s.awaitLibraryServed(shop)
+		s.servePasswordSite()
 
-		// 3. Upgrade the proxies.
-		s.useBinaries(proxyDeployment, "")
-		s.awaitRolledOut(proxyDeployment)
+		s.useLibrary(previous)
 		s.rollOut(shop)
+		s.useWorkloads(previous.controlPlane + previous.proxies)
+		s.awaitLibraryServed(shop)
+		return repair
+	})
 
-		// 4. The previous controllers deploy to the current agents.
-		s.restartControllers(func() { s.useBinaries(controllerDeployment, previousPrefix) })
-		s.rollOut(shop)
-		return func() {
-			s.renew(kiosk)
-			never.annotations = nil
-			s.serve(never)
+	// Controllers may be unable to render the other release's library. Endpoints are then frozen, but new proxies must start.
+	suite.run(t, "LibraryLast", func(s *scenario) (repair func()) {
+		shop, repair := s.serveUpgradeSites()
+		s.background.app.keepOldEndpoints(s.t)
+		switchTo := func(r releaseManifests) {
+			s.useWorkloads(r.controlPlane)
+			s.useWorkloads(r.proxies)
+			s.useLibrary(r)
+			s.awaitLibraryServed(shop)
 		}
+		switchTo(current)
+		s.servePasswordSite()
+		switchTo(previous)
+		return repair
 	})
 }
 
-// useBinaries gives the commands of a Deployment's containers a prefix, which may be empty.
-func (s *scenario) useBinaries(deployment, prefix string) {
+// splitRelease sorts manifests into their parts. Unless path is empty, it becomes the PATH of all containers.
+func splitRelease(t *testing.T, manifests, path string) (r releaseManifests) {
+	t.Helper()
+	const separator = "\n---\n"
+	for manifest := range strings.SplitSeq(manifests, separator) {
+		var o metav1.PartialObjectMetadata
+		must(t, yaml.Unmarshal([]byte(manifest), &o))
+		if o.Kind == "Deployment" && path != "" {
+			manifest = withPath(t, manifest, path)
+		}
+		switch {
+		case o.Kind == "HAProxyTemplateConfig":
+			r.library = manifest
+		case o.Kind == "Deployment" && o.Name == proxyDeployment:
+			r.proxies = manifest + separator
+		default:
+			r.controlPlane += manifest + separator
+		}
+	}
+	return r
+}
+
+func withPath(t *testing.T, deployment, path string) string {
+	t.Helper()
+	var d appsv1.Deployment
+	must(t, yaml.Unmarshal([]byte(deployment), &d))
+	for _, containers := range [][]corev1.Container{d.Spec.Template.Spec.InitContainers, d.Spec.Template.Spec.Containers} {
+		for i := range containers {
+			containers[i].Env = append(containers[i].Env, corev1.EnvVar{Name: "PATH", Value: path})
+		}
+	}
+	text, err := yaml.Marshal(d)
+	must(t, err)
+	return string(text)
+}
+
+// serveUpgradeSites serves one site whose source list admits the clients, and one whose list does not. It also gets two
+// objects quarantined, of which only one was served before.
+func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
+	const prefix = "nginx.ingress.kubernetes.io/"
+	shop = s.newSite(bystander, "shop")
+	shop.annotations = map[string]string{prefix + "denylist-source-range": "192.0.2.0/24", prefix + "proxy-read-timeout": "120"}
+	office := s.newSite(bystander, "office")
+	office.annotations = map[string]string{prefix + "allowlist-source-range": "192.0.2.0/24", prefix + "proxy-read-timeout": "120"}
+	office.deniedPath = "/"
+	kiosk := s.newHTTPSSite(tenant, "kiosk")
+	s.serve(kiosk, shop, office)
+
+	never := invalidSite(kiosk.app, "never")
+	s.put(ingresses, never.manifest())
+	s.renewWithWeakKey(kiosk)
+	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
+	return shop, func() {
+		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
+		s.renew(kiosk)
+		never.annotations = nil
+		s.serve(never)
+	}
+}
+
+// servePasswordSite puts a secret file into the output. The site must stay closed even if a release cannot check passwords.
+func (s *scenario) servePasswordSite() {
+	s.put(secrets, object{
+		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": bystander, "name": "users"},
+		"data": object{"auth": []byte(passwordFile)},
+	}.String())
+	vault := s.newSite(bystander, "vault")
+	vault.annotations = map[string]string{"nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "users"}
+	s.put(ingresses, vault.manifest())
+	s.await("the password is accepted", func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+			return s.client.checkProtection(ctx, proxy, protectionCheck{site: vault, password: "secret", status: http.StatusOK})
+		})
+	})
+	inBackground(s.t, func(ctx context.Context) {
+		wait.UntilWithContext(ctx, func(ctx context.Context) {
+			// The other clients report proxies that do not respond.
+			_ = s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+				if got, err := s.client.get(ctx, proxy, vault, "/"); err == nil && got.status == http.StatusOK {
+					s.t.Errorf("%s serves %s without a password", proxy.Name, vault.host())
+				}
+				return nil
+			})
+		}, trafficInterval)
+	})
+}
+
+// useLibrary replaces the template, and waits until the controllers have accepted or rejected it.
+func (s *scenario) useLibrary(r releaseManifests) {
 	s.t.Helper()
-	client := s.dynamic.Resource(deployments).Namespace(fleetNamespace)
-	s.await("Deployment "+deployment+" is updated", func(ctx context.Context) error {
-		d, err := client.Get(ctx, deployment, metav1.GetOptions{})
+	var library v1alpha1.HAProxyTemplateConfig
+	must(s.t, yaml.Unmarshal([]byte(r.library), &library))
+	addRequestRules(&library.Spec, logLevelRules)
+	must(s.t, s.setTemplate(s.t.Context(), &library.Spec))
+	s.awaitValidation()
+}
+
+func (s *scenario) useWorkloads(manifests string) {
+	s.t.Helper()
+	applyManifests(s.t, manifests)
+	s.awaitRolledOut(controllerDeployment, proxyDeployment)
+	s.awaitValidation()
+}
+
+// awaitValidation logs the condition Validated of the template's current generation.
+func (s *scenario) awaitValidation() {
+	s.t.Helper()
+	s.await("the template is accepted or rejected", func(ctx context.Context) error {
+		template, err := s.templates.Get(ctx, templateName, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
-		if err := d.UnmarshalJSON([]byte(fleetCommandJSON.ReplaceAllString(object(d.Object).String(), "${1}"+prefix+"${2}"))); err != nil {
-			return err
+		c, err := currentCondition(template, v1alpha1.ConditionValidated)
+		if err == nil {
+			s.t.Logf("Validated is %s: %s: %s", c.Status, c.Reason, c.Message)
 		}
-		_, err = client.Update(ctx, d, metav1.UpdateOptions{})
 		return err
 	})
+}
+
+func (s *scenario) awaitLibraryServed(changing *site) {
+	s.t.Helper()
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
+	s.rollOut(changing)
 }
