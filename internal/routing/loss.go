@@ -73,6 +73,28 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	return closed
 }
 
+// MergedBackends returns how many backends after saves by combining those that had a server in common.
+func MergedBackends(before, after *Table) int {
+	before = before.orEmpty()
+	after = after.orEmpty()
+	type move struct{ from, to string }
+	moves := sets.New[move]()
+	for path, m := range before.maps {
+		for key, backend := range m.backends {
+			moves.Insert(move{backend, after.backendOf(path, key)})
+		}
+	}
+	sources := sets.New[string]()
+	targets := sets.New[string]()
+	for m := range moves {
+		if before.endpoints(m.from).Intersection(after.endpoints(m.to)).Len() > 0 {
+			sources.Insert(m.from)
+			targets.Insert(m.to)
+		}
+	}
+	return max(0, len(sources)-len(targets))
+}
+
 // filter returns a new list of the items to keep, or nil if there are none.
 func filter[T any](items []T, keep func(T) bool) (kept []T) {
 	for _, item := range items {

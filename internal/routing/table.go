@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -145,6 +146,16 @@ func (t *Table) hasBackend(name string) bool {
 }
 
 func (t *Table) servers(backend string) int { return len(t.plan.Backends[backend].Servers) }
+
+// endpoints returns the address and port of each server of a backend.
+func (t *Table) endpoints(backend string) sets.Set[string] {
+	servers := t.plan.Backends[backend].Servers
+	endpoints := make(sets.Set[string], len(servers))
+	for i := range servers {
+		endpoints.Insert(fmt.Sprint(servers[i].Address, " ", servers[i].Port))
+	}
+	return endpoints
+}
 
 // backendOf returns the backend of a route, or "" if there is no such route.
 func (t *Table) backendOf(path, key string) string {

@@ -98,6 +98,7 @@ func (q question) refuseTemplate(percent int) []refusal {
 	}
 	before := reference.Counts()
 	after := q.output.Table.Counts()
+	before.BackendsWithServers -= routing.MergedBackends(reference, q.output.Table)
 	loss := routing.Lost(reference, q.output.Table)
 	// A certificate that its owner has made unusable is not the template's fault.
 	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: q.output.Ingresses.NamesWithoutCertificate}).TLSNames)
