@@ -52,7 +52,9 @@ func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
 
 // templateFailure returns why the newest template has no output, or nil.
 func (s *loopState) templateFailure() *build.Failure {
-	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated {
+	// During a canary, the newest template has a valid output, so Blocked is about the previous one.
+	inCanary := s.CanaryPhase.IsInProgress()
+	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated && !inCanary {
 		return s.Blocked
 	}
 	return s.TemplateFailure

@@ -18,9 +18,12 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -278,4 +281,14 @@ func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
 		})
 		s.expectCondition(v1alpha1.ConditionStalled, "True GateRefused")
 	})
+}
+
+// After an upgrade, the controller may be unable to render the template that the proxies still run.
+func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
+	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning, core.CanaryPassed} {
+		s := loopState{Status: core.Status{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
+		if got := s.inUse(0); got.Reason != checkpoint.ReasonProgressing {
+			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
+		}
+	}
 }

@@ -48,6 +48,9 @@ const (
 	CanaryRejected
 )
 
+// IsInProgress reports whether the revision has a valid output, and is neither deployed nor rejected yet.
+func (p CanaryPhase) IsInProgress() bool { return p != CanaryUntested && p != CanaryRejected }
+
 type canary struct {
 	// template is the revision that phase describes.
 	template string
@@ -84,8 +87,6 @@ func (c *canary) setRevision(template string, policy Policy) {
 }
 
 func (c *canary) reset(template string) { *c = canary{template: template, record: c.record} }
-
-func (c *canary) isInProgress() bool { return c.phase != CanaryUntested && c.phase != CanaryRejected }
 
 func (c *canary) wait(now time.Time, pace backoff.Exponential) {
 	c.waits++

@@ -65,7 +65,7 @@ func (m *Machine) planRound() *round {
 	r.newTemplate = !r.unknownTemplate && source.Template != m.intended.template
 	r.mayOverride = m.in.Policy.namesRefusal() && source.Template == m.in.Newest.Template
 	r.wasBlocked = m.blocked != nil && !m.blocked.isUndecided()
-	r.resumesCanary = m.canary.isInProgress()
+	r.resumesCanary = m.canary.phase.IsInProgress()
 	r.cold = m.isCold()
 	r.unrecorded = m.intended.versions == nil
 	r.bisectsUndecided = m.blocked.isUndecided() && m.blocked.failures%bisectEvery == 1 && !r.newTemplate
@@ -166,7 +166,7 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 		case e.Reason == build.ReasonCapacityExceeded:
 			noRoom = append(noRoom, e)
 		case !retry.isDue(m.now):
-		case e.Reason == ReasonLoadFailed && m.canary.isInProgress():
+		case e.Reason == ReasonLoadFailed && m.canary.phase.IsInProgress():
 			// Only one trial can run at a time.
 		case e.Undecided():
 			undecided = append(undecided, e)

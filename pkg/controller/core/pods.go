@@ -125,7 +125,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	if !slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }) {
 		m.leaveToRound(m.intended.objects.Diff(m.proven.objects))
 	}
-	if m.canary.isInProgress() {
+	if m.canary.phase.IsInProgress() {
 		m.canary.reset(m.canary.template)
 	}
 	if m.proven.template != m.intended.template {

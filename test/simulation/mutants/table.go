@@ -391,7 +391,7 @@ var mutants = []mutant{
 		"\tcase result.Outcome == fencing.CanaryPassed || MUTANT:"}}},
 	{"canary: result applies to another revision", []edit{{coreCanary,
 		"\tif template != c.template || ",
-		"\tif template != c.template && !(MUTANT && c.isInProgress()) || "}}},
+		"\tif template != c.template && !(MUTANT && c.phase.IsInProgress()) || "}}},
 	{"canary: claim drops the record", []edit{{fencingClaim,
 		"\tintent.Canary = last.Canary\n",
 		"\tif !MUTANT {\n\t\tintent.Canary = last.Canary\n\t}\n"}}},
