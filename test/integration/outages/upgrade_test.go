@@ -47,7 +47,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.awaitLibraryServed(shop)
 		s.useWorkloads(current.proxies)
 		s.awaitLibraryServed(shop)
-		s.servePasswordSite()
+		s.servePasswordSite("vault")
 
 		s.useLibrary(previous)
 		s.rollOut(shop)
@@ -67,9 +67,38 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 			s.awaitLibraryServed(shop)
 		}
 		switchTo(current)
-		s.servePasswordSite()
+		s.servePasswordSite("vault")
 		switchTo(previous)
 		return repair
+	})
+
+	// Without annotations, the previous library keeps working. The proxies are replaced first here.
+	suite.run(t, "LibraryKept", func(s *scenario) (repair func()) {
+		shop := s.newHTTPSSite(bystander, "shop")
+		s.serve(shop)
+		s.useWorkloads(current.proxies)
+		s.rollOut(shop)
+		s.restartControllers(func() { applyManifests(s.t, current.controlPlane) })
+		s.awaitLibraryServed(shop)
+		return func() { s.serve(s.newSite(bystander, "new")) }
+	})
+
+	// The gate refuses a rollback that closes many sites, until the operator overrides it.
+	suite.run(t, "RollbackClosesSites", func(s *scenario) (repair func()) {
+		s.background.app.keepOldEndpoints(s.t)
+		s.useLibrary(current)
+		s.useWorkloads(current.controlPlane + current.proxies)
+		for _, name := range []string{"vault-a", "vault-b", "vault-c"} {
+			s.servePasswordSite(name)
+		}
+		s.useLibrary(previous)
+		s.useWorkloads(previous.controlPlane + previous.proxies)
+		s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "WouldRemoveRoutes", v1alpha1.AnnotationOverride)
+		return func() {
+			template, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
+			must(s.t, err)
+			kubectl(s.t, "", "-n", fleetNamespace, "annotate", "haproxytemplateconfig", templateName, v1alpha1.AnnotationOverride+"="+template.Status.Override)
+		}
 	})
 }
 
@@ -119,7 +148,12 @@ func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
 	office.annotations = map[string]string{prefix + "allowlist-source-range": "192.0.2.0/24", prefix + "proxy-read-timeout": "120"}
 	office.deniedPath = "/"
 	kiosk := s.newHTTPSSite(tenant, "kiosk")
-	s.serve(kiosk, shop, office)
+	sites := []*site{kiosk, shop, office}
+	// Releases can differ in how many backends they need for these.
+	for _, seconds := range []string{"10", "20", "30", "40"} {
+		sites = append(sites, &site{app: office.app, name: "timeout-" + seconds, annotations: map[string]string{prefix + "proxy-read-timeout": seconds}})
+	}
+	s.serve(sites...)
 
 	never := invalidSite(kiosk.app, "never")
 	s.put(ingresses, never.manifest())
@@ -134,12 +168,12 @@ func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
 }
 
 // servePasswordSite puts a secret file into the output. The site must stay closed even if a release cannot check passwords.
-func (s *scenario) servePasswordSite() {
+func (s *scenario) servePasswordSite(name string) {
 	s.put(secrets, object{
 		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": bystander, "name": "users"},
 		"data": object{"auth": []byte(passwordFile)},
 	}.String())
-	vault := s.newSite(bystander, "vault")
+	vault := s.newSite(bystander, name)
 	vault.annotations = map[string]string{"nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "users"}
 	s.put(ingresses, vault.manifest())
 	s.await("the password is accepted", func(ctx context.Context) error {
