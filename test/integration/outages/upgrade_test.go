@@ -61,7 +61,9 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		shop, repair := s.serveUpgradeSites()
 		s.background.app.keepOldEndpoints(s.t)
 		switchTo := func(r releaseManifests) {
-			s.useWorkloads(r.controlPlane)
+			// After a rollout, the terminating leader could still configure the new proxies.
+			s.restartControllers(func() { applyManifests(s.t, r.controlPlane) })
+			s.awaitValidation()
 			s.useWorkloads(r.proxies)
 			s.useLibrary(r)
 			s.awaitLibraryServed(shop)
