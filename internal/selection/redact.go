@@ -18,8 +18,9 @@ const (
 	redacted         = "[redacted]"
 )
 
-// passwordPattern matches credentials in an HAProxy configuration.
-var passwordPattern = regexp.MustCompile(`(?m)\b(?:password|insecure-password|auth)\s+(\S+)`)
+// passwordPattern matches credentials in an HAProxy configuration. The first alternative
+// captures nothing, and skips an SPOE engine that is named auth.
+var passwordPattern = regexp.MustCompile(`\bspoe engine auth\b|\b(?:password|insecure-password|auth)[ \t]+(\S+)`)
 
 // logPrefixPattern matches the prefix of an HAProxy log line: the severity, the process ID, which
 // differs on every run, and the optional "config" source.

@@ -1,0 +1,15 @@
+package selection
+
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+)
+
+func TestRedact_RemovesOnlyCredentials(t *testing.T) {
+	output := &checkpoint.Output{Configuration: []byte("filter spoe engine auth config auth.spoe\nspoe-agent auth\nstats auth ann:hunter2\nuser bob password hunter3\n")}
+	const want = "configuration: stats [redacted] [redacted]"
+	if got := Redact(output, "configuration: stats ann:hunter2 hunter3"); got != want {
+		t.Errorf("Redact() = %q, want %q", got, want)
+	}
+}
