@@ -73,6 +73,10 @@ func TestPreview_Verdicts(t *testing.T) {
 	sibling := func(path string, annotations ...string) string {
 		return nginxIngress("a/b", "x.example"+path, annotations...)
 	}
+	withOtherTLSHost := func(object string) string {
+		return strings.Replace(object, "rules:", "tls: [{hosts: [y.example], secretName: other}], rules:", 1)
+	}
+	const defaultCertificate = "ingress: {defaultCertificate: {namespace: a, name: b}}"
 	for _, tc := range []struct{ name, objects, flags, settings, want string }{
 		{name: "absent Service and Secret", objects: tlsIngress, want: "0 a=works"},
 		{name: "absent passwords", objects: sibling("/", "auth-type: basic", "auth-secret: users"), want: "0 b=works"},
@@ -92,7 +96,13 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "no default certificate", objects: strings.Replace(tlsIngress, "secretName: tls", "", 1), want: "1 a=differs SecretNotFound"},
 		{name: "redirect without certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), want: "1 b=differs NoCertificate"},
-		{name: "default certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), settings: "ingress: {defaultCertificate: {namespace: a, name: b}}", want: "0 b=works"},
+		{name: "default certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), settings: defaultCertificate, want: "0 b=works"},
+		{name: "unlisted TLS host", objects: withOtherTLSHost(plainIngress) + sibling("/b"), settings: defaultCertificate, want: "1 a=differs NoRedirect b=differs NoRedirect"},
+		{name: "unlisted TLS host that allows HTTP", objects: withOtherTLSHost(sibling("/", "ssl-redirect: 'false'")), settings: defaultCertificate, want: "0 b=works"},
+		{name: "unlisted TLS host that forces HTTPS", objects: withOtherTLSHost(sibling("/", "force-ssl-redirect: 'true'")), settings: defaultCertificate, want: "0 b=works"},
+		{name: "TLS host that a sibling lists", objects: tlsIngress + withOtherTLSHost(sibling("/b")), want: "0 a=works b=works"},
+		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "ingress: {hostlessNamespaces: [a]}", want: "0 a=works"},
+		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
 		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", want: "1 b=refused HostTaken"},
 		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "1 b=differs PathMatching"},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "1 a=works b=differs PathMatching"},
@@ -126,6 +136,14 @@ func TestPreview_Verdicts(t *testing.T) {
 				t.Errorf("result = %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestPreview_NotesPrefixWithLastSlash(t *testing.T) {
+	for route, want := range map[string]int{"x.example/": 0, "x.example/a": 0, "x.example/a/": 1} {
+		if got, report := previewSummary(t, nginxIngress("a/a", route), "-f", "-"); got != "0 a=works" || len(report.Ingresses[0].Findings) != want {
+			t.Errorf("%s: result = %q, want it to work with %d notes", route, got, want)
+		}
 	}
 }
 

@@ -49,6 +49,7 @@ func (p *preview) compareHosts() {
 			}
 		}
 	}
+	delete(byHost, "") // invalid hosts, which are already refused
 	certified := sets.New[string]()
 	for _, c := range p.decision.Certificates {
 		certified.Insert(c.Hosts...)
@@ -58,6 +59,7 @@ func (p *preview) compareHosts() {
 		p.comparePaths(host, locations)
 		p.compareCanaries(host, locations)
 		p.compareHostWide(host, locations)
+		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
 		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" {
 			p.reportNoCertificate(host, locations)
@@ -65,12 +67,17 @@ func (p *preview) compareHosts() {
 	}
 }
 
+const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
+
 func (p *preview) comparePaths(host string, locations []location) {
 	if slices.ContainsFunc(locations, location.needsRegex) {
 		p.compareRegexPaths(host, locations)
 		return
 	}
 	for _, l := range locations {
+		if ptr.Deref(l.PathType, "") == networkingv1.PathTypePrefix && l.Path != "/" && strings.HasSuffix(l.Path, "/") {
+			p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), ""})
+		}
 		if ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) != networkingv1.PathTypeImplementationSpecific || l.Path == "" || l.Path == "/" {
 			continue
 		}
@@ -81,7 +88,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 		case strings.ContainsAny(l.Path, `*()[]|$`):
 			message = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
 		case strings.HasSuffix(l.Path, "/"):
-			message = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
+			message = lastSlashDifference
 		}
 		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
 			"use the path type Prefix, or set use-regex"})
@@ -159,6 +166,25 @@ func (p *preview) compareHostWide(host string, locations []location) {
 	}
 }
 
+// compareRedirects reports the paths that only ingress-nginx redirects to HTTPS. It redirects every host of an Ingress
+// that has spec.tls, even a host that is not listed there.
+func (p *preview) compareRedirects(host string, locations []location) {
+	hasTLS := slices.ContainsFunc(locations, func(l location) bool { return len(l.owner.Spec.TLS) > 0 })
+	if !hasTLS || host == ingress.AnyHost || slices.Contains(p.decision.Secure, host) {
+		return
+	}
+	for _, l := range locations {
+		redirects, err := strconv.ParseBool(annotation(l.owner, "ssl-redirect"))
+		if err != nil {
+			redirects = !p.isSet("redirectToHTTPS")
+		}
+		if redirects && !isTrue(annotation(l.owner, "force-ssl-redirect")) && !strings.HasPrefix(l.Path, acmePrefix) {
+			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
+				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
+		}
+	}
+}
+
 // reportNoCertificate reports the Ingresses that expect HTTPS on a host without a certificate, unless they have a
 // finding that explains it.
 func (p *preview) reportNoCertificate(host string, locations []location) {
@@ -169,7 +195,7 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		})
 		switch {
 		case explained:
-		case len(l.owner.Spec.TLS) > 0, hasAnnotation(l.owner, "auth-tls-secret"):
+		case len(l.owner.Spec.TLS) > 0 && host != ingress.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})

@@ -77,6 +77,7 @@ const (
 	findingCanary        = "Canary"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"
+	findingNoRedirect    = "NoRedirect"
 	findingProtection    = "GlobalProtection"
 	findingSetting       = "GlobalSetting"
 )
