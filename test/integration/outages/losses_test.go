@@ -62,11 +62,11 @@ frontend port_{{ . }}
 	}
 }
 
-// slowChecker is a stand-in for HAProxy that never finishes the check of the log level "silent".
+// slowChecker is a stand-in for HAProxy that never finishes the check of the log level "emerg".
 const slowChecker = `#!/bin/sh
-PATH=%s
+PATH=/opt/holdfast/bin/containers:%s
 for config; do :; done
-if [ "$1" = -c ] && grep -q 'set-log-level .\?silent' "$config"; then exec sleep 3600; fi
+if [ "$1" = -c ] && grep -q 'set-log-level .\?emerg' "$config"; then exec sleep 3600; fi
 exec haproxy "$@"
 `
 
@@ -83,7 +83,7 @@ func checkHangs(s *scenario) (repair func()) {
 	s.serve(shop)
 	s.await(old.host()+" is served", s.served(old))
 
-	slow.annotations = map[string]string{logLevelAnnotation: "silent"}
+	slow.annotations = map[string]string{logLevelAnnotation: "emerg"}
 	s.put(ingresses, slow.manifest())
 	began := time.Now()
 	s.rollOut(shop)
