@@ -19,8 +19,8 @@ const (
 )
 
 // passwordPattern matches credentials in an HAProxy configuration. The first alternative
-// captures nothing, and skips an SPOE engine that is named auth.
-var passwordPattern = regexp.MustCompile(`\bspoe engine auth\b|\b(?:password|insecure-password|auth)[ \t]+(\S+)`)
+// captures nothing, and skips an SPOE engine or a server that is named auth.
+var passwordPattern = regexp.MustCompile(`\b(?:spoe engine|send-spoe-group|server) auth\b|\b(?:password|insecure-password|auth)[ \t]+(\S+)`)
 
 // logPrefixPattern matches the prefix of an HAProxy log line: the severity, the process ID, which
 // differs on every run, and the optional "config" source.
