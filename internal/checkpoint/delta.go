@@ -93,14 +93,17 @@ var ErrNoDelta = errors.New("the outputs differ in more than their servers")
 type Base struct {
 	ID     OutputID
 	output *Output
-	// sums caches the digests of the artifacts, which all deltas of this base share.
-	sums func() []ArtifactSum
+	editor *Editor
+	// artifactEvidence caches the part of the evidence that all deltas of this base share.
+	artifactEvidence func() evidenceEncoder
 }
 
 // NewBase returns the base for a checkpoint's output, which must not be modified afterwards. id
 // must equal o.ID().
 func NewBase(o *Output, id OutputID) *Base {
-	return &Base{ID: id, output: o, sums: sync.OnceValue(func() []ArtifactSum { return artifactSums(o.Artifacts) })}
+	return &Base{ID: id, output: o, editor: NewEditor(o), artifactEvidence: sync.OnceValue(func() evidenceEncoder {
+		return encodeArtifactEvidence(artifactSums(o.Artifacts))
+	})}
 }
 
 // Output returns the checkpoint's output, which the caller must not modify.
@@ -122,7 +125,7 @@ func (b *Base) Delta(next *Output, digests Digests, templateUID string, key []by
 	if err != nil {
 		return nil, ErrNoDelta
 	}
-	rebuilt, err := applyChanges(b.output, changes)
+	rebuilt, err := b.applyChanges(changes)
 	if err != nil || !bytes.Equal(rebuilt.Configuration, next.Configuration) || !bytes.Equal(rebuilt.PlanJSON, planJSON) {
 		return nil, ErrNoDelta
 	}
@@ -144,7 +147,7 @@ func (b *Base) Apply(d *ServerDelta, target DeltaTarget) (*Output, *DeltaError) 
 		return nil, baseMismatch(d.Base, b.ID)
 	}
 	var digests Digests
-	rebuilt, err := applyChanges(b.output, document.Backends)
+	rebuilt, err := b.applyChanges(document.Backends)
 	if err == nil {
 		digests, err = rebuilt.Digests()
 	}
@@ -163,7 +166,7 @@ func (b *Base) Apply(d *ServerDelta, target DeltaTarget) (*Output, *DeltaError) 
 
 // evidence returns the evidence digest (see Evidence) of an output that has the base's artifacts.
 func (b *Base) evidence(output Digests) string {
-	return Evidence(output.Configuration, output.Plan, b.sums())
+	return hashEvidence(output.Configuration, output.Plan, b.artifactEvidence())
 }
 
 // Check runs the checks that need neither the base's content nor the key. It returns nil if the

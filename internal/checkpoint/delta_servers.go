@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // maxDeltaJSONBytes limits the decompressed changes of a delta.
@@ -119,16 +120,17 @@ func diffServers(base, next *Output) (changes map[string][]serverEdit, changed i
 	sameText := func(a, b BackendText) bool {
 		return slices.Equal(a.Body, b.Body) && slices.Equal(a.Comments, b.Comments)
 	}
-	if base.ConfigurationPath != next.ConfigurationPath || !slices.EqualFunc(base.Artifacts, next.Artifacts, sameArtifact) ||
+	sameArtifacts := sliceutil.Shared(base.Artifacts, next.Artifacts) || slices.EqualFunc(base.Artifacts, next.Artifacts, sameArtifact)
+	if base.ConfigurationPath != next.ConfigurationPath || !sameArtifacts || len(base.Plan.Sections) != len(next.Plan.Sections) ||
 		!maps.EqualFunc(base.Backends, next.Backends, sameText) {
 		return nil, 0, false
 	}
 	changes = map[string][]serverEdit{}
-	for name, after := range next.Plan.Backends {
-		if before := base.Plan.Backends[name]; before.TextDigest != after.TextDigest {
-			edits, n := diffBackend(before.Servers, after.Servers)
-			changes[name] = edits
-			changed = changed + n
+	for i, section := range next.Plan.Sections {
+		if section.Kind == plan.SectionBackend && section != base.Plan.Sections[i] {
+			edits, n := diffBackend(base.Plan.Backends[section.Name].Servers, next.Plan.Backends[section.Name].Servers)
+			changes[section.Name] = edits
+			changed += n
 		}
 	}
 	return changes, changed, true
@@ -165,84 +167,21 @@ func diffBackend(before, after []plan.Server) (edits []serverEdit, changed int32
 	return edits, changed + int32(len(removed))
 }
 
-var errUnknownBackend = errors.New("it changes a backend that the base does not have")
-
 // applyChanges returns the base with new server lists. It does not modify the base.
-func applyChanges(base *Output, changes map[string][]serverEdit) (*Output, error) {
-	p := *base.Plan
-	p.Sections = slices.Clone(p.Sections)
-	p.Backends = maps.Clone(p.Backends)
-	p.Files = slices.Clone(p.Files)
-	configuration := make([]byte, 0, len(base.Configuration)*9/8)
-	rest := base.Configuration
-	applied := map[string]bool{}
-	for i := range p.Sections {
-		section := &p.Sections[i]
-		if section.Length < 0 || section.Length > int64(len(rest)) {
-			return nil, errors.New("the sections of the base do not match its configuration")
+func (b *Base) applyChanges(changes map[string][]serverEdit) (*Output, error) {
+	lists := make(map[string][]plan.Server, len(changes))
+	for _, name := range slices.Sorted(maps.Keys(changes)) {
+		backend, exists := b.output.Plan.Backends[name]
+		if !exists {
+			return nil, errors.New("it changes a backend that the base does not have")
 		}
-		text := rest[:section.Length]
-		rest = rest[section.Length:]
-		if edits, changed := changes[section.Name]; changed && section.Kind == plan.SectionBackend {
-			backend, exists := p.Backends[section.Name]
-			if !exists {
-				return nil, errUnknownBackend
-			}
-			var err error
-			if text, err = replaceServers(&backend, text, edits); err != nil {
-				return nil, fmt.Errorf("backend %q: %w", section.Name, err)
-			}
-			p.Backends[section.Name] = backend
-			applied[section.Name] = true
-			section.Length = int64(len(text))
-			section.TextDigest = backend.TextDigest
+		servers, err := expandEdits(backend.Servers, changes[name])
+		if err != nil {
+			return nil, fmt.Errorf("backend %q: %w", name, err)
 		}
-		configuration = append(configuration, text...)
+		lists[name] = servers
 	}
-	if len(applied) != len(changes) {
-		return nil, errUnknownBackend
-	}
-	for i := range p.Files {
-		if f := &p.Files[i]; f.Kind == plan.FileConfig {
-			f.Digest = plan.Digest(configuration)
-			f.Size = int64(len(configuration))
-		}
-	}
-	planJSON, err := p.AssignID()
-	if err != nil {
-		return nil, fmt.Errorf("computing the plan ID: %w", err)
-	}
-	rebuilt := *base
-	rebuilt.Configuration = configuration
-	rebuilt.Plan = &p
-	rebuilt.PlanJSON = planJSON
-	return &rebuilt, nil
-}
-
-// replaceServers gives a backend its new servers and returns the new text of its section, which
-// ends with the server lines.
-func replaceServers(backend *plan.Backend, text []byte, edits []serverEdit) ([]byte, error) {
-	head, ok := bytes.CutSuffix(text, appendServerLines(nil, backend.Servers))
-	if !ok {
-		return nil, errors.New("its text does not end with its servers")
-	}
-	servers, err := expandEdits(backend.Servers, edits)
-	if err != nil {
-		return nil, err
-	}
-	text = appendServerLines(slices.Clip(head), servers)
-	backend.Servers = servers
-	backend.TextDigest = plan.Digest(text)
-	backend.Shape, backend.ShapeReason = backend.ComputeShape()
-	backend.RecordDigest, err = backend.ComputeRecordDigest()
-	return text, err
-}
-
-func appendServerLines(text []byte, servers []plan.Server) []byte {
-	for i := range servers {
-		text = append(text, servers[i].Line()...)
-	}
-	return text
+	return b.editor.WithServers(lists)
 }
 
 // expandEdits returns the server list that edits describes. It repeats the renderer's validation.

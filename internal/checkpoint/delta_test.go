@@ -12,7 +12,7 @@ import (
 // oneBackend returns an output with the backend "b", which has the servers "a" and "b".
 func oneBackend() *Output {
 	servers := []plan.Server{{Name: "a", Address: "10.0.0.1", Port: 80}, {Name: "b", Address: "10.0.0.2", Port: 80}}
-	text := appendServerLines([]byte("backend b\n"), servers)
+	text := []byte("backend b\n" + servers[0].Line() + servers[1].Line())
 	return &Output{Configuration: text, Plan: &plan.Plan{
 		Sections: []plan.Section{{Kind: plan.SectionBackend, Name: "b", Length: int64(len(text))}},
 		Backends: map[string]plan.Backend{"b": {Name: "b", Servers: servers}},
@@ -38,7 +38,7 @@ func applyJSON(backends string) (*Output, error) {
 	if err != nil {
 		return nil, err
 	}
-	return applyChanges(oneBackend(), document.Backends)
+	return NewBase(oneBackend(), OutputID{}).applyChanges(document.Backends)
 }
 
 func TestApplyChanges_RepeatsRendererValidation(t *testing.T) {

@@ -79,9 +79,15 @@ func (p *Plan) AssignID() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.ID = IDFromJSON(raw, placeholderID)
-	copy(raw[bytes.Index(raw, []byte(placeholderID)):], p.ID)
+	p.ID = fillInID(raw)
 	return raw, nil
+}
+
+// fillInID overwrites placeholderID in a plan's encoding with the plan's ID, and returns that ID.
+func fillInID(raw []byte) string {
+	id := IDFromJSON(raw, placeholderID)
+	copy(raw[bytes.Index(raw, []byte(placeholderID)):], id)
+	return id
 }
 
 // ComputeRecordDigest returns the digest of the backend's canonical encoding with recordDigest and
@@ -91,7 +97,7 @@ func (b Backend) ComputeRecordDigest() (string, error) {
 	b.TextDigest = ""
 	w := jsonWriter{json: make([]byte, 0, 512)}
 	w.backend(&b)
-	return Digest(w.json[:len(w.json)-1]), w.err
+	return Digest(w.take()), w.err
 }
 
 // MapEntries returns the entries of an HAProxy map file, as parsed by MapLines. It returns nil if
@@ -125,6 +131,12 @@ func MapLines(content string) iter.Seq[MapEntry] {
 // whitespace. Types that occur thousands of times are encoded by hand, which is about four times
 // faster and creates no garbage.
 func (p *Plan) Marshal() ([]byte, error) {
+	raw, _, err := p.marshal()
+	return raw, err
+}
+
+// marshal is like Marshal, and also returns the position of each record.
+func (p *Plan) marshal() ([]byte, recordSpans, error) {
 	// Estimate the size to avoid growing the buffer repeatedly.
 	size := 1<<10 + 128*(len(p.Sections)+len(p.Files))
 	for name := range p.Backends {
@@ -135,23 +147,42 @@ func (p *Plan) Marshal() ([]byte, error) {
 	}
 	w := jsonWriter{json: append(make([]byte, 0, size), '{')}
 	w.number(`"schemaVersion":`, int64(p.SchemaVersion))
+	var spans recordSpans
+	spans.id.start = len(w.json)
 	w.text(`"id":`, p.ID)
-	writeList(&w, `"sections":`, p.Sections, w.section)
-	writeMap(&w, `"backends":`, p.Backends, w.backend)
+	spans.id.end = len(w.json) - 1
+	writeList(&w, `"sections":`, p.Sections, tracked(&w, &spans.sections, w.section))
+	writeMap(&w, `"backends":`, p.Backends, tracked(&w, &spans.backends, w.backend))
 	w.marshal(`"profiles":`, p.Profiles)
 	writeMap(&w, `"maps":`, p.Maps, w.mapFile)
 	if len(p.CRTLists) > 0 {
 		w.marshal(`"crtLists":`, p.CRTLists)
 	}
-	writeList(&w, `"files":`, p.Files, w.file)
+	writeList(&w, `"files":`, p.Files, tracked(&w, &spans.files, w.file))
 	w.end('}')
-	return w.json[:len(w.json)-1], w.err
+	return w.take(), spans, w.err
+}
+
+// tracked returns a function that calls write, and appends the position of the written value to spans.
+func tracked[T any](w *jsonWriter, spans *[]span, write func(*T)) func(*T) {
+	return func(value *T) {
+		start := len(w.json)
+		write(value)
+		*spans = append(*spans, span{start, len(w.json) - 1})
+	}
 }
 
 // jsonWriter builds JSON. Every value is followed by a comma, and end removes the last one.
 type jsonWriter struct {
 	json []byte
 	err  error
+}
+
+// take returns the JSON without its last comma, and empties the writer.
+func (w *jsonWriter) take() []byte {
+	written := w.json[:len(w.json)-1]
+	w.json = w.json[len(w.json):]
+	return written
 }
 
 func (w *jsonWriter) begin(name string, bracket byte) {

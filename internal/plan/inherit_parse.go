@@ -10,6 +10,8 @@ import (
 
 // layout is a configuration split into its backends and the remaining text.
 type layout struct {
+	// text is the whole configuration.
+	text []byte
 	// core is all text outside of backends, without blank lines and comments.
 	core     []byte
 	backends map[string]backendSection
@@ -30,7 +32,7 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 	if p == nil || p.SchemaVersion != SchemaVersion || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
-	l := &layout{backends: make(map[string]backendSection, len(p.Backends))}
+	l := &layout{text: text, backends: make(map[string]backendSection, len(p.Backends))}
 	for _, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(text)) {
 			return nil, false
@@ -171,5 +173,5 @@ func isName(name string) bool {
 
 // isNameRune reports whether r is valid in a backend or server name.
 func isNameRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_-.:", r)
+	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '-' || r == '.' || r == ':'
 }

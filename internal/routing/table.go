@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // ClosedBackend is the backend with which the Ingress library responds 403 on protected paths.
@@ -118,7 +119,7 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 
 // sameEntries takes constant time for the maps that consecutive renders share.
 func sameEntries(a, b []plan.MapEntry) bool {
-	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+	return sliceutil.Shared(a, b) || slices.Equal(a, b)
 }
 
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {

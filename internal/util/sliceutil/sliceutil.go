@@ -1,0 +1,38 @@
+// Package sliceutil compares immutable slices that usually have most of their elements in common.
+package sliceutil
+
+// Shared reports in constant time whether a and b are the same memory, or both empty.
+func Shared[T any](a, b []T) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
+}
+
+// Diff returns the elements that only before has, and those that only after has. It ignores their order, but is
+// much faster if the slices have a common beginning and end. Repeated elements are counted.
+func Diff[T comparable](before, after []T) (removed, added []T) {
+	for len(before) > 0 && len(after) > 0 && before[0] == after[0] {
+		before = before[1:]
+		after = after[1:]
+	}
+	for len(before) > 0 && len(after) > 0 && before[len(before)-1] == after[len(after)-1] {
+		before = before[:len(before)-1]
+		after = after[:len(after)-1]
+	}
+	unmatched := make(map[T]int, len(before))
+	for _, element := range before {
+		unmatched[element]++
+	}
+	for _, element := range after {
+		if unmatched[element] == 0 {
+			added = append(added, element)
+		} else {
+			unmatched[element]--
+		}
+	}
+	for _, element := range before {
+		if unmatched[element] > 0 {
+			unmatched[element]--
+			removed = append(removed, element)
+		}
+	}
+	return removed, added
+}

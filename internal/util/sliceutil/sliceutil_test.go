@@ -1,0 +1,27 @@
+package sliceutil
+
+import "testing"
+
+func TestDiff(t *testing.T) {
+	for _, tc := range []struct{ before, after, removed, added string }{
+		{"", "", "", ""},
+		{"abc", "cab", "", ""},
+		{"abc", "axc", "b", "x"},
+		{"abcd", "dxab", "c", "x"},
+		{"aab", "bab", "a", "b"},
+		{"ab", "", "ab", ""},
+		{"a", "aa", "", "a"},
+	} {
+		removed, added := Diff([]byte(tc.before), []byte(tc.after))
+		if string(removed) != tc.removed || string(added) != tc.added {
+			t.Errorf("Diff(%q, %q) = %q, %q, want %q, %q", tc.before, tc.after, removed, added, tc.removed, tc.added)
+		}
+	}
+}
+
+func TestShared(t *testing.T) {
+	a := []int{1, 2}
+	if !Shared(a, a) || !Shared(nil, a[:0]) || Shared(a, a[:1]) || Shared(a, []int{1, 2}) {
+		t.Error("Shared must be true only for the same memory and for empty slices")
+	}
+}
