@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // resolveBackend returns the backend for a Service in the namespace of subject, and reports any problems on subject. A
@@ -101,20 +102,41 @@ func (d *decision) addBackend(backend Backend) string {
 	return backend.Name
 }
 
-// updateServers recomputes the servers of the backends whose EndpointSlices changed.
+// updateServers computes the servers of new backends, and of those whose EndpointSlices changed.
 func (d *decision) updateServers() {
-	byService := make(map[Object][]*discoveryv1.EndpointSlice, len(d.in.EndpointSlices))
-	for _, s := range d.in.EndpointSlices {
-		service := Object{"Service", s.Namespace, s.Labels[discoveryv1.LabelServiceName]}
-		byService[service] = append(byService[service], s)
-	}
+	changed := d.indexEndpoints()
 	for i := range d.result.Backends {
 		b := &d.result.Backends[i]
-		if endpoints := byService[b.Service]; b.port != nil && (b.Servers == nil || !slices.Equal(b.endpoints, endpoints)) {
-			b.Servers = servers(endpoints, b.port, b.undeclared)
-			b.endpoints = endpoints
+		if b.port != nil && (b.Servers == nil || changed[b.Service]) {
+			b.Servers = servers(d.endpoints[b.Service], b.port, b.undeclared)
 		}
 	}
+}
+
+// indexEndpoints brings d.endpoints up to date, and returns the Services whose EndpointSlices changed.
+func (d *decision) indexEndpoints() map[Object]bool {
+	removed, added := sliceutil.Diff(d.indexedSlices, d.in.EndpointSlices)
+	d.indexedSlices = d.in.EndpointSlices
+	changed := make(map[Object]bool, len(added))
+	for _, slice := range removed {
+		service := serviceOfSlice(slice)
+		changed[service] = true
+		at := slices.Index(d.endpoints[service], slice)
+		d.endpoints[service] = slices.Delete(d.endpoints[service], at, at+1)
+		if len(d.endpoints[service]) == 0 {
+			delete(d.endpoints, service)
+		}
+	}
+	for _, slice := range added {
+		service := serviceOfSlice(slice)
+		changed[service] = true
+		d.endpoints[service] = append(d.endpoints[service], slice)
+	}
+	return changed
+}
+
+func serviceOfSlice(s *discoveryv1.EndpointSlice) Object {
+	return Object{"Service", s.Namespace, s.Labels[discoveryv1.LabelServiceName]}
 }
 
 // hasValidNames reports whether the Service and port names are safe to print in a configuration. The API server

@@ -271,16 +271,16 @@ func (d *decision) addSecondCertificates(chosen map[string]candidate, runnersUp 
 		for _, c := range runnersUp[host] {
 			switch {
 			case c.pair.algorithm != otherAlgorithm[first.pair.algorithm] || c.pair.selfSigned != first.pair.selfSigned:
-			case d.in.Now.Before(c.pair.notBefore):
+			case d.nowFor(c.pair).Before(c.pair.notBefore):
 				d.result.renderAgainBy(c.pair.notBefore)
-			case c.pair.isValidAt(d.in.Now) && (second.pair == nil || c.pair.isBetter(second.pair)):
+			case d.isValidNow(c.pair) && (second.pair == nil || c.pair.isBetter(second.pair)):
 				second = c
 			}
 		}
 		switch {
 		case second.pair == nil:
 			all[host] = []candidate{first}
-		case d.in.Now.Before(first.pair.notBefore):
+		case d.nowFor(first.pair).Before(first.pair.notBefore):
 			all[host] = []candidate{second}
 			d.result.renderAgainBy(first.pair.notBefore)
 		default:
@@ -316,9 +316,9 @@ func (d *decision) checkSecret(name, subject Object, prefix string, secrets map[
 		d.report(subject, ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
 	case secret.pair == nil:
 		d.report(subject, ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.invalidReason)
-	case d.in.Now.Before(secret.pair.notBefore):
+	case d.nowFor(secret.pair).Before(secret.pair.notBefore):
 		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.pair.notBefore.UTC().Format(time.RFC3339))
-	case d.in.Now.After(secret.pair.notAfter):
+	case d.nowFor(secret.pair).After(secret.pair.notAfter):
 		d.report(subject, ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.pair.notAfter.UTC().Format(time.RFC3339))
 	}
 	return secret

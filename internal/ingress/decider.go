@@ -8,15 +8,13 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
-const (
-	// maxDecisionAge is how long a decision is updated incrementally before it is recomputed. It
-	// limits how late a certificate is noticed to have expired or become valid.
-	maxDecisionAge = time.Minute
-	// maxChanged is the number of changed Ingresses above which a full recomputation is faster.
-	maxChanged = 32
-)
+// maxChanged is the number of changed Ingresses above which a full recomputation is faster.
+const maxChanged = 32
 
 // Decider computes a Result for each of a series of inputs. It is not safe for concurrent use.
 //
@@ -74,6 +72,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 		//    a certificate problem, so those are not carried over to the next call.
 		routeProblems := maps.Clone(d.problems)
 		routeProblemCounts := maps.Clone(d.problemCounts)
+		d.certificatesValidUntil = time.Time{}
 		d.assignCertificates(d.served())
 		d.reportWildcardExceptions()
 		d.countUsage()
@@ -83,7 +82,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 	}
 	// 5. Update the servers. No other step depends on them.
 	d.updateServers()
-	d.result.Served = nil
+	d.result.Served = slices.Grow([]*networkingv1.Ingress(nil), len(d.ingresses))
 	d.result.Unserved = nil
 	for _, c := range d.ingresses {
 		if c.isServed() {
@@ -97,19 +96,50 @@ func (dec *Decider) Decide(in *Input) *Result {
 	return d.withinLimits(dec.MaxServers)
 }
 
+// ChangedServers returns the new servers of the backends that differ between two results of one Decider, keyed by
+// name. ok is false if anything except for the servers and the Report may differ.
+func ChangedServers(before, after *Result) (servers map[string][]plan.Server, ok bool) {
+	// Every other change makes sortResult allocate a new list of hosts, which is never empty.
+	if !sliceutil.Shared(before.Hosts, after.Hosts) {
+		return nil, false
+	}
+	servers = map[string][]plan.Server{}
+	for i := range after.Backends {
+		if b := &after.Backends[i]; !sliceutil.Shared(before.Backends[i].Servers, b.Servers) {
+			servers[b.Name] = b.Servers
+		}
+	}
+	return servers, true
+}
+
 // certificatesOutdated reports whether the certificates must be chosen again. A decision does not change if it is
 // given its own certificates, which is what follows each deployment.
 func (d *decision) certificatesOutdated(in *Input) bool {
-	due := d.result.RenderAgainAt
+	hasPassed := func(t time.Time) bool { return !t.IsZero() && !in.Now.Before(t) }
+	clockWentBack := in.Now.Round(0).Before(d.in.Now) // Round removes the monotonic clock reading
 	return !sameElements(d.in.Secrets, in.Secrets) || !sameElements(d.in.RejectedSecrets, in.RejectedSecrets) ||
-		in.Served != d.in.Served && in.Served != d.result.ServedCertificates || !due.IsZero() && !in.Now.Before(due)
+		in.Served != d.in.Served && in.Served != d.result.ServedCertificates ||
+		hasPassed(d.result.RenderAgainAt) || hasPassed(d.certificatesValidUntil) || clockWentBack
 }
+
+// nowFor returns the time with which to compare the validity period of a certificate. It notes when such a
+// comparison will have another result.
+func (d *decision) nowFor(pair *KeyPair) time.Time {
+	for _, boundary := range []time.Time{pair.notBefore, pair.notAfter.Add(time.Nanosecond)} {
+		if d.in.Now.Before(boundary) && (d.certificatesValidUntil.IsZero() || boundary.Before(d.certificatesValidUntil)) {
+			d.certificatesValidUntil = boundary
+		}
+	}
+	return d.in.Now
+}
+
+func (d *decision) isValidNow(pair *KeyPair) bool { return pair.isValidAt(d.nowFor(pair)) }
 
 // tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds
 // only if they are newer than all known Ingresses and everything else, except for EndpointSlices
 // and Secrets, is unchanged. After a failure, d must be discarded.
 func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
-	if d == nil || in.Now.Sub(d.createdAt) >= maxDecisionAge || !sameElements(d.in.Classes, in.Classes) ||
+	if d == nil || !sameElements(d.in.Classes, in.Classes) ||
 		!sameElements(d.in.Omitted, in.Omitted) || !sameElements(d.in.Services, in.Services) ||
 		!sameElements(d.in.RejectedIngresses, in.RejectedIngresses) || !sameElements(d.in.RejectedServices, in.RejectedServices) ||
 		!sameElements(d.in.Namespaces, in.Namespaces) || d.references.areOutdatedBy(d.in, in) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -117,5 +118,32 @@ func TestDecide_RenewalIsIncremental(t *testing.T) {
 	}
 	if x.last != before {
 		t.Error("a renewal recomputed all routes")
+	}
+}
+
+func TestDecide_TimeMattersOnlyAtTheEndsOfValidityPeriods(t *testing.T) {
+	in := inputOf(t, "1 a/first x.example/ tls:s")
+	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}
+	pair := in.Secrets[0].pair
+	decider := Decider{Options: Options{Class: "holdfast"}}
+	previous := decider.Decide(in)
+	valid := len(previous.Problems)
+	for _, step := range []struct {
+		now      time.Time
+		reused   bool
+		problems int
+	}{
+		{now: pair.notAfter, reused: true, problems: valid},
+		{now: pair.notAfter.Add(time.Second), problems: valid + 1},
+		{now: pair.notAfter.Add(time.Hour), reused: true, problems: valid + 1},
+		{now: pair.notAfter.Add(-time.Hour), problems: valid},
+	} {
+		later := *in
+		later.Now = step.now
+		result := decider.Decide(&later)
+		if _, reused := ChangedServers(previous, result); reused != step.reused || len(result.Problems) != step.problems {
+			t.Errorf("at %s: reused = %t, problems = %v; want %t and %d problems", step.now, reused, result.Problems, step.reused, step.problems)
+		}
+		previous = result
 	}
 }

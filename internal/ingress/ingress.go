@@ -43,11 +43,15 @@ type Input struct {
 
 // decision is the working state from which a Result is built.
 type decision struct {
-	in        *Input
-	options   *Options
-	owners    *hostOwners
-	result    *Result
-	createdAt time.Time
+	in      *Input
+	options *Options
+	owners  *hostOwners
+	result  *Result
+	// certificatesValidUntil is when the next certificate that was considered expires or becomes valid, or zero.
+	certificatesValidUntil time.Time
+	// endpoints groups indexedSlices by Service.
+	endpoints     map[Object][]*discoveryv1.EndpointSlice
+	indexedSlices []*discoveryv1.EndpointSlice
 	// ingresses are all Ingresses of the served class seen so far, oldest first.
 	ingresses  []*ingressInfo
 	references *secretReferences
@@ -139,12 +143,13 @@ func newDecision(in *Input, options *Options) *decision {
 		in: in, options: options, problems: map[Problem]bool{}, byWildcard: map[string][]string{}, services: make(map[Object]*corev1.Service, len(in.Services)),
 		result: &Result{Prefixes: make([]Route, 0, size), Backends: make([]Backend, 0, size)},
 		hosts:  make(map[string]*Host, size), routes: make(map[string]Route, size), backends: make(map[string]bool, size),
-		owners: &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size), below: map[namespaceHost][]string{}}, createdAt: in.Now,
+		owners:             &hostOwners{pinned: options.HostOwners, oldest: make(map[string]*ingressInfo, size), below: map[namespaceHost][]string{}},
 		serviceAnnotations: map[*corev1.Service]annotations{}, rejectedBytes: map[string]int{}, networks: map[string]int{}, terminating: map[string]bool{},
 		shadows: map[namespaceHost][]shadow{}, protectedServices: map[Object]bool{}, problemCounts: map[Problem]int{}, heldHostBytes: map[string]int{},
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
 	d.references = newSecretReferences()
+	d.endpoints = make(map[Object][]*discoveryv1.EndpointSlice, len(in.EndpointSlices))
 	d.passwordFiles = map[string]passwordFile{}
 	d.declaredPaths = map[string]map[string]declaredPaths{}
 	for _, i := range in.RejectedIngresses {

@@ -149,7 +149,7 @@ func (d *decision) candidateFor(secret *Secret, host string, isDefault bool) can
 	}
 	current := candidate{secret: secret, pair: secret.pair, isDefault: isDefault}
 	matches := secret.pair != nil && (host == "" || secret.pair.covers(host))
-	if matches && secret.pair.isValidAt(d.in.Now) {
+	if matches && d.isValidNow(secret.pair) {
 		return current
 	}
 	served := d.in.Served.orEmpty()
@@ -160,7 +160,7 @@ func (d *decision) candidateFor(secret *Secret, host string, isDefault bool) can
 	at := slices.IndexFunc(files, func(f *certificateFile) bool {
 		return f.isDefault == isDefault && f.pair() != nil && f.pair().secretID == secret.id
 	})
-	if at < 0 || matches && !files[at].pair().isValidAt(d.in.Now) {
+	if at < 0 || matches && !d.isValidNow(files[at].pair()) {
 		return current
 	}
 	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
@@ -176,7 +176,7 @@ func (d *decision) reportKept(c candidate, host string) {
 		cause = c.secret.invalidReason
 	case host != "" && !current.covers(host):
 		cause = "has a certificate that is not valid for host " + host
-	case d.in.Now.Before(current.notBefore):
+	case d.nowFor(current).Before(current.notBefore):
 		cause = "has a certificate that is not valid before " + current.notBefore.UTC().Format(time.RFC3339)
 		r.renderAgainBy(current.notBefore)
 		r.renderAgainBy(c.pair.notAfter.Add(time.Second))

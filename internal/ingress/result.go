@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -135,10 +134,9 @@ type Backend struct {
 	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
 	ServerOptions []string
 	// port is the Service port, or nil if it was not found. undeclared is true if a headless
-	// Service does not declare the port. endpoints are the slices from which Servers was computed.
+	// Service does not declare the port.
 	port       *corev1.ServicePort
 	undeclared bool
-	endpoints  []*discoveryv1.EndpointSlice
 	// subject is the object on which the backend's problems are reported.
 	subject Object
 }

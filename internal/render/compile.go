@@ -9,7 +9,6 @@ import (
 	"text/template"
 	"text/template/parse"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/jsonpath"
 
@@ -46,13 +45,17 @@ type Renderer struct {
 	// indexPaths are the parsed indexBy expressions, keyed by watched resource.
 	indexPaths map[string][]*jsonpath.JSONPath
 	// ingress backs the "ingress" template function, and typedObjects caches its inputs after
-	// conversion from unstructured objects.
+	// conversion from unstructured objects, by watched resource.
 	ingress      ingress.Decider
-	typedObjects map[*unstructured.Unstructured]any
+	typedObjects map[string]*typedKind
 	// lastBackends are the backends of the previous output, keyed by name.
 	lastBackends map[string]*backendSection
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
 	lastFiles *auxiliaryFiles
+	// seesServers is true if maySeeServers is true for any template.
+	seesServers bool
+	// lastExecution is nil unless the last execution of the templates can be reused with other servers.
+	lastExecution *execution
 }
 
 // Compile validates the spec and parses all of its templates. An error is an *Error that only a
@@ -127,6 +130,7 @@ func (r *Renderer) parse() error {
 				return templateInvalid(name, "define %q would replace the template of that name", t.Name())
 			}
 			definedIn[t.Name()] = name
+			r.seesServers = r.seesServers || maySeeServers(t.Root)
 			instrumentTree(t.Tree)
 			template.Must(r.templates.AddParseTree(t.Name(), t.Tree))
 		}

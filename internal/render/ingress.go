@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -75,30 +76,21 @@ func CertificatesOf(o *checkpoint.Output) ingress.ServedCertificates {
 }
 
 // decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
-// their names in watchedResources. Typed conversions are cached by pointer: an informer replaces
-// an object when it changes, and most objects are unchanged in the next render.
-func (r *Renderer) decideRoutes(s Snapshot, options Options) (_ *ingress.Result, err error) {
+// their names in watchedResources.
+func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, error) {
 	var in, omitted, rejected ingress.Input
-	known := make(map[*unstructured.Unstructured]any, len(r.typedObjects))
-	for _, kind := range s {
-		for to, objects := range map[*ingress.Input][]*unstructured.Unstructured{&in: kind.Objects, &omitted: kind.Omitted, &rejected: kind.Rejected} {
-			for _, o := range objects {
-				value, ok := r.typedObjects[o]
-				if !ok {
-					// Skip a quarantined object that cannot be converted. That may be the reason why it was
-					// quarantined.
-					if value, err = toTyped(o); err != nil && to != &in {
-						continue
-					} else if err != nil {
-						return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
-					}
-				}
-				known[o] = value
-				addToInput(to, value)
-			}
+	converted := make(map[string]*typedKind, len(s))
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		kind, err := convertKind(s[name], r.typedObjects[name])
+		if err != nil {
+			return nil, err
 		}
+		converted[name] = kind
+		addToInput(&in, kind.objects)
+		addToInput(&omitted, kind.omitted)
+		addToInput(&rejected, kind.rejected)
 	}
-	r.typedObjects = known
+	r.typedObjects = converted
 	in.Omitted = omitted.Ingresses
 	in.RejectedIngresses = rejected.Ingresses
 	in.RejectedServices = rejected.Services
@@ -109,20 +101,63 @@ func (r *Renderer) decideRoutes(s Snapshot, options Options) (_ *ingress.Result,
 	return r.ingress.Decide(&in), nil
 }
 
-func addToInput(in *ingress.Input, value any) {
-	switch o := value.(type) {
-	case *networkingv1.Ingress:
-		in.Ingresses = append(in.Ingresses, o)
-	case *networkingv1.IngressClass:
-		in.Classes = append(in.Classes, o)
-	case *corev1.Namespace:
-		in.Namespaces = append(in.Namespaces, o)
-	case *corev1.Service:
-		in.Services = append(in.Services, o)
-	case *discoveryv1.EndpointSlice:
-		in.EndpointSlices = append(in.EndpointSlices, o)
-	case *ingress.Secret:
-		in.Secrets = append(in.Secrets, o)
+// typedKind holds the results of toTyped for the objects of one watched resource.
+type typedKind struct {
+	source                     Kind
+	objects, omitted, rejected []any
+	// byObject is keyed by pointer, because an informer replaces an object when it changes.
+	byObject map[*unstructured.Unstructured]any
+}
+
+// convertKind converts only the objects that previous, which may be nil, does not have.
+func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
+	if previous == nil {
+		previous = &typedKind{}
+	}
+	if kind.equal(previous.source) {
+		return previous, nil
+	}
+	all := slices.Concat(kind.Objects, kind.Omitted, kind.Rejected)
+	values := make([]any, len(all))
+	byObject := make(map[*unstructured.Unstructured]any, len(all))
+	for i, o := range all {
+		value, known := previous.byObject[o]
+		if !known {
+			var err error
+			value, err = toTyped(o)
+			if err != nil && i < len(kind.Objects) {
+				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
+			}
+			if err != nil {
+				continue // this may be the reason why the object was quarantined
+			}
+		}
+		values[i] = value
+		byObject[o] = value
+	}
+	quarantined := values[len(kind.Objects):]
+	return &typedKind{
+		source: kind, byObject: byObject,
+		objects: values[:len(kind.Objects)], omitted: quarantined[:len(kind.Omitted)], rejected: quarantined[len(kind.Omitted):],
+	}, nil
+}
+
+func addToInput(in *ingress.Input, values []any) {
+	for _, value := range values {
+		switch o := value.(type) {
+		case *networkingv1.Ingress:
+			in.Ingresses = append(in.Ingresses, o)
+		case *networkingv1.IngressClass:
+			in.Classes = append(in.Classes, o)
+		case *corev1.Namespace:
+			in.Namespaces = append(in.Namespaces, o)
+		case *corev1.Service:
+			in.Services = append(in.Services, o)
+		case *discoveryv1.EndpointSlice:
+			in.EndpointSlices = append(in.EndpointSlices, o)
+		case *ingress.Secret:
+			in.Secrets = append(in.Secrets, o)
+		}
 	}
 }
 

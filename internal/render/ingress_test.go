@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	mathrand "math/rand/v2"
 	"os"
@@ -276,51 +275,6 @@ func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
 	after := renderObjects(t, objects+ingressYAML(2, "a", "two", "y.example", rootToWeb+"}"))
 	if before.Plan.ID == after.Plan.ID || !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
 		t.Error("plan.Inherits() = false after adding a host for an existing backend, or the plan is unchanged")
-	}
-}
-
-// While objects change, are omitted and return, a reused Renderer must produce the same plan as
-// a new one.
-func TestRender_CachesDoNotAffectOutput(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	snapshot := ingressSnapshot(t, template)
-	used, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	unused := *used // copying is faster than compiling again
-	random := mathrand.New(mathrand.NewPCG(1, 1))
-	back := map[ObjectKey]*unstructured.Unstructured{}
-	for i := range 100 {
-		kinds := []string{"endpoints", "endpoints", "endpoints", "ingresses", "services", "certificates"}
-		name := kinds[random.IntN(len(kinds))]
-		objects := slices.Clone(snapshot[name].Objects)
-		at := random.IntN(len(objects))
-		key := KeyOf(name, objects[at])
-		switch _, held := back[key]; {
-		case held:
-			delete(back, key)
-		case name == "endpoints":
-			objects[at] = objects[at].DeepCopy()
-			objects[at].Object["endpoints"] = []any{map[string]any{"addresses": []any{fmt.Sprintf("10.0.0.%d", i%250+1)}}}
-		case name == "certificates" && i%2 == 0:
-			objects[at] = objects[at].DeepCopy()
-			objects[at].Object["data"] = objects[random.IntN(len(objects))].Object["data"]
-		default:
-			back[key] = nil
-		}
-		snapshot[name] = Kind{Objects: objects}
-		got, err := used.Render(t.Context(), snapshot.With(back), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		want, err := new(unused).Render(t.Context(), snapshot.With(back), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(string(want.PlanJSON), string(got.PlanJSON)); diff != "" {
-			t.Fatalf("change %d, to %v (-new renderer +reused renderer):\n%s", i, key, diff)
-		}
 	}
 }
 

@@ -40,6 +40,9 @@ type Options struct {
 // the objects. Every error is an *Error that quotes only the template's own text and the names
 // of objects. Outputs share memory, so they must not be modified.
 func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
+	if output := r.reuseExecution(snapshot, options); output != nil {
+		return output, nil
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, errTimeout)
 	defer cancel()
 	output, err := r.render(ctx, snapshot, options)
@@ -92,6 +95,13 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	}
 	r.lastBackends = state.backends
 	r.lastFiles = files
+	r.lastExecution = nil
+	if state.printedIngressBackends && !r.seesServers {
+		r.lastExecution = &execution{
+			editor: checkpoint.NewEditor(output), fileBytes: files.bytes,
+			routes: state.routes, resources: state.resourcesRead, documents: state.documents,
+		}
+	}
 	out := &Output{Output: output}
 	if state.routes != nil {
 		out.Report = state.routes.Report
@@ -104,7 +114,7 @@ func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot, option
 	state := &renderState{
 		Renderer: r, ctx: ctx, snapshot: snapshot, options: options, documents: snapshot.Documents(), views: map[string]*resourceView{},
 		shared: map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
-		backends: make(map[string]*backendSection, len(r.lastBackends)),
+		backends: make(map[string]*backendSection, len(r.lastBackends)), resourcesRead: Snapshot{},
 	}
 	state.templates = template.Must(r.templates.Clone()).Funcs(state.functions())
 	return state

@@ -34,6 +34,7 @@ func (r *renderState) watched(name string) (Kind, error) {
 	if !ok {
 		return Kind{}, fmt.Errorf("watched resource %q is not declared in watchedResources", name)
 	}
+	r.resourcesRead[name] = kind
 	return kind, nil
 }
 

@@ -44,6 +44,7 @@ func placeholderName(line []byte) string {
 func (r *renderState) backend(data any) (string, error) {
 	switch d := data.(type) {
 	case []ingress.Backend:
+		r.printedIngressBackends = true
 		marks := make([]string, len(d))
 		for i := range d {
 			var err error

@@ -9,6 +9,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Kind holds the objects of one watched resource. They are shared with the informer cache and must
@@ -21,6 +23,11 @@ type Kind struct {
 	// Rejected are the newest revisions of the objects that are quarantined. Objects contains their last accepted
 	// revisions.
 	Rejected []*unstructured.Unstructured
+}
+
+// equal reports whether both have the same objects in the same order. It compares pointers.
+func (k Kind) equal(other Kind) bool {
+	return slices.Equal(k.Objects, other.Objects) && slices.Equal(k.Omitted, other.Omitted) && slices.Equal(k.Rejected, other.Rejected)
 }
 
 // Snapshot is the complete input of a render, keyed by the names in watchedResources.
@@ -92,14 +99,9 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 	for resource, kind := range s {
 		// An informer replaces an object when it changes, so equal pointers need no deep
 		// comparison.
-		if slices.Equal(older[resource].Objects, kind.Objects) {
-			continue
-		}
-		removed := sets.New(older[resource].Objects...)
-		added := slices.DeleteFunc(slices.Clone(kind.Objects), removed.Has)
-		removed.Delete(kind.Objects...)
+		removed, added := sliceutil.Diff(older[resource].Objects, kind.Objects)
 		before := map[ObjectKey]*unstructured.Unstructured{}
-		for o := range removed {
+		for _, o := range removed {
 			before[KeyOf(resource, o)] = o
 		}
 		for _, o := range added {

@@ -80,13 +80,18 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 		return nil // fast path: the line has no path and no environment variable
 	}
 	code, names := scanLine(line)
-	for _, found := range envFunctionCall.FindAllStringSubmatch(code, -1) {
-		names = append(names, found[1])
+	if strings.Contains(code, "env(") || strings.Contains(code, "defined(") { // much faster than the expression
+		for _, found := range envFunctionCall.FindAllStringSubmatch(code, -1) {
+			names = append(names, found[1])
+		}
 	}
 	for _, name := range names {
 		if !slices.Contains(AllowedEnvVars, name) && !slices.Contains(builtInEnvVars, name) {
 			return renderFailed(name, "this environment variable is not allowed; use one of %s", strings.Join(AllowedEnvVars, ", "))
 		}
+	}
+	if !strings.Contains(code, "/") {
+		return nil
 	}
 	for _, found := range absolutePath.FindAllStringSubmatch(code, -1) {
 		if r.isManaged(found[1]) {
