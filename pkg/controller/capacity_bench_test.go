@@ -72,7 +72,7 @@ type applicationShape struct {
 }
 
 // objects returns count applications, ten in each namespace, with random addresses in one /16.
-func (a applicationShape) objects(b *testing.B, template *v1alpha1.HAProxyTemplateConfig, count int) render.Snapshot {
+func (a applicationShape) objects(b testing.TB, template *v1alpha1.HAProxyTemplateConfig, count int) render.Snapshot {
 	snapshot := render.Snapshot{}
 	random := rand.New(rand.NewPCG(1, 1))
 	authority := certificates.NewAuthority(b, "authority")

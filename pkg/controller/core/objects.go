@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // ContentHash returns the SHA-256 of an object without its resourceVersion, in hex.
@@ -72,20 +73,35 @@ func resourceVersion(o *Object) (version uint64, ok bool) {
 	return version, err == nil
 }
 
-// highestVersions returns the highest resourceVersion of each watched resource. It reuses known, the
-// result for older, for the resources that have not changed.
+// highestVersions returns the highest resourceVersion of each watched resource. known is the result for older. Objects
+// that have not changed since then are read only if the highest version has fallen.
 func highestVersions(s, older render.Snapshot, known map[string]uint64) map[string]uint64 {
 	highest := map[string]uint64{}
 	for resource, kind := range s {
-		if version, ok := known[resource]; ok && len(kind.Objects) > 0 && slices.Equal(kind.Objects, older[resource].Objects) {
-			highest[resource] = version
+		before, isKnown := known[resource]
+		removed, added := sliceutil.Diff(older[resource].Objects, kind.Objects)
+		if isKnown && len(kind.Objects) > 0 && len(removed)+len(added) == 0 {
+			highest[resource] = before
 			continue
 		}
-		for _, o := range kind.Objects {
-			if version, ok := resourceVersion(o); ok {
-				highest[resource] = max(highest[resource], version)
-			}
+		version, ok := highestVersion(added)
+		if !isKnown || !ok || version < before {
+			version, ok = highestVersion(kind.Objects)
+		}
+		if ok {
+			highest[resource] = version
 		}
 	}
 	return highest
+}
+
+// highestVersion returns false if no object has a numeric resourceVersion.
+func highestVersion(objects []*Object) (highest uint64, found bool) {
+	for _, o := range objects {
+		if version, ok := resourceVersion(o); ok {
+			highest = max(highest, version)
+			found = true
+		}
+	}
+	return highest, found
 }

@@ -47,6 +47,8 @@ type target struct {
 type addressWriter struct {
 	config IngressConfig
 	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
+	// last is the previous argument of update, which only one goroutine calls.
+	last ingress.Report
 
 	mu      sync.Mutex
 	targets map[cache.ObjectName]target
@@ -59,6 +61,10 @@ type addressWriter struct {
 
 // update replaces the desired state and queues the Ingresses for which it has changed.
 func (w *addressWriter) update(r ingress.Report) {
+	if slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
+		return
+	}
+	w.last = r
 	targets := make(map[cache.ObjectName]target, len(r.Served))
 	for _, i := range r.Served {
 		targets[cache.MetaObjectToName(i)] = target{i, stateServed}
