@@ -23,6 +23,9 @@ func NewEditor(o *Output) *Editor {
 // WithServers returns the original with new server lists, which are keyed by backend. The caller must have validated
 // the servers. The result shares its artifacts and the other lines of its backends with the original.
 func (e *Editor) WithServers(lists map[string][]plan.Server) (*Output, error) {
+	if len(lists) == 0 && e.output.PlanJSON != nil {
+		return e.output, nil
+	}
 	servers, err := e.servers()
 	if err != nil {
 		return nil, err

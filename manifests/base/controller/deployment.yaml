@@ -53,14 +53,10 @@ spec:
         env:
         - name: HOLDFAST_TEMPLATE
           value: edge
-        # With thousands of routes, the default GOGC spent a quarter of each render on garbage
-        # collection. GOMEMLIMIT bounds the larger heap. It does not cover haproxy -c and its
-        # files, which take about 150 MiB more with 3,000 certificates. The sum is within the memory
-        # request. For a larger installation, raise GOMEMLIMIT together with the resources.
-        - name: GOGC
-          value: "300"
+        # GOMEMLIMIT is five eighths of the memory limit, so change them together. The rest is for
+        # haproxy -c and its files, which take about 150 MiB with 3,000 certificates.
         - name: GOMEMLIMIT
-          value: 320MiB
+          value: 640MiB
         - name: POD_NAME
           valueFrom:
             fieldRef:

@@ -2,8 +2,7 @@
 {{- $args := list "--template=$(HOLDFAST_TEMPLATE)" "--agent-cert-dir=/etc/holdfast/agent-tls" }}
 {{- $env := list
   (dict "name" "HOLDFAST_TEMPLATE" "value" "edge")
-  (dict "name" "GOGC" "value" "300")
-  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 320))) }}
+  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 640))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
 {{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount "strategy" $v.updateStrategy) }}
