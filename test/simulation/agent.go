@@ -86,6 +86,8 @@ type load struct {
 	seenEpoch         uint64
 	// canary is true if the output is that of a canary that passed.
 	canary bool
+	// patched is true if the apply was encoded as a patch.
+	patched bool
 }
 
 // agentClient is one controller process's client for the simulated agents.
@@ -182,7 +184,7 @@ func (a *agentClient) deliverApply(ctx context.Context, at *agent, target client
 	m := &request.Manifest
 	next := load{
 		pod: at.name, token: m.Token, term: target.Term, plan: m.PlanID, previous: at.state.Phase,
-		process: a.process, seenEpoch: at.seenEpoch, seenFrom: at.seenFrom, canary: m.Canary != nil,
+		process: a.process, seenEpoch: at.seenEpoch, seenFrom: at.seenFrom, canary: m.Canary != nil, patched: request.Patch != nil,
 	}
 	at.OnApply = func(*api.Manifest) {
 		a.recordOutput(request.Manifest.PlanID, request.Parts)

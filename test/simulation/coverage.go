@@ -21,6 +21,8 @@ type Coverage struct {
 	Rebases, DeltaRecoveries int
 	// Canaries counts the canaries that reached a pod, and Rejections the recorded rejections.
 	Canaries, Rejections int
+	// Patches counts the loads whose content the pod reconstructed from a patch.
+	Patches int
 }
 
 // Add adds the counts of o to c.
@@ -35,6 +37,7 @@ func (c *Coverage) Add(o Coverage) {
 	c.RehearsedYes += o.RehearsedYes
 	c.RehearsedNo += o.RehearsedNo
 	c.Restores += o.Restores
+	c.Patches += o.Patches
 	c.Rebases += o.Rebases
 	c.Canaries += o.Canaries
 	c.Rejections += o.Rejections
@@ -87,6 +90,9 @@ func (c *coverageCounter) onApply(_, _ string, m *api.Manifest) {
 
 func (c *coverageCounter) onLoad(l load) {
 	c.Loads++
+	if l.patched {
+		c.Patches++
+	}
 	if l.token.RenderSeq == 0 {
 		c.Recoveries++
 		if intent := c.leases.intent(); intent.Delta != nil && c.pointers.newest().Checksum != intent.Checksum {

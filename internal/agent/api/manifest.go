@@ -70,7 +70,9 @@ type Manifest struct {
 	ExpectedPhase Phase `json:"expected_phase,omitempty"`
 
 	Files []File `json:"files"`
-	Mode  Mode   `json:"mode"`
+	// FileEdits replaces Files in a request that is encoded as a Patch. Its base is the expected previous plan.
+	FileEdits *FileEdits `json:"file_edits,omitempty"`
+	Mode      Mode       `json:"mode"`
 
 	// InPlaceOps means that Ops, which may be empty, update a worker from the expected previous
 	// plan to this plan. If anything goes wrong, the agent reloads instead.

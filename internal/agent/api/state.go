@@ -97,6 +97,8 @@ type State struct {
 	AgentVersion      string   `json:"agent_version"`
 	PlanSchemaVersion int      `json:"plan_schema_version"`
 	AgentOps          []string `json:"agent_ops"`
+	// AcceptsPatches means that an apply may be encoded as a Patch.
+	AcceptsPatches bool `json:"accepts_patches,omitempty"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
@@ -32,6 +33,9 @@ type ApplyRequest struct {
 	// Held is State.Files from the pod. Files that match it are sent only if the agent asks for
 	// them. If it is nil, all files are sent.
 	Held map[string]api.FileState
+	// Patch, if set, encodes the same output relative to the manifest's expected previous plan. It is not
+	// modified either.
+	Patch *api.Patch
 	// MinReloadInterval is the minimum time between the pod's reloads. An earlier reload is
 	// scheduled for later; changes that need no reload are applied immediately. Zero uses the
 	// agent's --min-reload-interval.
@@ -39,7 +43,7 @@ type ApplyRequest struct {
 }
 
 // Apply sends an output to the pod and waits up to ApplyTimeout for the result. It uploads only
-// the files that the pod lacks.
+// the files that the pod lacks. If the pod cannot use the request's patch, Apply sends the request again without it.
 //
 // If HAProxy rejects the output, Apply returns a Result with OK set to false. All other failures
 // are errors. After a NoResponseError, read the pod's state to find out whether the output was
@@ -47,7 +51,15 @@ type ApplyRequest struct {
 func (c *Client) Apply(ctx context.Context, target Target, request ApplyRequest) (*api.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.applyTimeout)
 	defer cancel()
-	result, err := c.apply(ctx, target, request, func(f api.File) bool { return request.Held[f.Path] != f.FileState })
+	notHeld := func(f api.File) bool { return request.Held[f.Path] != f.FileState }
+	result, err := c.apply(ctx, target, request, notHeld)
+	patched := request.Patch != nil
+	request.Patch = nil
+	// A request with status 400 had no effect. An agent of a release without patches responds with it too.
+	if refusal, ok := errors.AsType[*StatusError](err); ok && patched && refusal.Status == http.StatusBadRequest {
+		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole output", "pod", target.PodName, "stage", refusal.Detail.Stage)
+		result, err = c.apply(ctx, target, request, notHeld)
+	}
 	missing, ok := errors.AsType[*MissingError](err)
 	if !ok {
 		return result, err
@@ -77,12 +89,16 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 	form := multipart.NewWriter(&frame)
 	c.compressed.retain(&request.Manifest)
 	// proof is the cache key for the compressed content. It is empty for the manifest, which is
-	// not compressed.
-	add := func(disposition, proof string, content []byte) {
+	// not compressed. diff is sent instead of content, unless it is nil.
+	add := func(disposition, proof string, content, diff []byte) {
 		header := textproto.MIMEHeader{}
 		header.Set("Content-Disposition", disposition)
 		header.Set("Content-Type", "application/octet-stream")
-		if proof != "" {
+		switch {
+		case diff != nil:
+			header.Set("Content-Encoding", api.EncodingDiff)
+			content = diff
+		case proof != "":
 			header.Set("Content-Encoding", api.EncodingS2)
 			content = c.compressed.get(proof, content)
 		}
@@ -90,16 +106,24 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 		out = append(out, bytes.Clone(frame.Bytes()), content)
 		frame.Reset()
 	}
-	manifest, _ := json.Marshal(request.Manifest) // Marshaling strings and numbers cannot fail.
-	add(fmt.Sprintf("form-data; name=%q", api.PartManifest), "", manifest)
-	if request.Plan != nil {
-		add(fmt.Sprintf("form-data; name=%q", api.PartPlan), request.Manifest.PlanProof, request.Plan)
+	files := request.Manifest.Files
+	var patch api.Patch
+	if request.Patch != nil {
+		patch = *request.Patch
+		files = patch.Files.Inserted()
+		request.Manifest.Files = nil
+		request.Manifest.FileEdits = &patch.Files
 	}
-	for _, f := range request.Manifest.Files {
+	manifest, _ := json.Marshal(request.Manifest) // Marshaling strings and numbers cannot fail.
+	add(fmt.Sprintf("form-data; name=%q", api.PartManifest), "", manifest, nil)
+	if request.Plan != nil {
+		add(fmt.Sprintf("form-data; name=%q", api.PartPlan), request.Manifest.PlanProof, request.Plan, patch.Plan)
+	}
+	for _, f := range files {
 		// Skip files whose content the caller did not provide. If the agent lacks them too, it
 		// reports them as missing.
 		if content, ok := request.Parts[f.Path]; ok && shouldSend(f) {
-			add(multipart.FileContentDisposition(api.PartFile, f.Path), f.Proof, content)
+			add(multipart.FileContentDisposition(api.PartFile, f.Path), f.Proof, content, patch.Parts[f.Path])
 		}
 	}
 	_ = form.Close()

@@ -54,7 +54,20 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	result.OpResults = act.ops
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
+	if result.OK {
+		a.prepareSpareSlots(ctx)
+	}
 	return result, nil
+}
+
+// prepareSpareSlots must follow a verification of all committed files. A failure only slows the next updates down.
+func (a *agent) prepareSpareSlots(ctx context.Context) {
+	if a.phase() != api.PhaseConfigured {
+		return
+	}
+	if err := a.slots.prepareSpares(a.current); err != nil {
+		klog.FromContext(ctx).V(2).Info("Could not prepare directories for the next updates", "err", err)
+	}
 }
 
 // load reloads HAProxy with the staged set, unless one of the set's addresses cannot be bound.

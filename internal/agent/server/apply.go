@@ -18,7 +18,7 @@ import (
 // written to a staging directory.
 type upload struct {
 	manifest api.Manifest
-	// manifestHash identifies a retry of the same manifest.
+	// manifestHash identifies a retry of the same manifest, in either encoding.
 	manifestHash string
 	template     templateRef
 	// term is the claim of the sender's leadership term.
@@ -27,12 +27,22 @@ type upload struct {
 	staging *staging
 	// reloadInterval is the minimum time between the previous reload and a reload for this apply.
 	reloadInterval time.Duration
-	// planSizeHint is the size of the pod's current plan, used to preallocate the buffer for the
-	// new one. Growing the buffer would cost more than decompressing the plan.
-	planSizeHint int
+	// base is the output that the pod had accepted when the request arrived, or an empty set. It is read without
+	// the lock, so its files may disappear. Everything that is derived from it is verified against the manifest.
+	base *fileSet
+	// patched means that the request is encoded relative to base.
+	patched bool
+	// declared holds the manifest's files by path.
+	declared map[string]api.File
 	// local is the address on which the request arrived. Probes are sent to its IP, because that IP always belongs to
 	// this pod and, unlike the loopback address, is the one that clients connect to.
 	local netip.AddrPort
+}
+
+// newSet describes the set that the upload is staged as.
+func (up *upload) newSet() *fileSet {
+	m := &up.manifest
+	return &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan, index: up.declared}
 }
 
 // apply validates an upload against the pod's state and applies it. When it returns, the staging
@@ -133,7 +143,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	// An in-place update trusts unchanged files, so it must not follow a failed comparison.
 	outOfSync := (same || fileOnly) && !inSync
 	fileOnly = fileOnly && inSync
-	staged := &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
+	staged := up.newSet()
 	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
 	if fileOnly {
 		staged.inherit(a.current, a.observed)

@@ -80,7 +80,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 	}
 
 	// 3. Complete the new set.
-	staged := &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan}
+	staged := up.newSet()
 	if err := a.completeSet(up, staged); err != nil {
 		return nil, err
 	}

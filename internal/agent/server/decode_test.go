@@ -60,7 +60,8 @@ func FuzzSet(f *testing.F) {
 func FuzzManifestPart(f *testing.F) {
 	f.Add([]byte(`{"identity_version":1}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		if m, err := decodeManifest(raw); err == nil && m.Validate() != nil {
+		up := upload{base: &fileSet{}}
+		if err := up.decodeManifest(raw); err == nil && up.manifest.Validate() != nil {
 			t.Error("accepted an invalid manifest")
 		}
 	})

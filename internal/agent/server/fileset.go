@@ -26,7 +26,7 @@ type fileSet struct {
 	Bootstrap bool       `json:"bootstrap,omitempty"`
 	PlanID    string     `json:"plan_id,omitempty"`
 	PlanProof string     `json:"plan_proof,omitempty"`
-	Files     []api.File `json:"files"`
+	Files     []api.File `json:"files,omitempty"`
 	// NonceSetID is the ID of the set whose nonce this set inherited. It is set if this set became
 	// current without a reload.
 	NonceSetID string `json:"nonce,omitempty"`
@@ -36,20 +36,58 @@ type fileSet struct {
 
 	// plan is the encoded plan, which is stored in a separate file.
 	plan []byte
-	// states caches the result of fileStates.
-	states map[string]api.FileState
+	// index holds Files by path. Like Files, it is never modified.
+	index map[string]api.File
 }
 
-// fileStates returns the states of the set's files by path. Published snapshots share the result,
-// so it must not be modified.
+// fileStates returns the states of the set's files by path.
 func (s *fileSet) fileStates() map[string]api.FileState {
-	if s.states == nil {
-		s.states = make(map[string]api.FileState, len(s.Files))
-		for _, f := range s.Files {
-			s.states[f.Path] = f.FileState
-		}
+	states := make(map[string]api.FileState, len(s.Files))
+	for _, f := range s.Files {
+		states[f.Path] = f.FileState
 	}
-	return s.states
+	return states
+}
+
+// encode returns the content of set.json.
+func (s *fileSet) encode() []byte {
+	const typicalFileBytes = 224
+	header := *s
+	header.Files = nil
+	fields, _ := json.Marshal(header) // Marshaling strings and numbers cannot fail.
+	encoded := append(make([]byte, 0, len(fields)+typicalFileBytes*len(s.Files)), `{"files":[`...)
+	for i := range s.Files {
+		if i > 0 {
+			encoded = append(encoded, ',')
+		}
+		encoded = s.Files[i].AppendJSON(encoded)
+	}
+	return append(append(encoded, "],"...), fields[len("{"):]...)
+}
+
+// readFile reads one of the set's files, up to its declared size, without hashing it.
+func (s *fileSet) readFile(l layout, path string) ([]byte, error) {
+	declared, ok := s.index[path]
+	if !ok {
+		return nil, fs.ErrNotExist
+	}
+	root, err := os.OpenRoot(filepath.Join(l.set(s.ID), setFiles))
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	// Opening a FIFO would block.
+	if info, err := root.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Size() != declared.Size {
+		return nil, cmp.Or(err, fmt.Errorf("%q was modified", path))
+	}
+	file, err := root.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	content := make([]byte, min(declared.Size, api.MaxApplyBytes))
+	_, err = io.ReadFull(file, content)
+	return content, err
 }
 
 // planRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
@@ -85,6 +123,10 @@ func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
 			}
 			old = old[1:]
 			files = files[1:]
+		}
+		for len(old) > 0 && len(files) > 0 && old[len(old)-1] == files[len(files)-1] {
+			old = old[:len(old)-1]
+			files = files[:len(files)-1]
 		}
 		left := byPath(old)
 		for _, now := range files {
@@ -204,6 +246,7 @@ func decodeSet(raw []byte) (*fileSet, error) {
 	if !decoded.Bootstrap && (!api.IsDigest(decoded.PlanID) || !api.IsProof(decoded.PlanProof)) {
 		return nil, fmt.Errorf("set has no valid plan and is not the bootstrap set")
 	}
+	decoded.index = byPath(decoded.Files)
 	return &decoded, nil
 }
 

@@ -108,6 +108,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	state := published.state
+	state.Files = published.accepted.fileStates()
 	state.Verified = verify
 	if !withPlan {
 		state.AppliedPlan = nil

@@ -59,6 +59,8 @@ type pod struct {
 	client        *client.Client
 	target        client.Target
 	seq           uint64
+	// sent holds the api.Content of earlier requests by plan proof.
+	sent sync.Map
 }
 
 // intercept sets the hook that runs before each disk step. nil removes it.
@@ -232,12 +234,25 @@ func (p *pod) request(o output) client.ApplyRequest {
 	request.Manifest.ExpectedPrevPlanProof = state.AppliedPlanProof
 	request.Manifest.ExpectedPrevToken = state.AppliedToken
 	request.Held = state.Files
+	p.sent.Store(request.Manifest.PlanProof, contentOf(request))
+	return request
+}
+
+func contentOf(r client.ApplyRequest) api.Content {
+	return api.Content{Plan: r.Plan, Files: r.Manifest.Files, Parts: r.Parts}
+}
+
+// withPatch adds a patch to a request if the pod's plan is known, as the controller does.
+func (p *pod) withPatch(request client.ApplyRequest) client.ApplyRequest {
+	if base, ok := p.sent.Load(request.Manifest.ExpectedPrevPlanProof); ok {
+		request.Patch = api.NewPatch(base.(api.Content), contentOf(request))
+	}
 	return request
 }
 
 func (p *pod) apply(o output) *api.Result {
 	p.t.Helper()
-	result, err := p.client.Apply(p.t.Context(), p.target, p.request(o))
+	result, err := p.client.Apply(p.t.Context(), p.target, p.withPatch(p.request(o)))
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -272,3 +272,35 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 		}
 	}
 }
+
+func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	o, _ := p.manyHostsOutput(2 * maxLinksPerUpdate)
+	p.mustLoad(o)
+	var links atomic.Int64
+	p.disk.intercept(func(step string) error {
+		if strings.HasPrefix(step, "link ") {
+			links.Add(1)
+		}
+		return nil
+	})
+	var weight int64
+	update := func(when string) {
+		links.Store(0)
+		for range maxSlots {
+			weight++
+			o, _ = p.changeWeight(o, weight)
+		}
+		if links.Load() > 0 {
+			t.Errorf("%s, updates linked %d files", when, links.Load())
+		}
+		if state := p.state(true); state.InvariantViolation != "" || state.LastApply.Mode != api.OutcomeRuntime {
+			t.Errorf("%s: outcome %s, violation %q", when, state.LastApply.Mode, state.InvariantViolation)
+		}
+	}
+	update("in a new pod")
+	p.stop()
+	p.startAgent()
+	update("after a restart of the agent")
+}

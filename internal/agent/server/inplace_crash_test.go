@@ -46,7 +46,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 	_ = p.haproxy.Wait()
 	p.haproxy = nil
 	p.startHAProxy()
-	result, err := p.client.Apply(t.Context(), p.target, request)
+	result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 	if err != nil || !result.OK {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}
@@ -73,7 +73,7 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 		request.Manifest.InPlaceOps = true
 		request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value}}
 		writeFile(t, doomed.armed, "")
-		_, err := p.client.Apply(t.Context(), p.target, request)
+		_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 		killed := doomed.wasKilled(t, err)
 		rows := func() string {
 			rows, err := queryCLI(t.Context(), p.layout.workerSocket(), "show map maps/hosts.map")
@@ -143,7 +143,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 			}
 		}
 	})
-	result, err := p.client.Apply(t.Context(), p.target, request)
+	result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 	must(t, err)
 	if !restarted || result.Mode != api.OutcomeReload || len(result.OpResults) != 1 {
 		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
@@ -165,7 +165,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
 	must(t, os.Remove(filepath.Join(p.layout.current(), "paths.lst")))
-	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeRuntime {
+	if result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request)); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}
 	if state := p.state(true); state.Phase != api.PhaseConfigured || state.InvariantViolation != "" {

@@ -27,7 +27,7 @@ func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...plan.Operation) *
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = ops
 	meanwhile()
-	result, err := p.client.Apply(p.t.Context(), p.target, request)
+	result, err := p.client.Apply(p.t.Context(), p.target, p.withPatch(request))
 	must(p.t, err)
 	return result
 }

@@ -163,7 +163,7 @@ func (p *pod) killAt(step int64) bool {
 	want := p.outputWithKey(next)
 	request := p.request(want)
 	writeFile(t, d.armed, "")
-	_, err := p.client.Apply(t.Context(), p.target, request)
+	_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 	eventually(t, "the apply to finish or the agent to die", func() bool {
 		var state *api.State
 		if err == nil {

@@ -64,7 +64,7 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 		content, err := root.ReadFile(api.ConfigPath)
 		return string(content), err
 	})
-	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: byPath(s.Files), config: config}
+	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: s.index, config: config}
 	c.version = a.workerIdentity().Version
 	c.servers = parseServersOnce(config)
 	c.committedServers = parseServersOnce(a.committedConfig)

@@ -39,6 +39,8 @@ func newSlots(d *disk, l layout) *slotPool {
 	return &slotPool{disk: d, layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
 }
 
+func slotName(i int) string { return fmt.Sprintf("s%d", i) }
+
 // claim returns the ID for a new set in the free slot with the most leftover files, and those files.
 // It skips slots that cannot be cleaned, for example because a file is mounted into them.
 func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error) {
@@ -46,7 +48,7 @@ func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error)
 	defer s.mu.Unlock()
 	var free []string
 	for i := range maxSlots {
-		if slot := fmt.Sprintf("s%d", i); !s.staged[slot] && !s.kept[slot] {
+		if slot := slotName(i); !s.staged[slot] && !s.kept[slot] {
 			free = append(free, slot)
 		}
 	}
@@ -74,6 +76,68 @@ func (s *slotPool) record(set *fileSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.files[slotOf(set.ID)] = byPath(set.Files)
+}
+
+// maxLinksPerUpdate is the number of files that a slot may lack and still count as a spare.
+const maxLinksPerUpdate = 32
+
+// prepareSpares links the files of the committed set into free slots, until all slots that updates rotate
+// through have them. The first updates would otherwise link and hash every file. The caller must have
+// verified the set's files.
+func (s *slotPool) prepareSpares(committed *fileSet) error {
+	s.record(committed)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needed := maxGoodSets
+	var candidates []string
+	for i := range maxSlots {
+		switch slot := slotName(i); {
+		case slot == slotOf(committed.ID):
+		case countLacking(s.files[slot], committed) <= maxLinksPerUpdate:
+			needed--
+		case !s.staged[slot] && !s.kept[slot]:
+			candidates = append(candidates, slot)
+		}
+	}
+	for _, slot := range candidates[:max(0, min(needed, len(candidates)))] {
+		if err := s.fill(slot, committed); err != nil {
+			return errors.Join(err, s.empty(slot))
+		}
+	}
+	return nil
+}
+
+// countLacking counts the files of a set that are not among held.
+func countLacking(held map[string]api.File, set *fileSet) (count int) {
+	for _, f := range set.Files {
+		if held[f.Path] != f {
+			count++
+		}
+	}
+	return count
+}
+
+// fill links the files of a set into a free slot. The next set in the slot syncs the directories.
+func (s *slotPool) fill(slot string, set *fileSet) error {
+	// An empty slot has no symlink that could lead the links elsewhere.
+	if err := s.empty(slot); err != nil {
+		return err
+	}
+	created := ""
+	for _, f := range set.Files {
+		target := filepath.Join(s.layout.slot(slot), setFiles, f.Path)
+		if dir := filepath.Dir(target); dir != created {
+			if err := s.disk.mkdir(dir); err != nil {
+				return err
+			}
+			created = dir
+		}
+		if err := s.disk.link(filepath.Join(s.layout.set(set.ID), setFiles, f.Path), target); err != nil {
+			return err
+		}
+	}
+	s.files[slot] = byPath(set.Files)
+	return nil
 }
 
 // distrust forgets the contents of all slots. Slots share files through hard links, so a file that

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -183,9 +182,8 @@ func (st *staging) finish(s *fileSet) error {
 
 // writeMetadata writes set.json, nonce.cfg and the plan.
 func (st *staging) writeMetadata(s *fileSet) error {
-	meta, _ := json.Marshal(s) // Marshaling strings and numbers cannot fail.
 	dir := st.layout.set(st.id)
-	added := map[string][]byte{setMeta: meta, setNonce: []byte(nonceConfig(st.layout, s.nonce()))}
+	added := map[string][]byte{setMeta: s.encode(), setNonce: []byte(nonceConfig(st.layout, s.nonce()))}
 	if len(s.plan) > 0 {
 		added[setPlan] = s.plan
 	}
@@ -202,7 +200,13 @@ func (st *staging) writeMetadata(s *fileSet) error {
 // sync calls fsync on the written files and on the directories of the complete set.
 func (st *staging) sync(s *fileSet) error {
 	dirs := map[string]bool{".": true}
+	previous := ""
 	for _, f := range s.Files {
+		parent, _ := path.Split(f.Path)
+		if parent == previous {
+			continue
+		}
+		previous = parent
 		for dir := path.Dir(f.Path); !dirs[dir]; dir = path.Dir(dir) {
 			dirs[dir] = true
 		}

@@ -41,6 +41,7 @@ func (a *agent) start(ctx context.Context) error {
 	a.recordObservation(ctx, seen, err)
 	a.repairWorker(ctx)
 	a.haproxy.clearTerminating(ctx)
+	a.prepareSpareSlots(ctx)
 	a.metrics.generation.Set(float64(a.journal.Generation))
 	a.publishState()
 	klog.FromContext(ctx).Info("Agent started", "phase", a.phase(), "set", a.journal.Current, "plan", a.appliedPlan().ID,

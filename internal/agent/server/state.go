@@ -10,19 +10,21 @@ import (
 type snapshot struct {
 	state   api.State
 	journal journal
+	// accepted is the last accepted output, or an empty set. state.Files is derived from it on request.
+	accepted *fileSet
 }
 
 // publishState stores a new snapshot, which readers can use without the lock.
 func (a *agent) publishState() {
 	j := a.journal
-	next := &snapshot{journal: *j, state: api.State{
+	next := &snapshot{journal: *j, accepted: &fileSet{}, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: api.SupportedOps(a.workerIdentity().Version),
-		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
+		AgentOps: api.SupportedOps(a.workerIdentity().Version), AcceptsPatches: true,
+		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
 		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
-		Files: map[string]api.FileState{}, LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
+		LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
 	}}
 	if a.drift != nil && next.state.InvariantViolation == a.drift.invariant {
 		next.state.ViolationDetail = a.drift.detail
@@ -35,7 +37,7 @@ func (a *agent) publishState() {
 		next.state.ReloadPendingAt = &j.Scheduled.Due
 	}
 	if accepted != nil && accepted.isOutput() {
-		next.state.Files = accepted.fileStates()
+		next.accepted = accepted
 	}
 	if next.state.AppliedPlanID != "" {
 		next.state.AppliedPlan = accepted.plan

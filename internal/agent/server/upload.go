@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,10 +14,11 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
-	"sigs.k8s.io/json"
+	strictjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
 // uploadTimeout limits the total time for reading one request body.
@@ -29,11 +31,12 @@ const maxParts = api.MaxFiles + 2
 // disk. On success, the caller owns up.staging; on error, the staging directory is already
 // discarded.
 func (a *agent) receive(form *multipart.Reader, up *upload) error {
+	published := a.published.Load()
+	up.base = published.accepted
 	if err := up.readManifest(form); err != nil {
 		return err
 	}
 	// Reject fenced requests early. applyLocked repeats the check under the lock.
-	published := a.published.Load()
 	if c := checkFence(&published.journal, &up.manifest, up.term); c != nil {
 		return c
 	}
@@ -42,7 +45,6 @@ func (a *agent) receive(form *multipart.Reader, up *upload) error {
 	if err != nil {
 		return err
 	}
-	up.planSizeHint = len(published.state.AppliedPlan)
 	if err := up.readParts(form); err != nil {
 		return errors.Join(err, up.staging.discard())
 	}
@@ -59,39 +61,61 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 	}
 	raw, err := readLimited(part, api.MaxManifestBytes)
 	if err == nil {
-		up.manifest, err = decodeManifest(raw)
+		err = up.decodeManifest(raw)
 	}
 	if err != nil {
 		return badRequest(api.StageManifest, "%w", err)
 	}
-	up.manifestHash = fmt.Sprintf("%x", sha256.Sum256(raw))
 	return nil
 }
 
 // decodeManifest decodes and validates a manifest. It rejects unknown fields, because one could be
 // a precondition that this agent would otherwise silently ignore.
-func decodeManifest(raw []byte) (api.Manifest, error) {
+func (up *upload) decodeManifest(raw []byte) error {
 	// A manifest can list thousands of files. ReadJSON is as strict as decodeStrict, and faster.
 	m, unknown, err := plan.ReadJSON[api.Manifest](raw)
 	switch {
 	case err != nil:
-		return api.Manifest{}, err
+		return err
 	case unknown != "":
-		return api.Manifest{}, fmt.Errorf("unknown field %q", unknown)
+		return fmt.Errorf("unknown field %q", unknown)
 	}
-	return *m, m.Validate()
+	up.manifestHash = hashManifest(*m)
+	up.patched = m.FileEdits != nil
+	up.manifest = *m
+	if !up.patched {
+		return m.Validate()
+	}
+	if m.ExpectedPrevPlanProof != up.base.PlanProof {
+		return errors.New("file_edits: the pod does not have the expected previous plan")
+	}
+	if err := up.manifest.ExpandFiles(up.base.Files); err != nil {
+		return err
+	}
+	return up.manifest.ValidateAfter(up.base.Files)
+}
+
+// hashManifest returns a hash that does not depend on how the manifest's files are encoded.
+func hashManifest(m api.Manifest) string {
+	if m.FileEdits == nil {
+		m.FileEdits = &api.FileEdits{Proof: api.FilesProof(m.Files)}
+	}
+	m.Files = nil
+	m.FileEdits = &api.FileEdits{Proof: m.FileEdits.Proof}
+	encoded, _ := json.Marshal(m) // Marshaling strings and numbers cannot fail.
+	return fmt.Sprintf("%x", sha256.Sum256(encoded))
 }
 
 // decodeStrict decodes JSON and rejects input that two parsers could interpret differently:
 // unknown fields, duplicate fields, and field names in the wrong case.
 func decodeStrict(raw []byte, into any) error {
-	strictErrs, err := json.UnmarshalStrict(raw, into)
+	strictErrs, err := strictjson.UnmarshalStrict(raw, into)
 	return cmp.Or(err, errors.Join(strictErrs...))
 }
 
 func (up *upload) readParts(form *multipart.Reader) error {
-	declared := byPath(up.manifest.Files)
-	if err := up.staging.disk.prune(up.staging.root, up.staging.leftovers, declared); err != nil {
+	up.declared = byPath(up.manifest.Files)
+	if err := up.staging.disk.prune(up.staging.root, up.staging.leftovers, up.declared); err != nil {
 		return fmt.Errorf("removing outdated files from the slot: %w", err)
 	}
 	for count := 1; ; count++ {
@@ -108,32 +132,32 @@ func (up *upload) readParts(form *multipart.Reader) error {
 		if count >= maxParts {
 			return badRequest(api.StageParts, "more than %d parts", maxParts)
 		}
-		if err := up.readPart(part, declared); err != nil {
+		if err := up.readPart(part); err != nil {
 			return err
 		}
 	}
 }
 
-func (up *upload) readPart(part *multipart.Part, declared map[string]api.File) error {
+func (up *upload) readPart(part *multipart.Part) error {
 	// Parse the header directly, because Part.FileName strips directories.
 	_, params, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
 	if err != nil {
 		return badRequest(api.StageParts, "invalid Content-Disposition header: %w", err)
 	}
-	content, err := partReader(part)
-	if err != nil {
-		return err
-	}
 	path, isFile := params["filename"]
 	if !isFile {
-		return up.readPlan(part.FormName(), content)
+		return up.readPlan(part)
 	}
-	file, ok := declared[path]
+	file, ok := up.declared[path]
 	if !ok {
 		return badRequest(api.StageParts, "file %q is not in the manifest", path)
 	}
 	if up.staging.have[path] {
 		return badRequest(api.StageParts, "file %q is sent twice", path)
+	}
+	content, err := up.fileContent(part, file)
+	if err != nil {
+		return badRequest(api.StageParts, "file %q: %w", path, err)
 	}
 	source := &sourceReader{reader: content}
 	err = up.staging.write(file, source)
@@ -143,14 +167,57 @@ func (up *upload) readPart(part *multipart.Part, declared map[string]api.File) e
 	return err
 }
 
-func (up *upload) readPlan(name string, content io.Reader) error {
-	if name != api.PartPlan {
+// fileContent returns the unverified content of a file's part.
+func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, error) {
+	if !up.isDiff(part) {
+		return partReader(part)
+	}
+	base, err := up.base.readFile(up.staging.layout, file.Path)
+	if err != nil {
+		return nil, err
+	}
+	content, err := applyDiff(base, part, file.Size)
+	return bytes.NewReader(content), err
+}
+
+// planContent returns the unverified content of the plan's part.
+func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
+	if up.isDiff(part) {
+		return applyDiff(up.base.plan, part, api.MaxPlanBytes)
+	}
+	content, err := partReader(part)
+	if err != nil {
+		return nil, err
+	}
+	// Growing the buffer would cost more than decompressing the plan.
+	return readInto(make([]byte, 0, len(up.base.plan)*9/8), content, api.MaxPlanBytes)
+}
+
+func (up *upload) isDiff(part *multipart.Part) bool {
+	return up.patched && part.Header.Get("Content-Encoding") == api.EncodingDiff
+}
+
+// applyDiff reads a difference and applies it to base. limit applies to both the difference and the result.
+func applyDiff(base []byte, part io.Reader, limit int64) ([]byte, error) {
+	diff, err := readLimited(part, limit)
+	if err != nil {
+		return nil, err
+	}
+	content, err := bytediff.Apply(base, diff)
+	if int64(len(content)) > limit {
+		return nil, fmt.Errorf("exceeds %d bytes", limit)
+	}
+	return content, err
+}
+
+func (up *upload) readPlan(part *multipart.Part) error {
+	if name := part.FormName(); name != api.PartPlan {
 		return badRequest(api.StageParts, "part %q has no filename and is not %q", name, api.PartPlan)
 	}
 	if up.plan != nil {
 		return badRequest(api.StageParts, "the plan is sent twice")
 	}
-	blob, err := readInto(make([]byte, 0, up.planSizeHint*9/8), content, api.MaxPlanBytes)
+	blob, err := up.planContent(part)
 	if err != nil {
 		return badRequest(api.StageParts, "plan: %w", err)
 	}
@@ -177,7 +244,7 @@ func partReader(part *multipart.Part) (io.Reader, error) {
 	case api.EncodingS2:
 		return s2.NewReader(part, s2.ReaderMaxBlockSize(maxS2Block), s2.ReaderAllocBlock(minS2Block)), nil
 	default:
-		return nil, badRequest(api.StageParts, "part has unknown encoding %q", encoding)
+		return nil, fmt.Errorf("part has unknown encoding %q", encoding)
 	}
 }
 

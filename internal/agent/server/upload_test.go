@@ -42,7 +42,7 @@ func FuzzUpload(f *testing.F) {
 		f.Fatal(err)
 	}
 	a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &disk{})
-	a.published.Store(&snapshot{})
+	a.published.Store(&snapshot{accepted: &fileSet{}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		up := &upload{}
 		err := a.receive(multipart.NewReader(bytes.NewReader(raw), "x"), up)

@@ -129,7 +129,7 @@ type Output struct {
 // NeedsReload reports whether a pod that runs the output from must reload to run o. Both outputs must have been
 // checked. It assumes that the pod has the controller's HAProxy version.
 func (o *Output) NeedsReload(from *Output) bool {
-	ops, ok := o.Prepared.OperationsFrom(from.Prepared.Plan)
+	ops, ok := o.Prepared.OperationsFrom(from.Prepared)
 	pod := api.State{AgentOps: api.SupportedOps(o.Check.Version)}
 	return !ok || !pod.SupportsOps(ops)
 }

@@ -202,6 +202,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		}
 		request := f.newApplyRequest(o, state, f.currentEpoch(ctx))
 		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
+		request.Patch = o.patchFor(state, m.output)
 		f.addInPlaceOps(ctx, target, state, m.output, o, &request.Manifest)
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {

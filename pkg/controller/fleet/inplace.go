@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -50,11 +49,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 			return
 		}
 	}
-	// Compute the operations once for all pods that run the same plan.
-	composed, _ := o.composed.LoadOrStore(current.AppliedPlanProof, sync.OnceValues(func() ([]plan.Operation, bool) {
-		return o.OperationsFrom(from)
-	}))
-	ops, ok := composed.(func() ([]plan.Operation, bool))()
+	ops, ok := o.operationsFrom(from, current.AppliedPlanProof)
 	if !ok || !current.SupportsOps(ops) {
 		return
 	}
@@ -68,10 +63,29 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	*m = extended
 }
 
-// OperationsFrom returns the runtime operations that lead from a plan to the output. It returns false if there are none
+// OperationsFrom returns the runtime operations that lead from another output to this one. It returns false if there are none
 // that cover the whole difference.
-func (o *Prepared) OperationsFrom(from *plan.Plan) ([]plan.Operation, bool) {
-	return plan.DiffOperations(from, o.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))...)
+func (o *Prepared) OperationsFrom(from *Prepared) ([]plan.Operation, bool) {
+	return o.operationsFrom(from.Plan, from.planProof)
+}
+
+// operations is the result of plan.DiffOperations.
+type operations struct {
+	list     []plan.Operation
+	complete bool
+}
+
+func (o *Prepared) operationsFrom(from *plan.Plan, proof string) ([]plan.Operation, bool) {
+	found := o.operations.get(proof, func() operations {
+		// Search the configuration for crt-lists only if one may have changed.
+		var crtLists []string
+		if !slices.EqualFunc(from.Files, o.Plan.Files, func(a, b plan.File) bool { return a == b || b.Kind == plan.FileConfig }) {
+			crtLists = slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))
+		}
+		list, complete := plan.DiffOperations(from, o.Plan, crtLists...)
+		return operations{list, complete}
+	})
+	return found.list, found.complete
 }
 
 // runsAppliedPlan reports whether the pod's worker is known to run its applied plan, or will after

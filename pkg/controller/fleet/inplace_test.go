@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -252,4 +253,34 @@ func TestInPlaceOps_DoNotFetchPlanOfSlowPod(t *testing.T) {
 			t.Errorf("%d state requests and operations %v, want no request and one update", after-before, ops)
 		}
 	})
+}
+
+func TestPatch_SentOnlyToPodsWithItsBase(t *testing.T) {
+	f := newEnvWithPods(t, "current", "old-release", "new")
+	f.agent("old-release").State.AcceptsPatches = false
+	f.agent("new").Kill()
+	inTerm(t, f, func(t *testing.T, d *Fleet) {
+		d.Deploy(outputWithMap(t, 1, "one", "a b\nunchanged row\n"))
+		synctest.Wait()
+		f.agent("new").Revive()
+		d.Deploy(outputWithMap(t, 2, "one", "a c\nunchanged row\n"))
+		synctest.Wait()
+		for name, want := range map[string]int{"current": 1, "old-release": 0, "new": 0} {
+			if a := f.agent(name); a.Patches != want || !a.Applied.Contains("a c\n") {
+				t.Errorf("pod %s received %d patches and has the files %q, want %d patches and the new row", name, a.Patches, a.Applied.Files, want)
+			}
+		}
+	})
+}
+
+func TestPatch_IsComputedOnceForAllPods(t *testing.T) {
+	base := outputWithMap(t, 1, "one", "a b\n")
+	next := outputWithMap(t, 2, "one", "a c\n")
+	state := &api.State{AcceptsPatches: true, AppliedPlanStored: true, Plans: api.Plans{AppliedPlanProof: base.planProof}}
+	if first := next.patchFor(state, base); first == nil || first != next.WithSequence(3).patchFor(state, base) {
+		t.Error("two pods with the same plan do not share a patch")
+	}
+	if next.patchFor(state, outputWithMap(t, 1, "one", "a d\n")) != nil {
+		t.Error("got a patch from an output that the pod does not have")
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
@@ -32,9 +31,9 @@ type Prepared struct {
 	files     []api.File
 	states    map[string]api.FileState
 	parts     map[string][]byte
-	// composed caches the runtime operations that lead to this output, keyed by the proof of the
-	// starting plan.
-	composed sync.Map
+	// operations and patches lead to this output from others.
+	operations *perBase[operations]
+	patches    *perBase[*api.Patch]
 }
 
 // Prepare encodes an output and validates it against the agent API, so that an output that no
@@ -63,6 +62,7 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		Output: output, Sequence: sequence, digests: digests, redact: redact,
 		blob: blob, planProof: digests.Plan.FileChecksum(), files: make([]api.File, 0, len(output.Plan.Files)),
 		parts: make(map[string][]byte, len(output.Plan.Files)), states: make(map[string]api.FileState, len(output.Plan.Files)),
+		operations: &perBase[operations]{}, patches: &perBase[*api.Patch]{},
 	}
 	o.parts[api.ConfigPath] = output.Configuration
 	for _, a := range output.Artifacts {
@@ -79,7 +79,11 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	// Validate a manifest with a placeholder state and token. Only the fields derived from the
 	// output matter here.
 	m := o.newRequest(&api.State{}, api.Token{LeaderEpoch: 1}).Manifest
-	if err := m.Validate(); err != nil {
+	var valid []api.File
+	if before != nil {
+		valid = before.files
+	}
+	if err := m.ValidateAfter(valid); err != nil {
 		return nil, fmt.Errorf("%w: %w", errTooLarge, err)
 	}
 	return o, nil
@@ -87,10 +91,9 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 
 // WithSequence returns a copy of o with another sequence. The copy shares o's bytes.
 func (o *Prepared) WithSequence(sequence uint64) *Prepared {
-	return &Prepared{
-		Output: o.Output, Sequence: sequence, digests: o.digests, redact: o.redact,
-		blob: o.blob, planProof: o.planProof, files: o.files, states: o.states, parts: o.parts,
-	}
+	renumbered := *o
+	renumbered.Sequence = sequence
+	return &renumbered
 }
 
 // identify returns the digests of one of o's files. It hashes the file only if its digests are not
@@ -136,6 +139,19 @@ func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyR
 		Parts: o.parts,
 		Held:  current.Files,
 	}
+}
+
+// patchFor returns the patch for a pod to which previous, which may be nil, was sent last. It returns nil if
+// the pod needs the whole output.
+func (o *Prepared) patchFor(current *api.State, previous *Prepared) *api.Patch {
+	if previous == nil || !current.AcceptsPatches || !current.AppliedPlanStored || current.AppliedPlanProof != previous.planProof {
+		return nil
+	}
+	return o.patches.get(previous.planProof, func() *api.Patch { return api.NewPatch(previous.content(), o.content()) })
+}
+
+func (o *Prepared) content() api.Content {
+	return api.Content{Plan: o.blob, Files: o.files, Parts: o.parts}
 }
 
 // runsOn reports whether a verified state shows that the pod runs exactly this output.

@@ -30,6 +30,8 @@ type Output struct {
 	PlanID string
 	// Files holds the content of all files, by path.
 	Files map[string][]byte
+	// Declared is the manifest's list of files.
+	Declared []api.File
 }
 
 // Contains reports whether any file contains text.
@@ -119,6 +121,8 @@ type Record struct {
 	// Reads counts the state requests that succeeded. Applies counts the applies that passed the
 	// agent's checks, whether or not HAProxy rejected them.
 	Reads, Applies int
+	// Patches counts the applies whose content was reconstructed from a patch.
+	Patches int
 	// Announced holds the accepted epochs.
 	Announced []uint64
 	// Manifests holds every apply that was sent, and InPlace the accepted ones with runtime
@@ -130,7 +134,7 @@ type Record struct {
 // that a hook of one can inspect the others.
 func New(name, uid string, lock sync.Locker) *Agent {
 	return &Agent{Locker: lock, name: name, uid: uid, State: &api.State{
-		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
+		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid, AcceptsPatches: true,
 		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
 // CanaryStep is a point in a canary at which an agent can crash.
@@ -72,6 +73,7 @@ func (a *Agent) ApplyLocked(ctx context.Context, target client.Target, request c
 		return nil, err
 	}
 	a.Applies++
+	a.expandPatch(&request)
 	up, err := a.readUpload(target, &request)
 	if err != nil {
 		return nil, err
@@ -118,6 +120,28 @@ func (a *Agent) admit(m *api.Manifest, target client.Target) error {
 	return nil
 }
 
+// expandPatch replaces the content of a request with that which its patch yields, for readUpload to verify.
+// The real client would hide a wrong patch by sending the whole output, but here the apply fails.
+func (a *Agent) expandPatch(request *client.ApplyRequest) {
+	patch := request.Patch
+	if patch == nil || a.Applied.Declared == nil || api.PlanProof(a.State.AppliedPlan) != a.State.AppliedPlanProof {
+		return // A test that sets State directly leaves the pod without a base.
+	}
+	a.Patches++
+	edited := api.Manifest{FileEdits: &patch.Files}
+	if err := edited.ExpandFiles(a.Applied.Declared); err != nil || !slices.Equal(edited.Files, request.Manifest.Files) {
+		request.Plan = nil
+		return
+	}
+	if patch.Plan != nil {
+		request.Plan, _ = bytediff.Apply(a.State.AppliedPlan, patch.Plan)
+	}
+	request.Parts = maps.Clone(request.Parts)
+	for path, diff := range patch.Parts {
+		request.Parts[path], _ = bytediff.Apply(a.Applied.Files[path], diff)
+	}
+}
+
 // readUpload verifies the plan and the files. It takes a file from the pod if the client would not
 // have sent it.
 func (a *Agent) readUpload(target client.Target, request *client.ApplyRequest) (*upload, error) {
@@ -126,7 +150,7 @@ func (a *Agent) readUpload(target client.Target, request *client.ApplyRequest) (
 		return nil, &client.StatusError{Pod: a.name, Status: http.StatusBadRequest}
 	}
 	up := &upload{manifest: m, target: target, onLoad: a.OnLoad, appliedSet: appliedSet{
-		Output: Output{PlanID: m.PlanID, Files: map[string][]byte{}},
+		Output: Output{PlanID: m.PlanID, Files: map[string][]byte{}, Declared: m.Files},
 		proof:  m.PlanProof, token: m.Token, term: target.Term, plan: request.Plan, declared: map[string]api.FileState{},
 	}}
 	for _, f := range m.Files {

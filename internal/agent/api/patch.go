@@ -1,0 +1,179 @@
+package api
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
+)
+
+// EncodingDiff is the Content-Encoding of a part that holds the difference from the pod's applied plan, or from its
+// file with the same path. Package bytediff defines the format. The manifest must have FileEdits.
+const EncodingDiff = "holdfast-diff"
+
+// Content is the part of an apply that depends only on the output.
+type Content struct {
+	Plan  []byte
+	Files []File
+	// Parts holds the contents of the files by path.
+	Parts map[string][]byte
+}
+
+// Patch is a shorter encoding of an output for the pods that have applied a certain other output, the base.
+type Patch struct {
+	Files FileEdits
+	// Plan and Parts hold differences in EncodingDiff. Content without one is sent whole.
+	Plan  []byte
+	Parts map[string][]byte
+}
+
+// FileEdits describes a list of files by its difference from the list of the base.
+type FileEdits struct {
+	Edits []FileEdit `json:"edits"`
+	// Proof is the FilesProof of the resulting list.
+	Proof string `json:"proof"`
+}
+
+// FileEdit keeps the next files of the base, skips those that follow, and inserts others. The files after the last
+// edit are kept.
+type FileEdit struct {
+	Keep   int    `json:"keep,omitempty"`
+	Skip   int    `json:"skip,omitempty"`
+	Insert []File `json:"insert,omitempty"`
+}
+
+// NewPatch returns the patch that turns base into target.
+func NewPatch(base, target Content) *Patch {
+	p := &Patch{
+		Files: FileEdits{Edits: diffFiles(base.Files, target.Files), Proof: FilesProof(target.Files)},
+		Plan:  diffIfShorter(base.Plan, target.Plan), Parts: map[string][]byte{},
+	}
+	for _, f := range p.Files.Inserted() {
+		if diff := diffIfShorter(base.Parts[f.Path], target.Parts[f.Path]); diff != nil {
+			p.Parts[f.Path] = diff
+		}
+	}
+	return p
+}
+
+// diffIfShorter returns nil if compressing target is likely to save more than the difference does.
+func diffIfShorter(base, target []byte) []byte {
+	if diff := bytediff.Diff(base, target); len(diff) < len(target)/2 {
+		return diff
+	}
+	return nil
+}
+
+func diffFiles(base, target []File) []FileEdit {
+	targetPaths := sync.OnceValue(func() sets.Set[string] {
+		paths := make(sets.Set[string], len(target))
+		for _, f := range target {
+			paths.Insert(f.Path)
+		}
+		return paths
+	})
+	var edits []FileEdit
+	for rest := target; ; {
+		var edit FileEdit
+		for edit.Keep < min(len(base), len(rest)) && base[edit.Keep] == rest[edit.Keep] {
+			edit.Keep++
+		}
+		base = base[edit.Keep:]
+		rest = rest[edit.Keep:]
+		switch {
+		case len(base) == 0 && len(rest) == 0:
+			return edits
+		case len(base) == 0 || len(rest) == 0:
+			edit.Skip = len(base)
+			edit.Insert = rest
+		case base[0].Path == rest[0].Path:
+			edit.Skip = 1
+			edit.Insert = rest[:1]
+		case targetPaths().Has(base[0].Path):
+			edit.Insert = rest[:1]
+		default:
+			edit.Skip = 1
+		}
+		edits = append(edits, edit)
+		base = base[edit.Skip:]
+		rest = rest[len(edit.Insert):]
+	}
+}
+
+// Inserted returns the new and the changed files.
+func (e *FileEdits) Inserted() []File {
+	var files []File
+	for _, edit := range e.Edits {
+		files = append(files, edit.Insert...)
+	}
+	return files
+}
+
+// ExpandFiles replaces m.FileEdits, which must be set, by the list that it describes. It fails if base is not the
+// list that the sender assumed. The caller must still validate the manifest.
+func (m *Manifest) ExpandFiles(base []File) error {
+	if len(m.Files) > 0 {
+		return fieldError("files", "must be empty with file_edits")
+	}
+	files := make([]File, 0, len(base)+1)
+	for i, edit := range m.FileEdits.Edits {
+		if edit.Keep < 0 || edit.Skip < 0 || edit.Skip > len(base)-edit.Keep {
+			return fieldError(fmt.Sprintf("file_edits.edits[%d]", i), "is outside the pod's list of files")
+		}
+		if len(files)+len(edit.Insert) > MaxFiles {
+			return fieldError("file_edits", "exceeds the limit of %d files", MaxFiles)
+		}
+		files = append(files, base[:edit.Keep]...)
+		files = append(files, edit.Insert...)
+		base = base[edit.Keep+edit.Skip:]
+	}
+	files = append(files, base...)
+	if FilesProof(files) != m.FileEdits.Proof {
+		return fieldError("file_edits.proof", "does not match the resulting list of files")
+	}
+	m.Files = files
+	m.FileEdits = nil
+	return nil
+}
+
+// FilesProof returns the SHA-256 of the concatenated JSON encodings of files.
+func FilesProof(files []File) string {
+	hash := sha256.New()
+	var encoded []byte
+	for batch := range slices.Chunk(files, 32) {
+		encoded = encoded[:0]
+		for i := range batch {
+			encoded = batch[i].AppendJSON(encoded)
+		}
+		_, _ = hash.Write(encoded) // Writes to a hash never fail.
+	}
+	return fmt.Sprintf("%s%x", proofPrefix, hash.Sum(nil))
+}
+
+// AppendJSON appends the JSON encoding of a file whose digest, proof and kind are valid. It avoids reflection,
+// because every apply encodes thousands of files.
+func (f *File) AppendJSON(b []byte) []byte {
+	b = appendQuoted(append(b, `{"path":`...), f.Path)
+	b = append(append(b, `,"digest":"`...), f.Digest...)
+	b = append(append(b, `","proof":"`...), f.Proof...)
+	b = strconv.AppendInt(append(b, `","size":`...), f.Size, 10)
+	b = append(append(b, `,"kind":"`...), f.Kind...)
+	b = strconv.AppendBool(append(b, `","reload_on_change":`...), f.ReloadOnChange)
+	return append(b, '}')
+}
+
+func appendQuoted(b []byte, text string) []byte {
+	for _, c := range []byte(text) {
+		if c < ' ' || c == '"' || c == '\\' {
+			quoted, _ := json.Marshal(text) // Marshaling a string cannot fail.
+			return append(b, quoted...)
+		}
+	}
+	return append(append(append(b, '"'), text...), '"')
+}
