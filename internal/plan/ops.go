@@ -96,10 +96,11 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 		return nil, false
 	}
 	d := differ{from: from, to: to, crtLists: crtLists}
-	before := byPath(from.Files)
-	after := byPath(to.Files)
+	d.findChangedBackends()
+	before := changedFiles(from.Files, to.Files)
+	after := changedFiles(to.Files, from.Files)
 	switch {
-	case len(before) != len(from.Files) || len(after) != len(to.Files),
+	case hasDuplicatePaths(from.Files) || hasDuplicatePaths(to.Files),
 		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.diffMaps(), !d.removeBackends():
 		return nil, false
 	}
@@ -113,6 +114,9 @@ type differ struct {
 	changedMaps []string
 	crtLists    []string
 	ops         []Operation
+	// changedBackends has the sorted names of the backends that are new or have another text.
+	changedBackends []string
+	removedBackends []string
 }
 
 // add appends operations. It returns false if they would exceed MaxOperations.
@@ -127,10 +131,10 @@ func (d *differ) add(ops ...Operation) bool {
 // onlyBackendsDiffer reports whether the configurations differ at most in backend sections that
 // were generated from records. Changing any other text requires a reload.
 func (d *differ) onlyBackendsDiffer() bool {
-	before, ok := sharedSections(d.from, d.to)
-	after, alike := sharedSections(d.to, d.from)
-	return ok && alike && maps.Equal(d.from.Profiles, d.to.Profiles) && maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) &&
-		slices.EqualFunc(before, after, func(before, after Section) bool {
+	before, after := trimEqual(d.from.Sections, d.to.Sections)
+	return sectionsMatchRecords(d.from) && sectionsMatchRecords(d.to) &&
+		maps.Equal(d.from.Profiles, d.to.Profiles) && maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) &&
+		slices.EqualFunc(sharedSections(before, d.to), sharedSections(after, d.from), func(before, after Section) bool {
 			return before.Kind == after.Kind && before.Name == after.Name && (before.Kind == SectionBackend || before == after)
 		})
 }
@@ -138,25 +142,36 @@ func (d *differ) onlyBackendsDiffer() bool {
 // blankLine is a separator between sections that has no effect.
 var blankLine = Section{Kind: SectionCore, TextDigest: DigestString("\n"), Length: 1}
 
-// sharedSections returns the sections of p, except for blank lines and backends that other does
-// not have. It returns false if a backend section does not match its record, because the section
-// may then contain settings that the record does not describe.
-func sharedSections(p, other *Plan) (sections []Section, ok bool) {
-	sections = make([]Section, 0, len(p.Sections))
-	for _, s := range p.Sections {
-		if s.Kind == SectionBackend {
-			if p.Backends[s.Name].TextDigest != s.TextDigest {
-				return nil, false
-			}
-			if _, exists := other.Backends[s.Name]; !exists {
-				continue
-			}
-		}
-		if s != blankLine {
-			sections = append(sections, s)
-		}
+// trimEqual removes the elements with which both lists start or end.
+func trimEqual[T comparable](a, b []T) ([]T, []T) {
+	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
+		a = a[1:]
+		b = b[1:]
 	}
-	return sections, true
+	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
+		a = a[:len(a)-1]
+		b = b[:len(b)-1]
+	}
+	return a, b
+}
+
+// sectionsMatchRecords reports whether every backend section was generated from its record. Any other
+// section may contain settings that the record does not describe.
+func sectionsMatchRecords(p *Plan) bool {
+	return !slices.ContainsFunc(p.Sections, func(s Section) bool {
+		return s.Kind == SectionBackend && p.Backends[s.Name].TextDigest != s.TextDigest
+	})
+}
+
+// sharedSections returns sections without blank lines and without the backends that other does not have.
+func sharedSections(sections []Section, other *Plan) []Section {
+	return slices.DeleteFunc(slices.Clone(sections), func(s Section) bool {
+		if s.Kind != SectionBackend {
+			return s == blankLine
+		}
+		_, exists := other.Backends[s.Name]
+		return !exists
+	})
 }
 
 func sameCRTList(before, after CRTList) bool { return reflect.DeepEqual(before, after) }
@@ -198,12 +213,26 @@ func (d *differ) diffFile(before, after File) bool {
 // loaded.
 func loadedByWorker(file File) bool { return file.Kind != FileGeneral || file.ReloadOnChange }
 
-func byPath(files []File) map[string]File {
-	found := make(map[string]File, len(files))
-	for _, f := range files {
-		found[f.Path] = f
+// changedFiles returns, by path, the configuration and the files that may differ from others. It omits a file
+// that others has at the same distance from the start or from the end, as nearly all files are.
+func changedFiles(files, others []File) map[string]File {
+	found := map[string]File{}
+	for i, f := range files {
+		shifted := i + len(others) - len(files)
+		unchanged := i < len(others) && f == others[i] || shifted >= 0 && f == others[shifted]
+		if !unchanged || f.Path == ConfigPath {
+			found[f.Path] = f
+		}
 	}
 	return found
+}
+
+func hasDuplicatePaths(files []File) bool {
+	paths := make(map[string]struct{}, len(files))
+	for i := range files {
+		paths[files[i].Path] = struct{}{}
+	}
+	return len(paths) != len(files)
 }
 
 // sectionsCoverConfig reports whether the section lengths add up to the size of the configuration.

@@ -12,7 +12,7 @@ import (
 // diffBackends adds the operations for new and changed backends. It runs before diffMaps, so that
 // a backend exists before a map routes traffic to it.
 func (d *differ) diffBackends() bool {
-	for _, name := range differingBackends(d.to, d.from) {
+	for _, name := range d.changedBackends {
 		before, ok := d.from.Backends[name]
 		after := d.to.Backends[name]
 		if !ok {
@@ -32,25 +32,34 @@ func (d *differ) diffBackends() bool {
 	return true
 }
 
-// differingBackends returns the sorted names of the backends in p that are missing from other or
-// have different text there. These are usually a few out of thousands.
-func differingBackends(p, other *Plan) (names []string) {
-	for name, b := range p.Backends {
-		if o, ok := other.Backends[name]; !ok || o.TextDigest != b.TextDigest {
-			names = append(names, name)
+// findChangedBackends sets changedBackends and removedBackends. These are usually a few out of thousands.
+func (d *differ) findChangedBackends() {
+	shared := 0
+	for name, after := range d.to.Backends {
+		before, exists := d.from.Backends[name]
+		if exists {
+			shared++
+		}
+		if !exists || before.TextDigest != after.TextDigest {
+			d.changedBackends = append(d.changedBackends, name)
 		}
 	}
-	slices.Sort(names)
-	return names
+	slices.Sort(d.changedBackends)
+	if shared == len(d.from.Backends) {
+		return
+	}
+	for name := range d.from.Backends {
+		if _, exists := d.to.Backends[name]; !exists {
+			d.removedBackends = append(d.removedBackends, name)
+		}
+	}
+	slices.Sort(d.removedBackends)
 }
 
 // removeBackends adds the operations for removed backends. It runs last, after the map entries
 // that route to them are gone.
 func (d *differ) removeBackends() bool {
-	for _, name := range differingBackends(d.from, d.to) {
-		if _, exists := d.to.Backends[name]; exists {
-			continue
-		}
+	for _, name := range d.removedBackends {
 		before := d.from.Backends[name]
 		after := before
 		after.Servers = nil

@@ -87,7 +87,7 @@ func (c *Client) apply(ctx context.Context, target Target, request ApplyRequest,
 func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (out net.Buffers, contentType string) {
 	var frame bytes.Buffer
 	form := multipart.NewWriter(&frame)
-	c.compressed.retain(&request.Manifest)
+	retain := sync.OnceFunc(func() { c.compressed.retain(&request.Manifest) }) // Most patches need no compression.
 	// proof is the cache key for the compressed content. It is empty for the manifest, which is
 	// not compressed. diff is sent instead of content, unless it is nil.
 	add := func(disposition, proof string, content, diff []byte) {
@@ -100,21 +100,23 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 			content = diff
 		case proof != "":
 			header.Set("Content-Encoding", api.EncodingS2)
+			retain()
 			content = c.compressed.get(proof, content)
 		}
 		_, _ = form.CreatePart(header)
 		out = append(out, bytes.Clone(frame.Bytes()), content)
 		frame.Reset()
 	}
-	files := request.Manifest.Files
+	sent := request.Manifest
+	files := sent.Files
 	var patch api.Patch
 	if request.Patch != nil {
 		patch = *request.Patch
 		files = patch.Files.Inserted()
-		request.Manifest.Files = nil
-		request.Manifest.FileEdits = &patch.Files
+		sent.Files = nil
+		sent.FileEdits = &patch.Files
 	}
-	manifest, _ := json.Marshal(request.Manifest) // Marshaling strings and numbers cannot fail.
+	manifest, _ := json.Marshal(sent) // Marshaling strings and numbers cannot fail.
 	add(fmt.Sprintf("form-data; name=%q", api.PartManifest), "", manifest, nil)
 	if request.Plan != nil {
 		add(fmt.Sprintf("form-data; name=%q", api.PartPlan), request.Manifest.PlanProof, request.Plan, patch.Plan)
@@ -131,7 +133,7 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 }
 
 // compressionCache compresses each file once for all pods. It keeps only the files of the most
-// recent output.
+// recent output that needed it.
 type compressionCache struct {
 	mu      sync.Mutex
 	plan    string // proof of the plan that the entries belong to

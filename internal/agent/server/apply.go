@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -34,6 +35,8 @@ type upload struct {
 	patched bool
 	// declared holds the manifest's files by path.
 	declared map[string]api.File
+	// decompressor is shared by the parts, of which there can be thousands.
+	decompressor *s2.Reader
 	// local is the address on which the request arrived. Probes are sent to its IP, because that IP always belongs to
 	// this pod and, unlike the loopback address, is the one that clients connect to.
 	local netip.AddrPort

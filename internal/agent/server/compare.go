@@ -161,7 +161,8 @@ const serversPerQuery = 100
 // compareServers compares the worker's servers with the configuration. After an update, it compares
 // only the changed backends, unless comparing all servers is about as fast.
 func (c *runtimeClient) compareServers(ctx context.Context) error {
-	if _, err := c.config(); err != nil {
+	config, err := c.config()
+	if err != nil {
 		return err
 	}
 	want := c.servers()
@@ -173,8 +174,12 @@ func (c *runtimeClient) compareServers(ctx context.Context) error {
 		return c.cli.stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
 	}
 	backends := sets.List(c.changedBackends)
-	if c.changedBackends == nil || len(want.list) <= (len(backends)+1)*serversPerQuery ||
+	if c.changedBackends == nil || len(want.list)+want.skipped <= (len(backends)+1)*serversPerQuery ||
 		slices.ContainsFunc(backends, func(name string) bool { return !api.NamePattern.MatchString(name) }) {
+		if c.changedBackends != nil {
+			want = parseServers(config)
+			want.draining = c.draining
+		}
 		return check("show servers state", want)
 	}
 	for _, name := range backends {

@@ -25,7 +25,9 @@ var clientOptions = regexp.MustCompile(`^\[verify (?:optional|required) ca-file 
 // split returns the line's clientOptions, if any, and the words that follow.
 func (l crtListLine) split() (options string, filters []string) {
 	_, rest, _ := strings.Cut(string(l), " ")
-	options = clientOptions.FindString(rest)
+	if strings.HasPrefix(rest, "[") {
+		options = clientOptions.FindString(rest)
+	}
 	return options, strings.Split(rest[len(options):], " ")
 }
 
@@ -52,8 +54,9 @@ func isSNIFilter(word string) bool {
 // filters from the certificate, and does not report most options as they were written.
 func parseCRTList(content string, files map[string]api.File) []crtListLine {
 	var lines []crtListLine
+	var words []string
 	for text := range strings.Lines(content) {
-		words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' })
+		words = slices.AppendSeq(words[:0], strings.FieldsFuncSeq(text, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }))
 		if len(words) == 0 || text[0] == '#' {
 			continue
 		}
@@ -160,7 +163,7 @@ func parseLoadedCRTList(response string) ([]loadedLine, bool) {
 	if !strings.HasPrefix(header, "# ") || !strings.HasSuffix(response, "\n\n") {
 		return nil, false
 	}
-	var loaded []loadedLine
+	loaded := make([]loadedLine, 0, strings.Count(rest, "\n"))
 	for text := range strings.SplitSeq(rest, "\n") {
 		if ref, filters, _ := strings.Cut(text, " "); ref != "" {
 			path, _, _ := strings.Cut(ref, ":")

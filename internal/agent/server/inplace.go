@@ -94,13 +94,13 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	}
 	defer worker.close()
 	worker.changed = a.changedPaths(&up.manifest)
+	worker.changedBackends = a.changedBackends(worker, up.manifest.Ops)
 	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
 	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
 	a.recordDraining(worker.draining)
-	worker.changedBackends = a.changedBackends(worker, up.manifest.Ops)
 	var saving errgroup.Group
 	saving.Go(func() error {
 		if err := up.staging.sync(staged); err != nil {

@@ -304,3 +304,35 @@ func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
 	p.startAgent()
 	update("after a restart of the agent")
 }
+
+// Limiting the work to the changed backends must neither miss one nor parse it differently.
+func FuzzChangedBackends(f *testing.F) {
+	lines := []string{"server s 10.0.0.1:1", "server t 10.0.0.2:1", "default-server ssl", "defaults d", "server-template x 1 a:1", "#"}
+	config := func(choices []byte) string {
+		text := "global\n"
+		for i, c := range choices {
+			text += fmt.Sprintf("backend b%d\n  %s\n  %s\n", i, lines[int(c)%len(lines)], lines[int(c/8)%len(lines)])
+		}
+		return text
+	}
+	f.Add([]byte{0, 1, 2, 3}, []byte{0, 9, 2, 3})
+	f.Add([]byte{0, 3, 2}, []byte{1, 3, 16, 4})
+	f.Fuzz(func(t *testing.T, from, to []byte) {
+		changed := differingBackends(config(from), config(to))
+		describe := func(c *backendConfig, name string) string {
+			return fmt.Sprint(c.only(name).list, c.hasTemplate[name], c.defaults[name], c.lateDefaults[name])
+		}
+		before := parseServers(config(from))
+		after := parseServers(config(to))
+		scoped := parseServersOf(config(to), changed)
+		for name := range after.hasTemplate {
+			got := before
+			if changed.Has(name) {
+				got = scoped
+			}
+			if describe(got, name) != describe(after, name) || changed.Has(name) && scoped.settings(name) != after.settings(name) {
+				t.Errorf("backend %s is %s, want %s", name, describe(got, name), describe(after, name))
+			}
+		}
+	})
+}

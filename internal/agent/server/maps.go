@@ -20,14 +20,16 @@ import (
 // maxRowBytes limits one line of a map file or of a CLI response.
 const maxRowBytes = 1 << 20
 
-var patternLine = regexp.MustCompile(`(?m)^([0-9]+) \((.*?)\) pattern loaded from file`)
-
 // patternFiles parses a "show map" or "show acl" response and returns HAProxy's numeric IDs by
 // file path. Maps and ACLs that were not loaded from a file are omitted.
 func patternFiles(response string) map[string]string {
 	files := make(map[string]string)
-	for _, line := range patternLine.FindAllStringSubmatch(response, -1) {
-		files[line[2]] = line[1]
+	for line := range strings.Lines(response) {
+		head, _, fromFile := strings.Cut(line, ") pattern loaded from file")
+		id, file, named := strings.Cut(head, " (")
+		if fromFile && named && id != "" && strings.Trim(id, "0123456789") == "" {
+			files[file] = id
+		}
 	}
 	return files
 }

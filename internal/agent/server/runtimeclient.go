@@ -32,7 +32,8 @@ type runtimeClient struct {
 	loadedCerts []string
 	// changed limits comparisons to these paths. If it is nil, all files are compared.
 	changed map[string]bool
-	// changedBackends limits comparisons to these backends. If it is nil, all servers are compared.
+	// changedBackends limits parsing and comparisons to these backends. If it is nil, all servers are compared.
+	// It must be set before the first operation.
 	changedBackends sets.Set[string]
 	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
 	servers func() *backendConfig
@@ -66,21 +67,21 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 	})
 	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: s.index, config: config}
 	c.version = a.workerIdentity().Version
-	c.servers = parseServersOnce(config)
-	c.committedServers = parseServersOnce(a.committedConfig)
+	c.servers = c.parseServersOnce(config)
+	c.committedServers = c.parseServersOnce(a.committedConfig)
 	c.routingWait = a.routingWait
 	c.draining = a.drainingObjects()
 	c.crtLists = sync.OnceValues(c.readCRTLists)
 	return c, nil
 }
 
-func parseServersOnce(read func() (string, error)) func() *backendConfig {
+func (c *runtimeClient) parseServersOnce(read func() (string, error)) func() *backendConfig {
 	return sync.OnceValue(func() *backendConfig {
 		text, err := read()
 		if err != nil {
 			return nil
 		}
-		return parseServers(text)
+		return parseServersOf(text, c.changedBackends)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
 // serverConfig is a "server" line, as far as the agent can interpret it without HAProxy.
@@ -29,11 +30,12 @@ type serverConfig struct {
 	disabled    bool
 }
 
-// backendConfig holds the servers of an HAProxy configuration. It is rebuilt for every in-place
-// update and can have thousands of servers, so they are stored in one slice.
+// backendConfig holds the servers of an HAProxy configuration. There can be thousands, so they
+// are stored in one slice.
 type backendConfig struct {
 	hasTemplate   map[string]bool // by backend name; true if a server-template adds unlisted servers
 	list          []serverConfig  // in configuration order, which is also HAProxy's order
+	skipped       int             // the number of servers that parseServersOf left out
 	plainDefaults bool            // no default-server line can change weights or states
 	// defaults holds the keywords of the default-server lines by backend, each preceded by a space.
 	// The empty name stands for any "defaults" section.
@@ -74,6 +76,15 @@ func (b *backendConfig) only(backend string) *backendConfig {
 // not have. The result is never nil, and may also include the "listen" sections that follow them.
 func differingBackends(earlier, config string) sets.Set[string] {
 	const header = "\nbackend "
+	// Skip the backends before the first difference and after the last one.
+	start := max(0, strings.LastIndex(config[:bytediff.CommonPrefix(earlier, config)], header))
+	earlier = earlier[start:]
+	config = config[start:]
+	suffix := config[len(config)-bytediff.CommonSuffix(earlier, config):]
+	if at := strings.Index(suffix, header); at >= 0 {
+		earlier = strings.TrimSuffix(earlier, suffix[at:])
+		config = strings.TrimSuffix(config, suffix[at:])
+	}
 	known := sets.New(strings.Split(earlier, header)...)
 	names := sets.New[string]()
 	for i, text := range strings.Split(config, header) {
@@ -115,8 +126,15 @@ func (b *backendConfig) find(backend, server []byte, at int) (int, bool) {
 // parseServers parses the server lines of a configuration. Only HAProxy can evaluate ".if" blocks,
 // so backends whose servers depend on one are omitted. The result is nil if such a block decides
 // to which section a later server belongs.
-func parseServers(config string) *backendConfig {
-	lines := strings.Count(config, "server ") // A close upper bound on the number of servers.
+func parseServers(config string) *backendConfig { return parseServersOf(config, nil) }
+
+// parseServersOf is like parseServers, but only counts the servers of backends that are not in scope. A nil scope
+// stands for all backends.
+func parseServersOf(config string, scope sets.Set[string]) *backendConfig {
+	lines := 0
+	if scope == nil {
+		lines = strings.Count(config, "server ") // A close upper bound on the number of servers.
+	}
 	found := &backendConfig{
 		hasTemplate: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true,
 		defaults: make(map[string]string), lateDefaults: make(map[string]bool), dynamicCookies: make(map[string]bool),
@@ -127,6 +145,7 @@ func parseServers(config string) *backendConfig {
 	depth := 0        // the number of enclosing ".if" blocks
 	sectionDepth := 0 // the depth of the line that started the section
 	sectionUnknown := false
+	inScope := false
 	profile := "" // the last defaults section
 	for line := range strings.Lines(config) {
 		word := firstWord(line)
@@ -145,13 +164,20 @@ func parseServers(config string) *backendConfig {
 			}
 		case declaresServers && sectionUnknown:
 			return nil
+		case word == "server" && current != "" && !inScope:
+			found.skipped++
 		case word == "server" && current != "":
 			if fields = slices.AppendSeq(fields[:0], strings.FieldsSeq(line)); len(fields) > 2 {
 				found.list = append(found.list, parseServerLine(current, fields))
 			}
 		case word == "backend" || word == "listen":
-			if fields := strings.Fields(line); len(fields) > 1 {
-				current = fields[1]
+			if name := firstWord(strings.TrimSpace(line)[len(word):]); name != "" {
+				current = name
+				inScope = scope == nil || scope.Has(name)
+				if !inScope {
+					break
+				}
+				fields := strings.Fields(line)
 				found.hasTemplate[current] = false
 				found.profiles[current] = profile
 				if len(fields) > 3 && fields[2] == "from" {
@@ -167,7 +193,7 @@ func parseServers(config string) *backendConfig {
 			found.addDefaults(current, strings.Fields(line)[1:])
 		case word == "cookie":
 			found.dynamicCookies[current] = slices.Contains(strings.Fields(line), "dynamic")
-		case word == "server-template" && current != "":
+		case word == "server-template" && current != "" && inScope:
 			found.hasTemplate[current] = true
 		}
 		if startsSection {

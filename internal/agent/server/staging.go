@@ -76,8 +76,8 @@ func (st *staging) write(file api.File, content io.Reader) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	// One extra byte is enough to detect oversized content.
-	got, err := api.Identify(io.TeeReader(io.LimitReader(content, file.Size+1), out))
+	// One extra byte is enough to detect oversized content. The limit also sizes the copy buffer.
+	got, err := api.Identify(io.LimitReader(io.TeeReader(content, out), file.Size+1))
 	if err != nil {
 		return err
 	}

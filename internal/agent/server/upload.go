@@ -170,7 +170,7 @@ func (up *upload) readPart(part *multipart.Part) error {
 // fileContent returns the unverified content of a file's part.
 func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, error) {
 	if !up.isDiff(part) {
-		return partReader(part)
+		return up.partReader(part)
 	}
 	base, err := up.base.readFile(up.staging.layout, file.Path)
 	if err != nil {
@@ -185,7 +185,7 @@ func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
 	if up.isDiff(part) {
 		return applyDiff(up.base.plan, part, api.MaxPlanBytes)
 	}
-	content, err := partReader(part)
+	content, err := up.partReader(part)
 	if err != nil {
 		return nil, err
 	}
@@ -237,12 +237,16 @@ const (
 
 // partReader returns a reader for a part's content, decompressing it if necessary. The caller must
 // limit how much it reads.
-func partReader(part *multipart.Part) (io.Reader, error) {
+func (up *upload) partReader(part *multipart.Part) (io.Reader, error) {
 	switch encoding := part.Header.Get("Content-Encoding"); encoding {
 	case "":
 		return part, nil
 	case api.EncodingS2:
-		return s2.NewReader(part, s2.ReaderMaxBlockSize(maxS2Block), s2.ReaderAllocBlock(minS2Block)), nil
+		if up.decompressor == nil {
+			up.decompressor = s2.NewReader(nil, s2.ReaderMaxBlockSize(maxS2Block), s2.ReaderAllocBlock(minS2Block))
+		}
+		up.decompressor.Reset(part)
+		return up.decompressor, nil
 	default:
 		return nil, fmt.Errorf("part has unknown encoding %q", encoding)
 	}

@@ -7,6 +7,7 @@ import (
 	"mime/multipart"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,6 +30,11 @@ func FuzzUpload(f *testing.F) {
 	f.Add([]byte(body))
 	f.Add([]byte(body[:len(body)/2]))
 	f.Add([]byte("--x--"))
+	patched := good.Manifest
+	patched.Files = nil
+	patched.FileEdits = &api.NewPatch(contentOf(good), contentOf(good)).Files
+	edits, _ := json.Marshal(patched)
+	f.Add([]byte(strings.NewReplacer(string(manifest), string(edits), "\r\n"+string(good.Plan), "Content-Encoding: "+api.EncodingDiff+"\r\n\r\n\x00\x01\x01p").Replace(body)))
 	dir, err := os.MkdirTemp("", "hff")
 	if err != nil {
 		f.Fatal(err)
@@ -42,7 +48,7 @@ func FuzzUpload(f *testing.F) {
 		f.Fatal(err)
 	}
 	a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &disk{})
-	a.published.Store(&snapshot{accepted: &fileSet{}})
+	a.published.Store(&snapshot{accepted: &fileSet{Files: good.Manifest.Files, plan: good.Plan}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		up := &upload{}
 		err := a.receive(multipart.NewReader(bytes.NewReader(raw), "x"), up)
