@@ -97,6 +97,9 @@ func TestSchedules(t *testing.T) {
 		}
 	}
 	fmt.Printf("sim coverage %+v\n", coverage)
+	if *schedules >= minSchedulesForCoverage && coverage.Patches == 0 {
+		t.Error("no pod loaded an output from a patch")
+	}
 	if *schedules >= minSchedulesForCoverage && (coverage.RehearsedYes == 0 || coverage.RehearsedNo == 0) {
 		t.Errorf("%d schedules tested %d positive and %d negative rehearsal results, want at least one of each",
 			*schedules, coverage.RehearsedYes, coverage.RehearsedNo)

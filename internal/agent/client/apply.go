@@ -87,7 +87,6 @@ func (c *Client) apply(ctx context.Context, target Target, request ApplyRequest,
 func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (out net.Buffers, contentType string) {
 	var frame bytes.Buffer
 	form := multipart.NewWriter(&frame)
-	retain := sync.OnceFunc(func() { c.compressed.retain(&request.Manifest) }) // Most patches need no compression.
 	// proof is the cache key for the compressed content. It is empty for the manifest, which is
 	// not compressed. diff is sent instead of content, unless it is nil.
 	add := func(disposition, proof string, content, diff []byte) {
@@ -100,7 +99,6 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 			content = diff
 		case proof != "":
 			header.Set("Content-Encoding", api.EncodingS2)
-			retain()
 			content = c.compressed.get(proof, content)
 		}
 		_, _ = form.CreatePart(header)
@@ -116,6 +114,7 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 		sent.Files = nil
 		sent.FileEdits = &patch.Files
 	}
+	c.compressed.retain(sent.PlanProof, files)
 	manifest, _ := json.Marshal(sent) // Marshaling strings and numbers cannot fail.
 	add(fmt.Sprintf("form-data; name=%q", api.PartManifest), "", manifest, nil)
 	if request.Plan != nil {
@@ -133,24 +132,24 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 }
 
 // compressionCache compresses each file once for all pods. It keeps only the files of the most
-// recent output that needed it.
+// recent output.
 type compressionCache struct {
 	mu      sync.Mutex
 	plan    string // proof of the plan that the entries belong to
 	entries map[string]func() []byte
 }
 
-// retain drops the entries that the given output does not use.
-func (p *compressionCache) retain(m *api.Manifest) {
+// retain drops the entries other than files when it sees a new plan.
+func (p *compressionCache) retain(planProof string, files []api.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.plan == m.PlanProof && p.entries != nil {
+	if p.plan == planProof && p.entries != nil {
 		return
 	}
 	before := p.entries
-	p.plan = m.PlanProof
+	p.plan = planProof
 	p.entries = make(map[string]func() []byte)
-	for _, f := range m.Files {
+	for _, f := range files {
 		if packed := before[f.Proof]; packed != nil {
 			p.entries[f.Proof] = packed
 		}
