@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routing"
 )
 
 // maxLocationBytes bounds the target of a redirect.
@@ -82,10 +84,9 @@ func (r *routeConfig) redirect(name string, code int, location string) {
 	r.set(name, strconv.Itoa(code)+"|"+location)
 }
 
-// redirectBackend returns the backend for the redirects of a namespace. It has no servers. The names of Services'
-// backends have a second underscore.
+// redirectBackend returns the backend for the redirects of a namespace. It has no servers.
 func redirectBackend(subject Object) Backend {
-	return Backend{Name: subject.Namespace + "_redirect", Profile: featuresProfile, subject: subject}
+	return Backend{Name: subject.Namespace + routing.RedirectSuffix, Profile: featuresProfile, subject: subject}
 }
 
 // parseRedirectCode returns zero for a number that is not allowed, because ingress-nginx then uses its default.

@@ -16,6 +16,10 @@ import (
 // ClosedBackend is the backend with which the Ingress library responds 403 on protected paths.
 const ClosedBackend = "closed_route"
 
+// RedirectSuffix follows a namespace in the name of the backend that responds with its redirects. The names of
+// Services' backends have a second underscore.
+const RedirectSuffix = "_redirect"
+
 // SettingsMap and SourcesMap hold the settings of the Ingress library's routes. Tenants choose their values, so a row
 // is not a route even if it names a backend.
 const (
@@ -169,15 +173,21 @@ func (t *Table) backendOf(path, key string) string {
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
-// BackendsWithoutEndpoints returns the number of backends that have no servers and therefore respond with 503. It
-// excludes ClosedBackend.
-func (t *Table) BackendsWithoutEndpoints() int {
+// ForwardingBackends counts the backends that pass requests on, and those of them that have no servers and therefore
+// respond with 503. Closed routes and redirects need no servers, so their backends are in neither count.
+func (t *Table) ForwardingBackends() (total, withoutEndpoints int) {
 	t = t.orEmpty()
-	empty := t.counts.Backends - t.counts.BackendsWithServers
-	if t.hasBackend(ClosedBackend) && t.servers(ClosedBackend) == 0 {
-		empty--
+	for name, backend := range t.plan.Backends {
+		if len(backend.Servers) == 0 && !respondsItself(name) {
+			withoutEndpoints++
+		}
 	}
-	return empty
+	return t.counts.BackendsWithServers + withoutEndpoints, withoutEndpoints
+}
+
+func respondsItself(backend string) bool {
+	namespace, redirects := strings.CutSuffix(backend, RedirectSuffix)
+	return backend == ClosedBackend || redirects && !strings.Contains(namespace, "_")
 }
 
 // Addresses returns the addresses of all servers, without ports. Each call computes a new set.

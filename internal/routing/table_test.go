@@ -290,3 +290,10 @@ func BenchmarkNew(b *testing.B) {
 	s.files["ssl/0"] = issue(b, "*.example")
 	run("renewal", first)
 }
+
+func TestTable_ForwardingBackendsExcludeRedirectsAndClosedRoutes(t *testing.T) {
+	table := site{backends: map[string]int{"a_web_80": 1, "a_web_redirect": 0, "a_redirect": 0, "b_redirect": 0, "own_redirect": 1, ClosedBackend: 0}}.table()
+	if total, empty := table.ForwardingBackends(); total != 3 || empty != 1 {
+		t.Errorf("ForwardingBackends() = %d, %d, want 3, 1", total, empty)
+	}
+}

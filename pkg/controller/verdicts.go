@@ -103,7 +103,6 @@ func (s *loopState) routing() *fleetstatus.Routing {
 		return nil
 	}
 	table := s.deployed.Table
-	return &fleetstatus.Routing{
-		Routes: int32(table.Counts().Routes), Backends: int32(table.Counts().Backends), BackendsWithoutEndpoints: int32(table.BackendsWithoutEndpoints()),
-	}
+	backends, empty := table.ForwardingBackends()
+	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(empty)}
 }

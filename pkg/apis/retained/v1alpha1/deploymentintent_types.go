@@ -211,7 +211,7 @@ type Proxy struct {
 type Routing struct {
 	// routes is the number of map rows that refer to a backend.
 	Routes int32 `json:"routes"`
-	// backends is the number of backends.
+	// backends is the number of backends, without those for redirects and closed routes.
 	Backends int32 `json:"backends"`
 	// backendsWithoutEndpoints is the number of backends that have no servers. Their routes respond
 	// with 503.
