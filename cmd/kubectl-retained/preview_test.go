@@ -104,8 +104,16 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "ingress: {hostlessNamespaces: [a]}", want: "0 a=works"},
 		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
 		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", want: "1 b=refused HostTaken"},
-		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "1 b=differs PathMatching"},
-		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "1 a=works b=differs PathMatching"},
+		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
+		{
+			name: "string prefix below a protection", want: "1 a=works b=differs PathMatching",
+			objects: nginxIngress("a/a", "x.example/", "allowlist-source-range: 10.0.0.0/8") + strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1),
+		},
+		{
+			name: "beside an expression on a shared host", settings: "ingress: {sharedHosts: [x.example]}", want: "1 a=works b=differs PathMatching",
+			objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"),
+		},
+		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
 		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported PathTaken Canary"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
@@ -152,8 +160,11 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 		nginxIngress("b/public", "y.example/", "auth-url: 'https://login.test/auth?key=hunter2'") +
 		nginxIngress("b/internal", "z.example/", "auth-url: 'http://login.c.svc.cluster.local/auth$request_uri'") +
 		strings.Replace(nginxIngress("b/ca", "ca.example/", "auth-tls-secret: c/ca"), "rules:", "tls: [{secretName: tls}], rules:", 1)
+	objects += nginxIngress("b/staff", "staff.example/", "auth-type: basic", "auth-secret: c/staff") + nginxController("--default-ssl-certificate=c/tls") +
+		nginxIngress("b/mesh", "mesh.example/", "service-upstream: 'true'") +
+		strings.Replace(nginxIngress("b/unlisted", "unlisted.example/"), "rules:", "tls: [{hosts: [ca.example], secretName: tls}], rules:", 1)
 	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
-	if !strings.HasSuffix(out, "6 (works: 0, differs: 0, refused: 6)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
+	if !strings.HasSuffix(out, "9 (works: 0, differs: 2, refused: 7)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
 		t.Fatalf("unexpected output:\n%s", out)
 	}
 	paragraphs := strings.Split(out, "\n\n")

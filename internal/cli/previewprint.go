@@ -38,7 +38,7 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 		if err != nil {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
-		fmt.Fprintf(&text, "\nThese chart values would admit more. Each extends what tenants may do, so review them before you add them to --values:\n\n%s", values)
+		fmt.Fprintf(&text, "\nThese chart values would admit more. Most extend what tenants may do, so review them before you add them to --values:\n\n%s", values)
 	}
 	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",
 		printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])

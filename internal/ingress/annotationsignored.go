@@ -116,7 +116,7 @@ var noticeableAnnotations = []annotationGroup{
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("false"),
-		keys:        []string{ingressNginx + "service-upstream", nginx + "use-cluster-ip", haproxyIngress + "service-upstream", traefik + "service.nativelb"},
+		keys:        []string{nginx + "use-cluster-ip", haproxyIngress + "service-upstream", traefik + "service.nativelb"},
 		description: "requests go to the pods and not to the cluster IP; check whether a service mesh depends on it",
 	},
 	{

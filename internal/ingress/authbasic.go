@@ -30,7 +30,7 @@ var basicAuthAnnotations = []annotation[authentication]{
 		},
 	},
 	{
-		keys: keys(ingressNginx, "auth-secret"), description: "The Secret with the users and their password hashes, in the namespace of the Ingress.",
+		keys: keys(ingressNginx, "auth-secret"), description: "The Secret with the users and their password hashes, in the namespace of the Ingress or in `sharedAuthSecrets`.",
 		parse: func(a *authentication, value string) error {
 			a.basic.secret = value
 			return nil
@@ -72,7 +72,7 @@ func (b *basicAuth) resolve(d *decision, c *ingressInfo) (*policy.Basic, error) 
 	if !b.enabled || b.secret == "" {
 		return nil, errors.New("auth-type or auth-secret is missing; set both")
 	}
-	secret, err := d.referencedSecret(c, b.secret)
+	secret, err := d.passwordSecret(c)
 	if err != nil {
 		return nil, err
 	}
@@ -134,4 +134,13 @@ func formatPasswords(entries []string) (content []byte, skipped int, err error) 
 		return nil, 0, errors.New("has no supported password hash; " + hashAdvice)
 	}
 	return nil, 0, errors.New("has no users; put an htpasswd file into its key auth, or set auth-secret-type")
+}
+
+// passwordSecret returns the Secret that auth-secret names.
+func (d *decision) passwordSecret(c *ingressInfo) (*Secret, error) {
+	name, ok := annotatedSecret(c.Ingress, "auth-secret")
+	if !ok || !d.options.mayUsePasswords(c.Namespace, name) {
+		return nil, errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to sharedAuthSecrets")
+	}
+	return d.useSecret(name)
 }

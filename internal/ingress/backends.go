@@ -58,6 +58,9 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 			d.report(subject, ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", backend.Service, portName(b), formatTCPPorts(service))
 			break
 		}
+		if r.wantsClusterIP {
+			backend.clusterIP = d.clusterIPOf(subject, service)
+		}
 		backend.undeclared = len(service.Spec.Ports) == 0
 		protocol = cmp.Or(protocol, protocolOf(backend.port))
 	}
@@ -70,6 +73,9 @@ func (d *decision) resolveBackend(subject Object, b *networkingv1.IngressBackend
 	}
 	if len(backend.ServerOptions) > 0 {
 		backend.Name += "." + strings.ToLower(protocol)
+	}
+	if backend.clusterIP.IsValid() {
+		backend.Name += ".cluster-ip"
 	}
 	if backend.Servers != nil {
 		// Only routes whose rules set a destination may reach an externalServer, also during an update.
@@ -108,7 +114,7 @@ func (d *decision) updateServers() {
 	for i := range d.result.Backends {
 		b := &d.result.Backends[i]
 		if b.port != nil && (b.Servers == nil || changed[b.Service]) {
-			b.Servers = servers(d.endpoints[b.Service], b.port, b.undeclared)
+			b.Servers = b.serversFor(d.endpoints[b.Service])
 		}
 	}
 }
@@ -257,12 +263,24 @@ func servers(endpoints []*discoveryv1.EndpointSlice, port *corev1.ServicePort, u
 	ready = slices.Compact(ready)
 	out := make([]plan.Server, 0, len(ready))
 	for _, at := range ready {
-		out = append(out, plan.Server{
-			Name:    "srv-" + dashes.Replace(at.Addr().String()) + "-" + strconv.Itoa(int(at.Port())),
-			Address: at.Addr().String(), Port: int64(at.Port()),
-		})
+		out = append(out, serverAt(at))
 	}
 	return out
+}
+
+// serversFor returns the servers of a backend that has a port.
+func (b *Backend) serversFor(endpoints []*discoveryv1.EndpointSlice) []plan.Server {
+	if b.clusterIP.IsValid() && !slices.ContainsFunc(endpoints, hasForbiddenAddress) {
+		return []plan.Server{serverAt(netip.AddrPortFrom(b.clusterIP, uint16(b.port.Port)))}
+	}
+	return servers(endpoints, b.port, b.undeclared)
+}
+
+func serverAt(at netip.AddrPort) plan.Server {
+	return plan.Server{
+		Name:    "srv-" + dashes.Replace(at.Addr().String()) + "-" + strconv.Itoa(int(at.Port())),
+		Address: at.Addr().String(), Port: int64(at.Port()),
+	}
 }
 
 // metadataNetworks contain the metadata and host services of cloud providers that are not link-local.

@@ -205,6 +205,8 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	}
 	fallback := d.candidateFor(defaultSecret, "", true)
 	for _, c := range ingresses {
+		unlisted := d.unlistedHosts(c)
+		secure.Insert(unlisted...)
 		for i := range c.Spec.TLS {
 			var secret *Secret
 			if name := c.Spec.TLS[i].SecretName; name != "" {
@@ -212,7 +214,11 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 			} else if fallback.pair == nil {
 				d.reportNoDefaultCertificate(c, i)
 			}
-			for _, host := range d.withCoveredAliases(c, secret, d.tlsHosts(c, i)) {
+			hosts := d.tlsHosts(c, i)
+			if i < maxSecretsPerName {
+				hosts = append(hosts, d.coveredHosts(secret, unlisted)...)
+			}
+			for _, host := range d.withCoveredAliases(c, secret, hosts) {
 				secure.Insert(host)
 				own := d.candidateFor(secret, host, false)
 				switch before := chosen[host]; {

@@ -43,6 +43,9 @@ func (d *decision) addForbidden() string {
 func (d *decision) applyAnnotations(c *ingressInfo) {
 	c.parsed = parseAnnotations(c.Annotations, c.accepted)
 	c.hasTLS = tlsMatcher(c.Ingress)
+	if d.options.TLSForUnlistedHosts && len(c.Spec.TLS) > 0 {
+		c.hasTLS = func(host string) bool { return host != AnyHost }
+	}
 	for _, f := range c.parsed.features {
 		if c.parsed.closes() {
 			break

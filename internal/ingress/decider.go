@@ -65,6 +65,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 		d.result.Exact = d.closeShadowed(d.result.Exact)
 		d.result.Prefixes = d.closeShadowed(d.result.Prefixes)
 		d.guardProtectedServices()
+		d.markStringPrefixes()
 		d.buildRegexMaps()
 	}
 	if !incremental || len(created) > 0 || secretsChanged {

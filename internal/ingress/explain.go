@@ -17,14 +17,30 @@ import (
 type Explanation struct {
 	*Result
 	d *decision
+	// stringPrefixes has the Match of each string prefix.
+	stringPrefixes sets.Set[string]
 }
 
 // Explain decides as a Decider without an earlier decision does.
 func Explain(in *Input, options Options) *Explanation {
 	decider := Decider{Options: options}
 	result := decider.Decide(in)
-	return &Explanation{result, decider.last}
+	e := &Explanation{result, decider.last, sets.New[string]()}
+	for i := range result.Prefixes {
+		if result.Prefixes[i].isStringPrefix {
+			e.stringPrefixes.Insert(result.Prefixes[i].Match)
+		}
+	}
+	return e
 }
+
+// IsStringPrefix reports whether a path such as /app also matches /apple on a canonical host.
+func (e *Explanation) IsStringPrefix(host, path string) bool {
+	return e.stringPrefixes.Has(host + escape(path) + "/")
+}
+
+// HasExpressions reports whether regular expressions are served on a canonical host.
+func (e *Explanation) HasExpressions(host string) bool { return len(e.d.expressions[host]) > 0 }
 
 // AffectsRoutes is false for a problem that concerns only certificates.
 func (e *Explanation) AffectsRoutes(p Problem) bool {
@@ -58,6 +74,12 @@ func (e *Explanation) MissingEntries(namespace string) map[string][]string {
 		}
 		if ca, ok := annotatedSecret(c.Ingress, "auth-tls-secret"); ok && !d.options.mayUseCA(c.Namespace, ca) {
 			add("sharedClientCAs", ca.Namespace+"/"+ca.Name)
+		}
+		if secret, ok := annotatedSecret(c.Ingress, "auth-secret"); ok && !d.options.mayUsePasswords(c.Namespace, secret) {
+			add("sharedAuthSecrets", secret.Namespace+"/"+secret.Name)
+		}
+		if s := serviceUpstreamFeature.of(&c.parsed.settings); s != nil && s.enabled && !d.options.allowsServiceUpstream(c.Namespace) {
+			add("serviceUpstreamNamespaces", c.Namespace)
 		}
 		if entry, isMissing := d.missingAuthURL(c); isMissing {
 			add("authURLs", entry)
@@ -134,7 +156,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *Options) []Depende
 				add(Dependency{Object: service, Port: u.servicePort()})
 			}
 		}
-		if secret, ok := annotatedSecret(i, "auth-secret"); ok && secret.Namespace == i.Namespace {
+		if secret, ok := annotatedSecret(i, "auth-secret"); ok && options.mayUsePasswords(i.Namespace, secret) {
 			add(Dependency{Object: secret, PasswordFormat: cmp.Or(i.Annotations[ingressNginx+"auth-secret-type"], "auth-file")})
 		}
 		if ca, ok := annotatedSecret(i, "auth-tls-secret"); ok && options.mayUseCA(i.Namespace, ca) {

@@ -315,6 +315,7 @@ func (d *decision) addOrdinaryPath(c *ingressInfo, host string, p *networkingv1.
 		return
 	}
 	if route := d.addTarget(host+path, to); route.Backend != "" {
+		route.stringPrefixMode = stringPrefixModeOf(p, path)
 		d.routes[key] = route
 		*routes = append(*routes, route)
 	}

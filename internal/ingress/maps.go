@@ -47,6 +47,10 @@ func (r *Result) Map(name string) (string, error) {
 func writeRoutes(out *strings.Builder, routes []Route) {
 	for i := range routes {
 		writeRow(out, routes[i].Match, routes[i].value())
+		if routes[i].isStringPrefix {
+			// Other Ingresses can remove this row, so it must not count as a route.
+			writeRow(out, strings.TrimSuffix(routes[i].Match, "/"), copiedRoute+routes[i].value())
+		}
 	}
 }
 

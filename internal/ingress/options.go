@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -36,6 +37,12 @@ type Options struct {
 	// SharedClientCAs are the Secrets, as "namespace/name", that Ingresses of all namespaces may use to verify
 	// client certificates.
 	SharedClientCAs []string `json:"sharedClientCAs"`
+	// SharedAuthSecrets are the Secrets, as "namespace/name", that Ingresses of all namespaces may name in auth-secret.
+	SharedAuthSecrets []string `json:"sharedAuthSecrets"`
+	// ServiceUpstreamNamespaces may send requests to the cluster IPs of their Services. "*" stands for all namespaces.
+	ServiceUpstreamNamespaces []string `json:"serviceUpstreamNamespaces"`
+	// TLSForUnlistedHosts applies spec.tls to all hosts of an Ingress, as ingress-nginx does.
+	TLSForUnlistedHosts bool `json:"tlsForUnlistedHosts"`
 	// LargeCertificateNamespaces may use certificates and revocation lists that are too large to be
 	// loaded without a reload. "*" stands for all namespaces.
 	LargeCertificateNamespaces []string `json:"largeCertificateNamespaces"`
@@ -95,11 +102,8 @@ func (o *Options) Complete() error {
 		}
 		o.SharedHosts[i] = host
 	}
-	for _, given := range o.SharedClientCAs {
-		namespace, name, _ := strings.Cut(given, "/")
-		if len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(name)) > 0 {
-			return fmt.Errorf("sharedClientCAs: %q: expected namespace/name", given)
-		}
+	if err := cmp.Or(validateSecretNames("sharedClientCAs", o.SharedClientCAs), validateSecretNames("sharedAuthSecrets", o.SharedAuthSecrets)); err != nil {
+		return err
 	}
 	for _, given := range o.PublishAddresses {
 		if address := addressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {
@@ -139,4 +143,21 @@ func (o *Options) isShared(host string) bool {
 
 func (o *Options) allowsHostless(namespace string) bool {
 	return slices.Contains(o.HostlessNamespaces, namespace) || slices.Contains(o.HostlessNamespaces, "*")
+}
+
+func (o *Options) allowsServiceUpstream(namespace string) bool {
+	return slices.Contains(o.ServiceUpstreamNamespaces, namespace) || slices.Contains(o.ServiceUpstreamNamespaces, "*")
+}
+
+func (o *Options) mayUsePasswords(namespace string, secret Object) bool {
+	return secret.Namespace == namespace || slices.Contains(o.SharedAuthSecrets, secret.Namespace+"/"+secret.Name)
+}
+
+func validateSecretNames(option string, entries []string) error {
+	for _, given := range entries {
+		if namespace, name, _ := strings.Cut(given, "/"); !(Object{"Secret", namespace, name}).isValidName() {
+			return fmt.Errorf("%s: %q: expected namespace/name", option, given)
+		}
+	}
+	return nil
 }

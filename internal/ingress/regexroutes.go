@@ -35,7 +35,7 @@ const (
 	keepRoute = "-"
 	// pathTooLong rejects the request.
 	pathTooLong = "!"
-	// copiedRoute precedes the value of a route that is in another map.
+	// copiedRoute precedes the value of a route that has another row.
 	copiedRoute = "="
 )
 
@@ -322,6 +322,8 @@ func (r *scanRow) ordinaryPattern() string {
 	switch {
 	case len(r.path) > maxScannedPathBytes:
 		return "(?=" + quoteLiteral(r.path[:maxScannedPathBytes]) + ")"
+	case r.route.isStringPrefix:
+		return "(?=" + quoteLiteral(strings.TrimSuffix(r.path, "/")) + ")"
 	case r.exact:
 		return quoteLiteral(r.path) + `\z`
 	case strings.HasSuffix(r.path, "/"):

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -115,6 +116,9 @@ type Route struct {
 	literalSeparators bool
 	// needsGuard is false if only a quarantined revision makes the route guarded. That must not fail a render.
 	needsGuard bool
+	// isStringPrefix is true if the route also matches without the last slash of Match. It depends on stringPrefixMode.
+	isStringPrefix   bool
+	stringPrefixMode stringPrefixMode
 }
 
 // String returns the route as a map entry that has only the backend.
@@ -137,6 +141,8 @@ type Backend struct {
 	// Service does not declare the port.
 	port       *corev1.ServicePort
 	undeclared bool
+	// clusterIP, if valid, replaces the endpoints as the only server.
+	clusterIP netip.Addr
 	// subject is the object on which the backend's problems are reported.
 	subject Object
 }

@@ -50,6 +50,8 @@ type routeConfig struct {
 	protocol string
 	// redirects is true if the route needs no Service, because all of its responses are redirects.
 	redirects bool
+	// wantsClusterIP is the value of service-upstream.
+	wantsClusterIP bool
 
 	id, pathID string
 	flags      []string

@@ -1,6 +1,8 @@
 package ingress
 
 import (
+	"slices"
+
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 )
@@ -67,4 +69,23 @@ func (d *decision) parseTLSNames(c *ingressInfo) {
 			}
 		}
 	}
+}
+
+// unlistedHosts returns the hosts that ask for TLS only because of Options.TLSForUnlistedHosts.
+func (d *decision) unlistedHosts(c *ingressInfo) []string {
+	if !d.options.TLSForUnlistedHosts || len(c.Spec.TLS) == 0 {
+		return nil
+	}
+	isListed := tlsMatcher(c.Ingress)
+	return slices.DeleteFunc(sets.List(sets.New(c.hosts...)), func(host string) bool { return isListed(host) || d.owners.ownerOf(host) != c.Namespace })
+}
+
+// coveredHosts returns the hosts for which a Secret has a certificate. The Secret may be nil.
+func (d *decision) coveredHosts(secret *Secret, hosts []string) (covered []string) {
+	for _, host := range hosts {
+		if pair := d.candidateFor(secret, host, false).pair; pair != nil && pair.covers(host) {
+			covered = append(covered, host)
+		}
+	}
+	return covered
 }

@@ -120,6 +120,9 @@ func (p *preview) addGlobal(f Finding) {
 }
 
 func (p *preview) compareFlags(flags map[string]string) {
+	if namespace, name, ok := strings.Cut(flags["--default-ssl-certificate"], "/"); ok && p.options.DefaultCertificate.Name == "" {
+		p.report.SuggestedSettings["defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
+	}
 	const onlyHTTP = "expose those ports with Services of their own"
 	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
 	for _, flag := range []struct {

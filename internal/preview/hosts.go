@@ -81,12 +81,14 @@ func (p *preview) comparePaths(host string, locations []location) {
 		if ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) != networkingv1.PathTypeImplementationSpecific || l.Path == "" || l.Path == "/" {
 			continue
 		}
-		message := fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments", l.Path+"x")
+		message := fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x")
 		switch {
 		case strings.HasPrefix(l.Path, acmePrefix):
 			continue
 		case strings.ContainsAny(l.Path, `*()[]|$`):
 			message = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
+		case p.decision.IsStringPrefix(host, l.Path):
+			continue
 		case strings.HasSuffix(l.Path, "/"):
 			message = lastSlashDifference
 		}
@@ -105,6 +107,7 @@ func (p *preview) compareRegexPaths(host string, locations []location) {
 		case strings.HasPrefix(l.Path, acmePrefix):
 		case ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$"):
 			differs("ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too")
+		case p.decision.IsStringPrefix(host, l.Path) && p.decision.HasExpressions(host) && !strings.ContainsAny(l.Path, `()[]$+`):
 		case !l.needsRegex() && len(l.Path) > 1:
 			differs("another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too")
 		}
@@ -181,6 +184,9 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if redirects && !isTrue(annotation(l.owner, "force-ssl-redirect")) && !strings.HasPrefix(l.Path, acmePrefix) {
 			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
+			if p.shows(l.owner.Namespace) && !p.options.TLSForUnlistedHosts {
+				p.report.SuggestedSettings["tlsForUnlistedHosts"] = true
+			}
 		}
 	}
 }

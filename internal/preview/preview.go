@@ -81,7 +81,7 @@ func Run(in *Input, request Request) (*Report, error) {
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[ingress.Object]*Ingress{},
 		report: &Report{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
-			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0},
+			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
 		},
 	}
 	for _, i := range p.ingresses {
@@ -108,7 +108,6 @@ func Run(in *Input, request Request) (*Report, error) {
 	p.compareController()
 
 	// 3. Summarize.
-	p.report.SuggestedSettings = map[string]any{}
 	for option, entries := range p.decision.MissingEntries(p.Namespace) {
 		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
 			return nil, fmt.Errorf("suggesting %s: %w", option, err)

@@ -28,7 +28,7 @@ type Report struct {
 	NotChecked []string `json:"notChecked"`
 	// Incomplete is true if an input exists but could not be read.
 	Incomplete bool `json:"incomplete"`
-	// SuggestedSettings has the entries that refused Ingresses need, in the form of extraContext.ingress.
+	// SuggestedSettings has the entries with which more Ingresses work, in the form of extraContext.ingress.
 	SuggestedSettings map[string]any `json:"suggestedSettings"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Verdict]int `json:"summary"`

@@ -16,12 +16,19 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
+// standInClusterIP replaces the address that the API server would assign.
+const standInClusterIP = "192.0.2.1"
+
 // withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
 // valid stand-in, so that its absence hides no other finding.
 func (p *preview) withStandIns() (*ingress.Input, error) {
 	out := &ingress.Input{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services), Now: p.Now}
 	given := sets.New[ingress.Object]()
-	for _, s := range p.in.Services {
+	for i, s := range p.in.Services {
+		if s.Spec.ClusterIP == "" && s.Spec.Type != corev1.ServiceTypeExternalName {
+			out.Services[i] = s.DeepCopy()
+			out.Services[i].Spec.ClusterIP = standInClusterIP
+		}
 		given.Insert(ingress.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
 	}
 	for _, s := range p.in.Secrets {
@@ -66,7 +73,7 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 }
 
 func standInService(meta metav1.ObjectMeta, uses []ingress.Dependency) *corev1.Service {
-	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: "192.0.2.1", Selector: map[string]string{"app": meta.Name}}}
+	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: standInClusterIP, Selector: map[string]string{"app": meta.Name}}}
 	for _, use := range uses {
 		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: use.Port.Name, Port: use.Port.Number})
 	}

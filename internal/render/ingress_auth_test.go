@@ -427,3 +427,24 @@ func TestIngressLibrary_AbandonedAuthenticationAffectsNoOtherRequest(t *testing.
 	close(release)
 	p.expect(slices.Repeat([]authCase{denied}, 20)...)
 }
+
+func TestIngressLibrary_SharedAuthSecrets(t *testing.T) {
+	p := startAuthPod(t)
+	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
+		setIngressOption(t, template, `"sharedAuthSecrets":["edge/staff"]`)
+	}
+	objects := startApp(t, printRequestHeaders)
+	var secrets []*unstructured.Unstructured
+	for _, name := range []string{"staff", "private"} {
+		secret := passwordSecret(name, "auth", "ann:"+apr1Hash)
+		secret.SetNamespace("edge")
+		secrets = append(secrets, secret)
+		objects += annotatedYAML("/"+name, "auth-type: basic", "auth-secret: edge/"+name)
+	}
+	p.deploy(objects, secrets...)
+	p.expect(
+		authCase{name: "shared", path: "/staff", send: withPassword("ann:secret"), status: 200},
+		authCase{name: "wrong password", path: "/staff", send: withPassword("ann:wrong"), status: 401},
+		authCase{name: "not shared", path: "/private", send: withPassword("ann:secret"), status: 403},
+	)
+}

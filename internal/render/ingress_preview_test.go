@@ -26,7 +26,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			objects := randomCluster(rand.New(rand.NewPCG(seed, 0)))
-			option := []string{`"hostOwners":{}`, `"sharedHosts":["*.example"]`, `"hostlessNamespaces":["a"]`, `"hostOwners":{"*.example":"a"}`}[seed%4]
+			option := []string{`"tlsForUnlistedHosts":true,"serviceUpstreamNamespaces":["a"]`, `"sharedHosts":["*.example"]`, `"hostlessNamespaces":["a"]`, `"hostOwners":{"*.example":"a"}`}[seed%4]
 			certificate, key := keyPair(t, "*.example")
 			secrets := []*unstructured.Unstructured{tlsSecret("a", "tls", certificate, key), tlsSecret("b", "tls", certificate, nil)}
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
@@ -73,12 +73,25 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 				if reaches == (result.Verdict == preview.Refused) && (reaches || !overlaps) {
 					t.Errorf("%s%s is answered by %q, but the preview says %+v", host, path, backend, result)
 				}
+				if result.Verdict == preview.Works && path == rule.HTTP.Paths[0].Path && nginxMatchesAsString(rule, out.Served) {
+					if longer, _ := proxy.get(t, "http://"+host+path+"x"); longer != backend {
+						t.Errorf("%s%sx is answered by %q and not by %q, but the preview says that it works", host, path, longer, backend)
+					}
+				}
 			}
 		})
 	}
 	if min(verdicts[preview.Works], verdicts[preview.Differs], verdicts[preview.Refused]) < 25 {
 		t.Errorf("verdicts = %v, want at least 25 of each", verdicts)
 	}
+}
+
+// nginxMatchesAsString reports whether ingress-nginx lets a request continue the last segment of the rule's path.
+func nginxMatchesAsString(rule networkingv1.IngressRule, all []*networkingv1.Ingress) bool {
+	return *rule.HTTP.Paths[0].PathType != networkingv1.PathTypePrefix || slices.ContainsFunc(all, func(i *networkingv1.Ingress) bool {
+		const prefix = "nginx.ingress.kubernetes.io/"
+		return i.Spec.Rules[0].Host == rule.Host && i.Annotations[prefix+"use-regex"]+i.Annotations[prefix+"rewrite-target"] != ""
+	})
 }
 
 // randomCluster returns Ingresses that compete for hosts and paths. Each has one path and a Service of its own name.
@@ -90,7 +103,7 @@ func randomCluster(random *rand.Rand) string {
 	var text strings.Builder
 	for n := range 120 {
 		namespace := usually("a", "b")
-		annotation := pick("proxy-read-timeout: '5'", "set-real-ip-from: x", "server-alias: x", "use-regex: 'true'", "rewrite-target: /$2", "affinity: cookie",
+		annotation := pick("proxy-read-timeout: '5'", "set-real-ip-from: x", "server-alias: x", "use-regex: 'true'", "rewrite-target: /$2", pick("affinity: cookie", "service-upstream: 'true'"),
 			pick("canary: 'true'", "server-snippet: 'deny all;'", "atuh-url: x", "auth-url: 'https://login.test/'", "auth-tls-secret: missing", "ssl-redirect: maybe"))
 		fmt.Fprintf(&text, `---
 {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %[1]s, name: app%[2]d, creationTimestamp: "2026-01-1%[3]dT00:00:00Z",
@@ -101,9 +114,9 @@ func randomCluster(random *rand.Rand) string {
 ---
 {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {namespace: %[1]s, name: app%[2]d, labels: {kubernetes.io/service-name: app%[2]d}},
  addressType: IPv4, ports: [{port: 80}], endpoints: [{addresses: [127.0.0.1]}]}
-`, namespace, n, random.IntN(10), annotation, usually("holdfast", "other"), pick("", "{secretName: "+usually("tls", "missing")+"}"),
+`, namespace, n, random.IntN(10), annotation, usually("holdfast", "other"), pick("", "{"+usually("", "hosts: [x.example], ")+"secretName: "+usually("tls", "missing")+"}"),
 			usually(fmt.Sprintf("h%d.example", random.IntN(50)), "", "h0.example"), pick("/", "/a", "/a/b", "/c", "/d(/|$)(.*)", "/(.*)"),
-			usually("Prefix", "ImplementationSpecific"), usually("ports: [{port: 80}]", "ports: [{port: 81}]", "type: ExternalName, externalName: x.test"))
+			usually("Prefix", "ImplementationSpecific"), usually("clusterIP: 127.0.0.1, selector: {a: b}, ports: [{port: 80}]", "ports: [{port: 81}]", "type: ExternalName, externalName: x.test"))
 	}
 	return text.String()
 }

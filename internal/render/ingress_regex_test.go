@@ -137,3 +137,44 @@ func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
 		"shared/files/a.secret": "403",
 	})
 }
+
+func TestIngressLibrary_StringPrefixes(t *testing.T) {
+	var s regexSite
+	s.add("shop/app plain/app")
+	s.add("shop/slash plain/dir/")
+	s.add("shop/solver plain" + someChallenge)
+	s.add("guest/guest shared/c")
+	s.objects = strings.ReplaceAll(s.objects, "pathType: Prefix", "pathType: ImplementationSpecific")
+	s.add("shop/segments plain/apps")
+	s.add("shop/root a/")
+	s.add("shop/docs a/docs")
+	s.add("shop/versions a/docs-v[0-9]", useRegex)
+	s.add("shop/owner shared/")
+	s.add("shop/cart shared/shop")
+	s.add("guest/other shared/x.*", useRegex)
+	s.add("guest/intruder plain/x.*", useRegex)
+	s.expect(t, map[string]string{
+		"plain/apple": "app /apple", "plain/APPLE": "404", "plain/apps/x": "segments /apps/x", "plain/appsx": "app /appsx", "plain/dirx": "404",
+		"plain" + someChallenge + "x": "404", "a/DOCS.html": "docs /DOCS.html", "a/docs-v1": "versions /docs-v1", "a/doc": "root /doc",
+		"shared/cart": "owner /cart", "shared/shopping": "owner /shopping",
+	})
+}
+
+func TestIngressLibrary_StringPrefixesOpenNoProtectedPath(t *testing.T) {
+	var s regexSite
+	s.add("shop/root below/", onlyOthers)
+	s.add("shop/admin beside/pub-admin", onlyOthers)
+	s.add("shop/keys regex/p.b", useRegex, onlyOthers)
+	s.add("shop/inner above/pub/admin", onlyOthers)
+	s.objects = strings.ReplaceAll(s.objects, "name: web", "name: private")
+	for _, host := range []string{"below", "beside", "regex", "above"} {
+		s.add("shop/" + host + " " + host + "/pub")
+	}
+	s.add("guest/all internal/", onlyOthers)
+	s.add("guest/hook external/hook")
+	s.objects = strings.ReplaceAll(s.objects, "pathType: Prefix", "pathType: ImplementationSpecific")
+	s.expect(t, map[string]string{
+		"below/pub": "below /pub", "below/publish": "403", "beside/pub-ADMIN": "404", "regex/publish": "403",
+		"above/publish": "above /publish", "above/pub/admin": "403", "external/hook": "hook /hook", "external/hooks": "404",
+	})
+}

@@ -474,3 +474,25 @@ func TestIngressLibrary_ExportsDashboardMetrics(t *testing.T) {
 		}
 	}
 }
+
+func TestIngressLibrary_TLSForUnlistedHosts(t *testing.T) {
+	certificate, key := keyPair(t, "listed.example", "covered.example", "foreign.example", "all.example")
+	objects := ingressYAML(1, "other", "owner", "foreign.example", rootToWeb+"}") + ingressYAML(1, "shop", "all", "all.example", rootToWeb+", tls: [{secretName: tls}]}")
+	for _, name := range []string{"covered", "uncovered", "foreign"} {
+		objects += ingressYAML(2, "shop", name, name+".example", rootToWeb+", tls: [{hosts: [listed.example], secretName: tls}]}")
+	}
+	fallback, fallbackKey := keyPair(t, "default")
+	for _, enabled := range []bool{false, true} {
+		p := startIngress(t, renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
+			setIngressOption(t, template, fmt.Sprint(`"defaultCertificate":{"namespace":"edge","name":"tls"},"tlsForUnlistedHosts":`, enabled))
+		}, objects, tlsSecret("shop", "tls", certificate, key), tlsSecret("edge", "tls", fallback, fallbackKey)).Output)
+		type result struct{ redirects, hasCertificate bool }
+		for name, want := range map[string]result{"all": {true, true}, "covered": {enabled, enabled}, "uncovered": {enabled, false}, "foreign": {}} {
+			response, _ := p.get(t, "http://"+name+".example/")
+			_, served := p.get(t, "https://"+name+".example/")
+			if got := (result{strings.HasPrefix(response, "https:"), served != "default"}); got != want {
+				t.Errorf("tlsForUnlistedHosts: %t, host %s: got %+v, want %+v", enabled, name, got, want)
+			}
+		}
+	}
+}

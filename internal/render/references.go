@@ -57,7 +57,7 @@ func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	// Compile reports these errors.
 	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
 	options, _ := ingressOptions(values)
-	return classSelector + strings.Join(append([]string{fieldselector.EscapeValue(options.Class)}, options.SharedClientCAs...), sharedSelector)
+	return classSelector + strings.Join(slices.Concat([]string{fieldselector.EscapeValue(options.Class)}, options.SharedClientCAs, options.SharedAuthSecrets), sharedSelector)
 }
 
 func selectsReferences(r v1alpha1.WatchedResource) bool {
@@ -73,7 +73,7 @@ type referenceWatch struct {
 	wg     *sync.WaitGroup
 	// selector is the fieldSelector that contains referencedName.
 	selector, class string
-	// shared are Options.SharedClientCAs, which are always watched.
+	// shared are Options.SharedClientCAs and SharedAuthSecrets, which are always watched.
 	shared []string
 
 	mu      sync.Mutex

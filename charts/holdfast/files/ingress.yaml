@@ -500,7 +500,7 @@ spec:
     hosts.map:
       template: |
         {{ (ingress).Map "hosts" }}
-    # These two map host and path to a backend. Prefixes end with a slash.
+    # These two map host and path to a backend. Prefixes that match whole segments end with a slash.
     exact.map:
       template: |
         {{ (ingress).Map "exact" }}
@@ -810,7 +810,7 @@ spec:
       {{- end }}
           # Select the route: an exact path, then the longest prefix, then the host's default.
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
-          http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}) unless { var(txn.route) -m found }
+          http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg({{ mapPath "prefix.map" }}),ltrim(=) unless { var(txn.route) -m found }
           http-request set-var(txn.route) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.route) -m found }
           {{- include "regexPaths" . | trim | nindent 4 }}
           http-request set-var(txn.backend) var(txn.route),field(1,|)

@@ -24,7 +24,7 @@ var (
 	numbers  = []string{"1", "2", "302", "308", "0", "-1", "4294967296"}
 	urls     = []string{"https://login.example/auth", "https://shop.victim.example/$request_uri", "https://$host/start?rd=$escaped_request_uri", "//x", "https://x/%[env(HOME)]|,a,"}
 	headers  = []string{"X-User", "X-A, X-B", "Host", "Content-Length", "X-Forwarded-For", "*"}
-	secrets  = []string{"credentials", "credentials", "tls0", "absent", victimNamespace + "/tls", "../credentials"}
+	secrets  = []string{"credentials", "credentials", "tls0", "absent", victimNamespace + "/tls", "../credentials", "b-tenant/credentials"}
 	snippets = []string{
 		"add_header X-A b;", `more_set_headers "X-Victim: no";`, "proxy_set_header Host shop.victim.example;", "proxy_hide_header X-Victim;",
 		"proxy_set_header X-Forwarded-Method $request_method;", `add_header X-A "b\r\nX-B: c";`, "add_header Content-Length 1;", "deny all;",
@@ -85,6 +85,7 @@ var (
 		{nginxPrefix + "auth-tls-pass-certificate-to-upstream", booleans},
 		{nginxPrefix + "configuration-snippet", snippets},
 		{nginxPrefix + "server-snippet", snippets},
+		{nginxPrefix + "service-upstream", booleans},
 		{nginxPrefix + "use-regex", booleans},
 		{nginxPrefix + "rewrite-target", []string{"/", "/$2", "/$1?a=$9", "/../$1", "https://shop.victim.example/$1", "/\\0"}},
 		{nginxPrefix + "x-forwarded-prefix", []string{"/app", "/$1"}},

@@ -67,6 +67,9 @@ func (h hostile) service(name string) *corev1.Service {
 		s.Spec.Ports[0].AppProtocol = ptr.To(h.oneOf([]string{"https", "kubernetes.io/h2c", "h2c\n    server x 10.2.0.2"}))
 	case 3:
 		s.Spec.Ports[0].Protocol = corev1.ProtocolUDP
+	case 4, 5:
+		s.Spec.ClusterIP = h.oneOf(addresses)
+		s.Spec.Selector = map[string]string{"app": name}
 	}
 	return s
 }
@@ -107,7 +110,7 @@ func (h hostile) contestedHost() string {
 
 func (h hostile) path() string {
 	path := h.oneOf([]string{
-		"/", "/", "/api", "/api/", "/health", "/app", "/app/x", "/closed", "/private", "/plain", "/.well-known/acme-challenge/", "/.well-known/acme-challenge/token", "",
+		"/", "/", "/ap", "/api", "/api/", "/health", "/app", "/app/x", "/closed", "/private", "/plain", "/.well-known/acme-challenge/", "/.well-known/acme-challenge/token", "",
 	})
 	if h.IntN(3) > 0 {
 		return path

@@ -131,6 +131,9 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 		t.Fatal(err)
 	}
 	options := values["ingress"].(map[string]any)
+	options["serviceUpstreamNamespaces"] = []string{"*"}
+	options["sharedAuthSecrets"] = []string{"b-tenant/credentials"}
+	options["tlsForUnlistedHosts"] = true
 	options["authURLs"] = []string{"https://login.example/auth"}
 	if variant.pinned {
 		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
