@@ -170,7 +170,8 @@ spec:
         http-request set-header X-Forwarded-For "{{ range list 5 4 3 2 1 }}%[req.fhdr(X-Forwarded-For,-{{ . }}),concat(', ')]{{ end }}%[src]"
         {{- else }}
         http-request add-header X-Real-IP %[src]
-        http-request add-header X-Forwarded-For %[src]
+        # Copying the address is cheaper than formatting it again.
+        http-request add-header X-Forwarded-For %[req.fhdr(X-Real-IP,-1)]
         {{- end }}
     # Provides txn.client and txn.bits to the routes that need them, or denies the request.
     clientAddress:
@@ -796,9 +797,9 @@ spec:
       {{- include "requestRules" . }}
           {{- include "forwardedFor" . | trim | nindent 4 }}
           # Select the most specific host: the exact name, then its wildcard, then "*".
-          http-request set-var(txn.site) var(txn.host)
-          http-request set-var(txn.site) var(txn.host),regsub(^[^.]*,*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
-          http-request set-var(txn.site) str(*) unless { var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found }
+          acl known_site var(txn.host),set-var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found
+          acl known_site var(txn.host),regsub(^[^.]*,*),set-var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found
+          http-request set-var(txn.site) str(*) unless known_site
       {{- with .healthPath }}
           {{- if not (regexMatch "^/[A-Za-z0-9/_.~-]*$" .) }}{{ fail "healthPath must be a path such as /healthz" }}{{ end }}
           # An address counts even if it has an owner, because a tenant's wildcard such as *.0.0.7 matches it.
@@ -814,33 +815,24 @@ spec:
           http-request set-var(txn.route) var(txn.site),map_str({{ mapPath "hosts.map" }}) unless { var(txn.route) -m found }
           {{- include "regexPaths" . | trim | nindent 4 }}
           http-request set-var(txn.backend) var(txn.route),field(1,|)
-          {{- include "ambiguousPath" . | trim | nindent 4 }}
-          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
-          http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
-          # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
-          http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # If an application responded to CONNECT with 200, HAProxy would pass on further requests unchecked. WebSockets
-          # over HTTP/2 count as GET. The host %61dmin.example matches *.example, but URL parsers read admin.example.
-          http-request deny deny_status 400 if METH_CONNECT || { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
-          # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
-      .if version_atleast(3.0)
-          http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
-      .endif
+          # over HTTP/2 count as GET.
+          http-request deny deny_status 400 if METH_CONNECT
       {{- if .redirectToHTTPS }}
-          # Redirect the hosts that ask for TLS. A lookup that finds nothing keeps the variable.
-          http-request set-var(txn.secure) var(txn.host),map_str({{ mapPath "tls.map" }})
-          http-request set-var(txn.secure) var(txn.site),map_str({{ mapPath "tls.map" }})
-          http-request set-var(txn.secure) var(txn.host),regsub(^[^.]*,*),map_str({{ mapPath "tls.map" }}) if { var(txn.site) -m str * }
+          # Redirect the hosts that ask for TLS.
+          acl asks_for_tls var(txn.host),map_str({{ mapPath "tls.map" }}) -m found
+          acl asks_for_tls var(txn.site),map_str({{ mapPath "tls.map" }}) -m found
+          acl wildcard_asks_for_tls var(txn.host),regsub(^[^.]*,*),map_str({{ mapPath "tls.map" }}) -m found
+          http-request set-var(txn.secure) bool(true) if asks_for_tls plain_http || { var(txn.site) -m str * } wildcard_asks_for_tls plain_http
           # A host needs plain HTTP to obtain its first certificate. Exempt an ACME HTTP-01
           # challenge if it is spelled exactly and has a route of its own.
           acl acme_request pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$'
           acl acme_route var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }}) -m found
           acl acme_route var(txn.site),concat(,txn.path,/),map_str({{ mapPath "prefix.map" }}) -m found
           acl acme_route var(txn.site),concat(/.well-known/acme-challenge/),map_str({{ mapPath "prefix.map" }}) -m found
-          http-request unset-var(txn.secure) if METH_GET acme_request acme_route
-          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } plain_http !{ var(txn.route) -m sub ,allow-http, }
+          http-request unset-var(txn.secure) if { var(txn.secure) -m found } METH_GET acme_request acme_route
+          http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } !{ var(txn.route) -m sub ,allow-http, }
       {{- end }}
-          http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
           # send many.
           http-request track-sc1 str(all) table requests
@@ -849,6 +841,20 @@ spec:
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          # The remaining request rules concern only routes that have flags or are guarded.
+          http-request allow unless { var(txn.route) -m sub |, ||| }
+          {{- include "ambiguousPath" . | trim | nindent 4 }}
+          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
+          http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
+          http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
+          # The host %61dmin.example matches *.example, but URL parsers read admin.example.
+          http-request deny deny_status 400 if { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
+          # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
+      .if version_atleast(3.0)
+          http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
+      .endif
+          http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           {{- range splitList "\n" (include "access" .) }}{{ with trim . }}
           {{ . }}
           {{- end }}{{ end }}
