@@ -85,6 +85,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},
+		{name: "no paths", objects: strings.Replace(plainIngress, "rules: [", "rules: [{host: y.example, http: {}}, ", 1), want: "1 a=refused PathUnsupported"},
 		{name: "wrong port", objects: plainIngress + webService("ports: [{port: 81}]"), want: "1 a=refused ServiceNotFound"},
 		{
 			name: "invalid certificate", want: "1 a=differs CertificateInvalid",

@@ -21,7 +21,8 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return string(raw)
+		prefixes, _ := r.Map("prefix") // the name is valid
+		return string(raw) + prefixes
 	}
 	base := inputOf(t, "1 a/first; 1 b/first")
 	continued := 0
@@ -64,7 +65,7 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 	}
 	namespace := oneOf("a", "b")
 	created := parseIngress(t, fmt.Sprintf("%d %s/i%d %s%s/%s %s", 4+step-random.IntN(3), namespace, step,
-		oneOf("", "="), host(), oneOf("", "api"), oneOf("", "default", "tls:s", "tls:s:"+host())))
+		oneOf("", "=", "~"), host(), oneOf("", "api"), oneOf("", "default", "tls:s", "tls:s:"+host())))
 	if random.IntN(3) == 0 {
 		created.Annotations = annotationsOf(oneOf("auth-url=x", "allowlist-source-range=10.0.0.0/8", "affinity=cookie"))
 		created.Spec.Rules = append(created.Spec.Rules, parseIngress(t, "1 a/a ~"+host()+"/(a|b)").Spec.Rules...)

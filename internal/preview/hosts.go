@@ -44,6 +44,9 @@ func (p *preview) compareHosts() {
 	for _, i := range p.ingresses {
 		for _, rule := range i.Spec.Rules {
 			host := ingress.RuleHost(rule.Host)
+			if rule.HTTP != nil && len(rule.HTTP.Paths) == 0 {
+				p.resultOf(i).add(Finding{Refused, string(ingress.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path"})
+			}
 			for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
 				byHost[host] = append(byHost[host], location{rule.HTTP.Paths[at], i})
 			}

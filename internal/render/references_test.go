@@ -51,7 +51,7 @@ func newReferences(t *testing.T, objects ...runtime.Object) *referencesFixture {
 		return f.unavailable.Load(), nil, errors.New("unavailable")
 	})
 	template := loadTemplate(t, ingressTemplate)
-	setIngressOption(t, template, `"sharedClientCAs":["pki/ca"]`)
+	setIngressOption(t, template, `"sharedClientCAs":["pki/ca"],"sharedAuthSecrets":["pki/users"]`)
 	resources := WatchesOf(&template.Spec)
 	maps.DeleteFunc(resources, func(name string, _ v1alpha1.WatchedResource) bool { return name != "ingresses" && name != "referenced" })
 	if err := f.update(resources); err != nil {
@@ -93,12 +93,13 @@ func TestReferences_WatchOnlyTheSecretsOfServedIngresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newReferences(t, referringIngress(t, "site", "a/one", "holdfast, tls: [{secretName: tls}, {secretName: forbidden}]"),
 			referringIngress(t, "foreign", "b/two", "holdfast"), referringIngress(t, "injected", "two,x=y", "holdfast"),
-			referringIngress(t, "other", "unused", "nginx"), object(t, "{apiVersion: v1, kind: Secret, metadata: {namespace: pki, name: ca}}"))
-		f.expect(time.Second, "a/one a/tls pki/ca")
+			referringIngress(t, "other", "unused", "nginx"), object(t, "{apiVersion: v1, kind: Secret, metadata: {namespace: pki, name: ca}}"),
+			object(t, "{apiVersion: v1, kind: Secret, metadata: {namespace: pki, name: users}}"))
+		f.expect(time.Second, "a/one a/tls pki/ca pki/users")
 		if err := f.client.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("secrets"), "a", "one"); err != nil {
 			t.Fatal(err)
 		}
-		f.expect(2*staleAfter, "a/tls pki/ca")
+		f.expect(2*staleAfter, "a/tls pki/ca pki/users")
 	})
 }
 

@@ -133,7 +133,7 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	options := values["ingress"].(map[string]any)
 	options["serviceUpstreamNamespaces"] = []string{"*"}
 	options["sharedAuthSecrets"] = []string{"b-tenant/credentials"}
-	options["tlsForUnlistedHosts"] = true
+	options["tlsForUnlistedHosts"] = !variant.tls // with TLS, the victim serves an unlisted host over HTTP
 	options["authURLs"] = []string{"https://login.example/auth"}
 	if variant.pinned {
 		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
