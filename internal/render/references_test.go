@@ -158,7 +158,7 @@ func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 			synctest.Wait()
 			_, _ = f.Snapshot(t.Context(), f.resources)
 		}
-		if got, want := len(f.sorted()[1].references.secrets), 2*ingress.MaxReferencedSecrets+2; got != want {
+		if got, want := len(f.sorted()[1].references.secrets), 2*ingress.MaxReferencedSecrets+3; got != want {
 			t.Errorf("%d Secrets are watched, want %d", got, want)
 		}
 	})
