@@ -32,6 +32,8 @@ type Choice struct {
 	Output *checkpoint.Output
 	// Delta is set if Output was rebuilt from the checkpoint and this delta.
 	Delta *checkpoint.ServerDelta
+	// Base is the checkpoint's own output if Delta is set.
+	Base *checkpoint.Output
 	// Damaged lists the other checkpoints in the pointer list that are damaged, as "name
 	// (reason)". They do not block this recovery but could block a later one.
 	Damaged []string
@@ -77,6 +79,7 @@ func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice,
 	if problem != nil {
 		return refuse(problem)
 	}
+	choice.Base = choice.Output
 	choice.Output = output
 	choice.Delta = delta
 	return choice, nil
@@ -132,7 +135,7 @@ func FindCheckpoint(t checkpoint.Template, s Snapshot, want checkpoint.OutputID)
 			Message: "status.retainedConfigs is empty: no checkpoint has been promoted"})
 	}
 	return refuse(&Refusal{Reason: checkpoint.ReasonIntentOutranCheckpoint,
-		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that output", want.PlanID, want.Checksum, len(s.Checkpoints)),
+		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that output", want.PlanID, want.Checksum, len(pointers)),
 		Remedy:  "Fix rendering. Recovery never falls back to an older checkpoint, and there is no override"})
 }
 

@@ -128,6 +128,9 @@ func (a *agentClient) call(ctx context.Context, what string, target client.Targe
 }
 
 func (a *agentClient) State(ctx context.Context, target client.Target, opts client.StateOptions) (state *api.State, err error) {
+	if err := fakeagent.AwaitSpread(ctx, opts); err != nil {
+		return nil, err
+	}
 	var refusal error
 	responded, err := a.call(ctx, "state", target, func(at *agent) {
 		state, refusal = at.ReadLocked(ctx, target, opts)

@@ -29,9 +29,21 @@ const (
 	// QueryVerify=1 makes the agent hash its files and compare the worker with them before
 	// responding.
 	QueryVerify = "verify"
+	// QuerySpread makes the agent verify in small steps, between which it accepts applies. The value is the time that
+	// the steps are spread over, in milliseconds and at most MaxSpread. The agent responds early if it finds drift.
+	QuerySpread = "spread_ms"
+	// QueryMaxAge lets the agent rely on a verification that found no drift and ended at most this many milliseconds
+	// ago. If there is none, the agent verifies in steps.
+	QueryMaxAge = "max_age_ms"
 	// QueryPlan=0 omits the encoded plan from the response.
 	QueryPlan = "plan"
 )
+
+// MaxSpread limits QuerySpread, and so the time for which a connection is silent.
+const MaxSpread = 30 * time.Second
+
+// MaxVerificationAge limits QueryMaxAge.
+const MaxVerificationAge = 24 * time.Hour
 
 // QueryReloadInterval is a query parameter of RouteApply: the minimum time between reloads, in
 // milliseconds. An earlier reload is scheduled for later. It is not in the manifest because it

@@ -99,6 +99,8 @@ type State struct {
 	AgentOps          []string `json:"agent_ops"`
 	// AcceptsPatches means that an apply may be encoded as a Patch.
 	AcceptsPatches bool `json:"accepts_patches,omitempty"`
+	// SpreadsChecks means that the agent supports QuerySpread and QueryMaxAge. Older agents ignore both.
+	SpreadsChecks bool `json:"spreads_checks,omitempty"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

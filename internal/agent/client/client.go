@@ -96,17 +96,25 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 type StateOptions struct {
 	// Verify makes the agent hash its files and compare its worker with them first.
 	Verify bool
+	// Spread and MaxAge modify Verify. See api.QuerySpread and api.QueryMaxAge.
+	Spread, MaxAge time.Duration
 	// WithoutPlan omits the encoded plan from the response.
 	WithoutPlan bool
 }
 
 // State returns the pod's state. It fails if the agent reports a different API version or pod UID.
 func (c *Client) State(ctx context.Context, target Target, opts StateOptions) (*api.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.stateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.stateTimeout+opts.Spread)
 	defer cancel()
 	query := url.Values{}
 	if opts.Verify {
 		query.Set(api.QueryVerify, "1")
+	}
+	if opts.Spread > 0 {
+		query.Set(api.QuerySpread, fmt.Sprint(opts.Spread.Milliseconds()))
+	}
+	if opts.MaxAge > 0 {
+		query.Set(api.QueryMaxAge, fmt.Sprint(min(opts.MaxAge, api.MaxVerificationAge).Milliseconds()))
 	}
 	if opts.WithoutPlan {
 		query.Set(api.QueryPlan, "0")

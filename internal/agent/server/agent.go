@@ -66,6 +66,7 @@ type agent struct {
 	drift           *driftError // result of the last comparison with the worker
 	lastDrift       *api.Drift  // last modification by someone else; it outlasts the repair
 	driftAfterLoad  *driftError // drift found right after the current set was loaded
+	verifiedAt      time.Time   // end of the last verification of all files and the worker; zero if it was incomplete
 
 	published atomic.Pointer[snapshot]
 }
@@ -257,6 +258,13 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 }
 
 func (a *agent) checkFiles() error {
+	if err := a.checkCurrentLink(); err != nil {
+		return err
+	}
+	return verifySetFiles(a.layout, a.current)
+}
+
+func (a *agent) checkCurrentLink() error {
 	target, err := os.Readlink(a.layout.current())
 	if err != nil {
 		return err
@@ -267,5 +275,5 @@ func (a *agent) checkFiles() error {
 	if a.current == nil {
 		return errors.New("metadata of the committed set is unreadable")
 	}
-	return verifySetFiles(a.layout, a.current)
+	return nil
 }

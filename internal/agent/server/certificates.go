@@ -24,24 +24,38 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 	if !c.comparesKind(plan.FileCert) {
 		return nil
 	}
-	response, err := c.queryWithRetry(ctx, "show ssl cert")
+	paths, err := c.listCertificates(ctx)
 	if err != nil {
 		return err
-	}
-	var paths []string
-	for path := range strings.SplitSeq(response, "\n") {
-		if open, ok := strings.CutPrefix(path, "*"); ok && c.files[open].Path != "" {
-			return &driftError{violationCertificates, open + ": a transaction is open"}
-		}
-		if c.compares(path) && !strings.ContainsAny(path, " ;<\"'") {
-			paths = append(paths, path)
-		}
 	}
 	for path := range c.changed {
 		if c.files[path].Kind == plan.FileCert && !slices.Contains(paths, path) {
 			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
 		}
 	}
+	return c.compareFingerprints(ctx, paths)
+}
+
+// listCertificates returns the paths of the worker's certificates that comparisons cover.
+func (c *runtimeClient) listCertificates(ctx context.Context) ([]string, error) {
+	response, err := c.queryWithRetry(ctx, "show ssl cert")
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
+	for path := range strings.SplitSeq(response, "\n") {
+		if open, ok := strings.CutPrefix(path, "*"); ok && c.files[open].Path != "" {
+			return nil, &driftError{violationCertificates, open + ": a transaction is open"}
+		}
+		if c.compares(path) && !strings.ContainsAny(path, " ;<\"'") {
+			paths = append(paths, path)
+		}
+	}
+	return paths, nil
+}
+
+// compareFingerprints compares loaded certificates with their files.
+func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string) error {
 	for batch := range slices.Chunk(paths, certificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
 		if err != nil {

@@ -290,32 +290,70 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 // verifySetFiles hashes a set's files and returns an error if any file is modified, missing or
 // undeclared.
 func verifySetFiles(l layout, s *fileSet) error {
+	if err := verifySetLayout(l, s); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(filepath.Join(l.set(s.ID), setFiles))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return verifyContent(root, s.Files)
+}
+
+// verifyContent hashes files below root and returns an error if one differs from its declaration.
+func verifyContent(root *os.Root, files []api.File) error {
+	byDir := map[string][]api.File{}
+	for _, file := range files {
+		dir := filepath.Dir(file.Path)
+		byDir[dir] = append(byDir[dir], file)
+	}
+	for dir, files := range byDir {
+		if err := verifyDirContent(root, dir, files); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verifyDirContent is verifyContent for the files of one directory, which it opens only once.
+func verifyDirContent(root *os.Root, path string, files []api.File) error {
+	dir, err := root.OpenRoot(path + "/.") // The suffix rejects a FIFO, which would block.
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for _, file := range files {
+		got, _, err := hashFile(dir, filepath.Base(file.Path))
+		if err != nil {
+			return fmt.Errorf("hashing %q: %w", file.Path, err)
+		}
+		if got != file.FileState {
+			return &contentError{Path: file.Path, Want: file.FileState, Got: got}
+		}
+	}
+	return nil
+}
+
+// verifySetLayout returns an error if a file of the set is missing or undeclared, or if its nonce was modified.
+func verifySetLayout(l layout, s *fileSet) error {
 	dir := filepath.Join(l.set(s.ID), setFiles)
 	for _, path := range []string{l.set(s.ID), dir} {
 		if err := checkRealDir(path); err != nil {
 			return err
 		}
 	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
 	missing := byPath(s.Files)
-	err = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
+	// The walk follows no symlinks. Through an os.Root, it would make a system call for every file.
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		file, ok := missing[path]
-		if !ok {
+		if _, ok := missing[path]; !ok {
 			return fmt.Errorf("unexpected file %q in the set", path)
 		}
 		delete(missing, path)
-		got, _, err := hashFile(root, path)
-		if err == nil && got != file.FileState {
-			err = &contentError{Path: path, Want: file.FileState, Got: got}
-		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return err

@@ -102,7 +102,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	verify, err := boolParam(r, api.QueryVerify, false)
 	withPlan, planErr := boolParam(r, api.QueryPlan, true)
 	if err = errors.Join(err, planErr); err == nil && verify {
-		published, err = s.agent.verifiedState(r.Context())
+		published, err = s.verify(r)
 	}
 	if err != nil {
 		return nil, err
@@ -114,6 +114,23 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 		state.AppliedPlan = nil
 	}
 	return state, nil
+}
+
+// verify verifies the pod in the way that a state request asks for.
+func (s *Server) verify(r *http.Request) (*snapshot, error) {
+	spread, err := millisecondsParam(r, api.QuerySpread, 0, api.MaxSpread)
+	if err != nil {
+		return nil, err
+	}
+	maxAge, err := millisecondsParam(r, api.QueryMaxAge, 0, api.MaxVerificationAge)
+	if err != nil {
+		return nil, err
+	}
+	if spread == 0 && maxAge == 0 {
+		return s.agent.verifiedState(r.Context())
+	}
+	check := &driftCheck{agent: s.agent, maxAge: maxAge, pause: spreadOver(spread, s.stopping)}
+	return check.run(r.Context())
 }
 
 func (s *Server) epoch(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -144,7 +161,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		up.local = netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), local.AddrPort().Port())
 	}
-	up.reloadInterval, err = reloadIntervalParam(r, s.agent.config.MinReloadInterval)
+	up.reloadInterval, err = millisecondsParam(r, api.QueryReloadInterval, s.agent.config.MinReloadInterval, api.MaxReloadInterval)
 	if err != nil {
 		return nil, err
 	}
@@ -231,16 +248,15 @@ func boolParam(r *http.Request, name string, defaultValue bool) (bool, error) {
 	return false, badRequest(api.StageRequest, "query parameter %s must be 0 or 1 and appear only once", name)
 }
 
-// reloadIntervalParam parses the optional api.QueryReloadInterval parameter, capped at
-// api.MaxReloadInterval.
-func reloadIntervalParam(r *http.Request, defaultValue time.Duration) (time.Duration, error) {
-	values := r.URL.Query()[api.QueryReloadInterval]
+// millisecondsParam parses an optional duration, and caps it at limit.
+func millisecondsParam(r *http.Request, name string, defaultValue, limit time.Duration) (time.Duration, error) {
+	values := r.URL.Query()[name]
 	if len(values) == 0 {
 		return defaultValue, nil
 	}
 	millis, err := strconv.ParseUint(values[0], 10, 31)
 	if err != nil || len(values) > 1 {
-		return 0, badRequest(api.StageRequest, "query parameter %s must be a number of milliseconds and appear only once", api.QueryReloadInterval)
+		return 0, badRequest(api.StageRequest, "query parameter %s must be a number of milliseconds and appear only once", name)
 	}
-	return min(time.Duration(millis)*time.Millisecond, api.MaxReloadInterval), nil
+	return min(time.Duration(millis)*time.Millisecond, limit), nil
 }

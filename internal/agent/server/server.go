@@ -117,6 +117,8 @@ type Server struct {
 	traffic       *traffic.Metrics
 	uploads       *semaphore.Weighted
 	uploadTimeout time.Duration
+	// stopping is closed when Run begins to shut down.
+	stopping <-chan struct{}
 }
 
 // New validates the configuration and loads the TLS certificates. It does not write to disk.
@@ -159,6 +161,7 @@ func (s *Server) Run(ctx context.Context) error {
 	local.HandleFunc("GET "+api.RouteState, s.handle(api.StageState, s.state))
 	local.HandleFunc("GET "+api.RouteDrain, s.handle(api.StageState, s.drain))
 	group, ctx := errgroup.WithContext(ctx)
+	s.stopping = ctx.Done()
 	for _, e := range []endpoint{
 		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: s.apiHandler(s.controllerOnly), tlsConfig: s.certs.Server()},
 		{name: "health", network: "tcp", address: s.agent.config.HealthAddress, handler: health},

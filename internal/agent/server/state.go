@@ -19,7 +19,7 @@ func (a *agent) publishState() {
 	j := a.journal
 	next := &snapshot{journal: *j, accepted: &fileSet{}, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: api.SupportedOps(a.workerIdentity().Version), AcceptsPatches: true,
+		AgentOps: api.SupportedOps(a.workerIdentity().Version), AcceptsPatches: true, SpreadsChecks: true,
 		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
@@ -115,6 +115,7 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 	if err := a.compareCurrent(ctx, false); err != nil {
 		return nil, err
 	}
+	a.noteVerified()
 	a.publishState()
 	return a.published.Load(), nil
 }

@@ -13,10 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/redact"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -83,7 +85,11 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 	if f.deps.Strict() {
 		intent.Delta = nil // ADR-0033 starts pods only from a checkpoint of the intended output
 	}
-	snapshot, err := f.readSnapshot(ctx, intent)
+	others := maxCheckpoints
+	if priority == haproxycheck.Rehearsal && !f.deps.Strict() {
+		others = 0 // they cannot change the decision, and only a recovery reports their damage
+	}
+	snapshot, err := f.readSnapshot(ctx, intent, others)
 	snapshot.Keys = keys
 	if err != nil {
 		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
@@ -119,7 +125,7 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 
 	// 4. Validate it with the current HAProxy binary. Acceptance by an earlier binary is not
 	//    sufficient.
-	version, refusal := f.checkWithHAProxy(ctx, choice.Name, target, priority)
+	version, refusal := f.checkWithHAProxy(ctx, choice, target, priority)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -176,12 +182,12 @@ func readFailure(ctx context.Context, r selection.Refusal, err error) *selection
 
 // checkWithHAProxy validates the checkpoint with the controller's HAProxy and returns the HAProxy
 // version.
-func (f *Fleet) checkWithHAProxy(ctx context.Context, name string, target *Prepared, priority haproxycheck.Priority) (string, *selection.Refusal) {
-	verdict, err := f.deps.Check(ctx, target.Output, priority)
+func (f *Fleet) checkWithHAProxy(ctx context.Context, choice *selection.Choice, target *Prepared, priority haproxycheck.Priority) (string, *selection.Refusal) {
+	verdict, err := f.deps.Check(ctx, outputToCheck(choice, priority), priority)
 	if err != nil {
 		verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "the check was canceled"}
 	}
-	object := v1alpha1.KindCfg + "/" + name
+	object := v1alpha1.KindCfg + "/" + choice.Name
 	switch verdict.Outcome {
 	case haproxycheck.Valid:
 		return verdict.Version, nil
@@ -195,6 +201,16 @@ func (f *Fleet) checkWithHAProxy(ctx context.Context, name string, target *Prepa
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }
 
+// outputToCheck returns the output that HAProxy must accept. A rehearsal checks the base of a server delta if the delta
+// cannot affect the verdict. The base's verdict is cached, whereas the delta changes with every endpoint.
+func outputToCheck(choice *selection.Choice, priority haproxycheck.Priority) *checkpoint.Output {
+	base := choice.Base
+	if priority == haproxycheck.Rehearsal && base != nil && plan.InheritsValidation(base.Plan, base.Configuration, choice.Output.Plan, choice.Output.Configuration) {
+		return base
+	}
+	return choice.Output
+}
+
 // observePods reads the verified state of every known pod, and marks the pods that are ignored
 // because they serve no traffic.
 //
@@ -204,7 +220,7 @@ func (f *Fleet) checkWithHAProxy(ctx context.Context, name string, target *Prepa
 //
 // earlier holds the observations from the beginning of the same attempt, if any. A pod that was
 // unreachable and ignored then is not waited for again, unless the pod or the mode has changed.
-func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet []observation) {
+func (f *Fleet) observePods(ctx context.Context, options client.StateOptions, earlier ...observation) (fleet []observation) {
 	strict := f.deps.Strict()
 	f.mu.Lock()
 	for _, m := range f.members {
@@ -226,7 +242,7 @@ func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet 
 		group.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, o.stateTimeout())
 			defer cancel()
-			o.state, o.err = f.deps.Agents.State(ctx, f.target(o.pod), verifiedState)
+			o.state, o.err = f.deps.Agents.State(ctx, f.target(o.pod), options)
 			if o.err != nil {
 				o.state = nil
 			} else {
@@ -248,8 +264,9 @@ func (f *Fleet) observePods(ctx context.Context, earlier ...observation) (fleet 
 }
 
 // readSnapshot reads the pointers, the checkpoints and files that they refer to, and then the
-// pointers again to detect concurrent changes.
-func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent) (s selection.Snapshot, err error) {
+// pointers again to detect concurrent changes. It reads the checkpoints that match the intent, and at most
+// the given number of others.
+func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent, others int) (s selection.Snapshot, err error) {
 	ordinary := checkpoint.OrdinaryName(f.settings.Template.Name)
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
@@ -259,9 +276,8 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent) (s sele
 	}
 	pointers, _ := convert.PointersAndPods(s.Before)
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
-	// Read the first maxCheckpoints checkpoints, and any others that match the intent.
 	for i, pointer := range pointers {
-		if i >= maxCheckpoints && pointer.Checksum != intent.Checksum && (intent.Delta == nil || pointer.Checksum != intent.Delta.Base.Checksum) {
+		if i >= others && pointer.Checksum != intent.Checksum && (intent.Delta == nil || pointer.Checksum != intent.Delta.Base.Checksum) {
 			continue
 		}
 		s.Checkpoints[pointer.Name], err = f.getHAProxyCfg(ctx, pointer.Name)
@@ -293,7 +309,7 @@ func (f *Fleet) LoadBase(ctx context.Context, intent fencing.Intent) (*checkpoin
 	if intent.Delta != nil {
 		id = intent.Delta.Base
 	}
-	snapshot, err := f.readSnapshot(ctx, intent)
+	snapshot, err := f.readSnapshot(ctx, intent, 0)
 	if err != nil {
 		return nil, err
 	}

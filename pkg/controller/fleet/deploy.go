@@ -73,6 +73,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	if changed {
 		m.announcement = announcement{}
 		m.lastState = nil
+		m.cancelDriftCheck()
 	}
 	delay := f.ensureAnnounced(ctx, m, pod)
 
@@ -83,25 +84,35 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	outdated := changed || m.output != o
 	run := f.takeCanary(m)
 	held := f.holdsCanary(pod)
+	settled := m.confirmed && !changed && !m.needsApply
 	f.mu.Unlock()
 	if run != nil {
+		m.cancelDriftCheck()
 		f.runCanary(ctx, m, pod, run)
 		return delay
 	}
 	if o == nil || held {
 		return delay
 	}
+
+	// 3. Check a pod that has a receipt for drift, in the background. Any other pod is read again when its retry is due.
+	var checked *driftCheck
+	if settled {
+		checked, wait = f.syncDriftCheck(ctx, m, pod)
+	} else {
+		m.cancelDriftCheck()
+	}
 	if !outdated && wait > 0 {
 		return min(delay, wait)
 	}
 
-	// 3. Read the pod's state and apply the output if the pod does not run it.
-	result, err := f.applyOutput(ctx, m, pod, o)
+	// 4. Apply the output if the pod does not run it.
+	result, err := f.applyOutput(ctx, m, pod, o, checked)
 	if errors.Is(err, errDrained) {
 		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
 	}
 
-	// 4. Report the result together with the output it refers to. Holding the lock ensures that a
+	// 5. Report the result together with the output it refers to. Holding the lock ensures that a
 	//    pod is not reported after the Sink was told of its removal.
 	f.mu.Lock()
 	if ctx.Err() != nil {
@@ -148,16 +159,21 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Du
 }
 
 // applyOutput makes one pod run the output. The result holds either a receipt or the time of a
-// scheduled reload.
-func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared) (applyResult, error) {
+// scheduled reload. checked is a drift check that has just read the pod, or nil.
+func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared, checked *driftCheck) (applyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	target := f.target(pod)
-	// When moving to a new output, reuse the state predicted by the last apply to save a request.
-	// Drift checks and retries of the same output always read the state.
+	// When moving to a new output, reuse the state from the last sync to save a request.
+	// Retries of the same output always read the state.
 	state := m.lastState
 	m.lastState = nil
-	if m.output == o || time.Since(m.verifiedAt) > f.settings.DriftInterval {
+	switch {
+	case checked != nil && checked.err != nil:
+		return applyResult{}, checked.err
+	case checked != nil:
+		state = checked.state
+	case m.output == o:
 		state = nil
 	}
 	var lastErr error
@@ -166,17 +182,14 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		// 1. The pod may already have the output, from an earlier term or from an apply whose
 		//    response was lost.
 		if state == nil {
+			m.cancelDriftCheck() // this read verifies everything
 			var err error
 			if state, err = f.deps.Agents.State(ctx, target, verifiedState); err != nil {
 				return applyResult{}, errors.Join(lastErr, err)
 			}
 			m.verifiedAt = time.Now()
-			m.version = state.HAProxy.Version
 			f.noteScheduledRejection(m, o, state)
-			f.mu.Lock()
-			f.noteDrift(m, state)
-			f.noteOldWorkers(m, state)
-			f.mu.Unlock()
+			f.noteState(m, state)
 		}
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
@@ -186,6 +199,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		switch {
 		case found && !violated:
 			m.repairAttempted = false
+			if err == nil && !applied.isScheduled() && !areMany(state.OldWorkers) {
+				m.lastState = state
+			}
 			return applied, err
 		case violated && m.repairAttempted:
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
@@ -204,6 +220,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
 		request.Patch = o.patchFor(state, m.output)
 		f.addInPlaceOps(ctx, target, state, m.output, o, &request.Manifest)
+		if m.check != nil {
+			m.check.overlapped = true
+		}
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
 			m.needsApply = false
@@ -316,9 +335,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 		m.failures = 0
 		m.lastGood = &report.Entry
 		f.endDrift(report.Pod.UID)
-		if report.Entry.Mode == string(api.OutcomeRuntime) {
-			delay -= time.Since(m.verifiedAt)
-		}
+		delay = f.untilDriftCheck(m)
 	case m.scheduled:
 		delay = nextFollowUp(time.Until(result.loadsAt))
 	default:

@@ -87,7 +87,7 @@ func (f *Fleet) attemptRecovery(ctx, recoveryCtx context.Context, renderErr rend
 	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
 	//    objects.
 	excluded := f.syncMembers(ctx)
-	fleet := f.observePods(recoveryCtx)
+	fleet := f.observePods(recoveryCtx, verifiedState)
 	refuse := func(refusal *selection.Refusal) (string, time.Duration) {
 		f.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(fleet), excluded...))
 		return "refused", retryDelayFor(refusal)
@@ -130,7 +130,7 @@ func (f *Fleet) attemptRecovery(ctx, recoveryCtx context.Context, renderErr rend
 	//    pods, their states and the intent.
 	d.epoch = f.currentEpoch(recoveryCtx)
 	excluded = f.syncMembers(ctx)
-	fleet = f.observePods(recoveryCtx, fleet...)
+	fleet = f.observePods(recoveryCtx, verifiedState, fleet...)
 	bootstrap, err = f.confirmDecision(recoveryCtx, fleet, d)
 	switch {
 	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):

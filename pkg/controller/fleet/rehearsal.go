@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
@@ -52,7 +53,7 @@ func (f *Fleet) Rehearse(ctx context.Context) {
 // returns the time until the next rehearsal if nothing changes.
 func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	// 1. Determine what recovery would do with the current pods and stored objects.
-	fleet := f.observePods(ctx)
+	fleet := f.observePods(ctx, f.rehearsalOptions())
 	frozen := f.countFrozenEndpoints(ctx, fleet)
 	result, err := f.dryRunRecovery(ctx, fleet)
 	refusal, refused := errors.AsType[*selection.Refusal](err)
@@ -104,6 +105,17 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 		return min(checkpointGrace, f.settings.DriftInterval) // the next intent's server delta may end this refusal
 	}
 	return f.settings.DriftInterval
+}
+
+// rehearsalOptions lets the agents rely on their last drift check. Drift checks begin with the term's first deployment.
+func (f *Fleet) rehearsalOptions() client.StateOptions {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	options := verifiedState
+	if f.deployed != nil {
+		options.MaxAge = f.settings.DriftInterval + callTimeout // the next check may be about to end
+	}
+	return options
 }
 
 // deployedRecently reports whether the checkpoint of the last deployment is not overdue yet.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
 // runRehearsing runs a test during a term in which Fleet.Rehearse is running.
@@ -204,5 +205,32 @@ func TestRehearsal_RunsWithoutPods(t *testing.T) {
 			env.advanceTime(minRehearsalInterval + time.Second)
 			env.wantRehearsals(t, "after the first rehearsal", "True Recoverable "+one.Checksum()+" []")
 		})
+	})
+}
+
+func TestOutputToCheck(t *testing.T) {
+	for _, tc := range []struct {
+		name, version string
+		priority      haproxycheck.Priority
+		wantBase      bool
+	}{
+		{"rehearsal", "one", haproxycheck.Rehearsal, true},
+		{"rehearsal of a change that needs validation", "two", haproxycheck.Rehearsal, false},
+		{"recovery", "one", haproxycheck.Recovery, false},
+	} {
+		choice := &selection.Choice{Base: siteOutput(t, "one"), Output: siteOutput(t, tc.version)}
+		if got := outputToCheck(choice, tc.priority) == choice.Base; got != tc.wantBase {
+			t.Errorf("%s: base is checked: %t, want %t", tc.name, got, tc.wantBase)
+		}
+	}
+}
+
+func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newTestEnv(t, publish(t, siteOutput(t, "two")), publish(t, siteOutput(t, "one")))
+		env.runRehearsing(t, func(*runningFleet) { advanceTime(minRehearsalInterval + time.Second) })
+		if env.store.reads != 3 {
+			t.Errorf("%d HAProxyCfgs were read, want one checkpoint and twice the pointers", env.store.reads)
+		}
 	})
 }

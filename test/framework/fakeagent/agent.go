@@ -121,6 +121,8 @@ type Record struct {
 	// Reads counts the state requests that succeeded. Applies counts the applies that passed the
 	// agent's checks, whether or not HAProxy rejected them.
 	Reads, Applies int
+	// BlockingReads counts the reads for which a real agent verifies everything at once, and applies nothing meanwhile.
+	BlockingReads int
 	// Patches counts the applies whose content was reconstructed from a patch.
 	Patches int
 	// Announced holds the accepted epochs.
@@ -134,7 +136,7 @@ type Record struct {
 // that a hook of one can inspect the others.
 func New(name, uid string, lock sync.Locker) *Agent {
 	return &Agent{Locker: lock, name: name, uid: uid, State: &api.State{
-		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid, AcceptsPatches: true,
+		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid, AcceptsPatches: true, SpreadsChecks: true,
 		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}}
@@ -202,6 +204,9 @@ func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts clien
 		return nil, errRefused
 	}
 	a.Reads++
+	if opts.Verify && opts.Spread == 0 && opts.MaxAge == 0 {
+		a.BlockingReads++
+	}
 	state := *a.State
 	state.Files = maps.Clone(state.Files)
 	state.Verified = state.Verified && opts.Verify

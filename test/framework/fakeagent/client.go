@@ -2,6 +2,7 @@ package fakeagent
 
 import (
 	"context"
+	"time"
 	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -14,12 +15,27 @@ type Client func(address string) *Agent
 
 // State reads the state of a pod.
 func (c Client) State(ctx context.Context, target client.Target, opts client.StateOptions) (*api.State, error) {
+	if err := AwaitSpread(ctx, opts); err != nil {
+		return nil, err
+	}
 	a, err := c.lock(target)
 	if err != nil {
 		return nil, err
 	}
 	defer a.Unlock()
 	return a.ReadLocked(ctx, target, opts)
+}
+
+// AwaitSpread waits for as long as an agent spreads the verification of a state request.
+func AwaitSpread(ctx context.Context, opts client.StateOptions) error {
+	if opts.Spread == 0 {
+		return nil
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(opts.Spread):
+	}
+	return ctx.Err()
 }
 
 // Announce sends an epoch to a pod.

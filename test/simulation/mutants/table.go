@@ -306,8 +306,8 @@ var mutants = []mutant{
 	{"rehearsal without fleet agreement", []edit{{fleetDecide,
 		"checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4.",
 		"checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 && !(MUTANT && priority == haproxycheck.Rehearsal) {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4."}, {fleetRehearse,
-		"	fleet := f.observePods(ctx)\n",
-		"	fleet := slices.DeleteFunc(f.observePods(ctx), func(o observation) bool { return MUTANT && o.state == nil })\n"}}},
+		"	fleet := f.observePods(ctx, f.rehearsalOptions())\n",
+		"	fleet := slices.DeleteFunc(f.observePods(ctx, f.rehearsalOptions()), func(o observation) bool { return MUTANT && o.state == nil })\n"}}},
 	// Pods that fleet agreement ignores.
 	{"agreement: strict mode ignores lost pods", []edit{{fleetIgnore,
 		"	case o.strict:\n		return \"\"\n",

@@ -1,0 +1,189 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// fileGroups is the number of steps among which a drift check divides the files. A file's group depends only on its
+// path, so consecutive checks reach it at the same point, however the set changes.
+const fileGroups = 64
+
+// errNotIntact ends the steps of a drift check if the pod is already known not to run its committed set.
+var errNotIntact = errors.New("worker or files do not match the committed set")
+
+// driftCheck verifies the same things as agent.verifiedState, but holds the agent's lock for only one step at a time.
+// Each step examines the set that is committed at that moment. An apply between two steps therefore causes no false
+// drift and does not restart the check.
+type driftCheck struct {
+	agent *agent
+	// maxAge is how old an earlier verification may be to replace the steps.
+	maxAge time.Duration
+	// pause is called without the lock after each step, with the fraction of the steps that are done.
+	pause func(ctx context.Context, done float64) error
+
+	// certificates holds the paths of the worker's certificates, and patterns those of its maps and ACLs. They
+	// were listed when the committed set had the files in listedFor.
+	certificates, patterns sets.Set[string]
+	listedFor              map[string]api.File
+}
+
+type driftStep func(context.Context, *runtimeClient) error
+
+// run returns the pod's verified state. If a step fails, agent.verifiedState decides whether that is drift.
+func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
+	a := d.agent
+	if d.maxAge > 0 {
+		recent := false
+		state, err := a.refreshedState(ctx, func() { recent = a.isIntact() && time.Since(a.verifiedAt) <= d.maxAge })
+		if err != nil || recent {
+			return state, err
+		}
+	}
+	steps := d.steps()
+	for i, step := range steps {
+		if err := d.runStep(ctx, step); err != nil {
+			klog.FromContext(ctx).V(2).Info("Step of a drift check failed, verifying everything", "step", i, "err", err)
+			return a.verifiedState(ctx)
+		}
+		if err := d.pause(ctx, float64(i+1)/float64(len(steps))); err != nil {
+			return nil, err
+		}
+	}
+	return a.refreshedState(ctx, a.noteVerified)
+}
+
+func (d *driftCheck) steps() []driftStep {
+	a := d.agent
+	steps := []driftStep{
+		func(context.Context, *runtimeClient) error {
+			return errors.Join(a.checkCurrentLink(), verifySetLayout(a.layout, a.current))
+		},
+		d.listLoadedFiles,
+		func(ctx context.Context, c *runtimeClient) error { return c.compareServers(ctx) },
+		func(ctx context.Context, c *runtimeClient) error { return c.compareCRTLists(ctx) },
+	}
+	for group := range uint64(fileGroups) {
+		steps = append(steps, func(ctx context.Context, c *runtimeClient) error { return d.verifyGroup(ctx, c, group) })
+	}
+	return steps
+}
+
+func (d *driftCheck) runStep(ctx context.Context, step driftStep) error {
+	a := d.agent
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer a.lock.Release(1)
+	if !a.isIntact() {
+		return errNotIntact
+	}
+	// Use the worker's own socket, which is faster than going through the master.
+	c, err := a.newRuntimeClient(a.current, a.haproxy.worker, "")
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return step(ctx, c)
+}
+
+func (d *driftCheck) listLoadedFiles(ctx context.Context, c *runtimeClient) error {
+	paths, err := c.listCertificates(ctx)
+	if err != nil {
+		return err
+	}
+	d.listedFor = c.files
+	d.certificates = sets.New(paths...)
+	d.patterns = nil
+	for _, command := range []string{"show map", "show acl"} {
+		response, err := c.queryWithRetry(ctx, command)
+		if err != nil {
+			return err
+		}
+		d.patterns = d.patterns.Union(sets.KeySet(patternFiles(response)))
+	}
+	return nil
+}
+
+// verifyGroup hashes one group of files and compares the worker with them.
+func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeClient, group uint64) error {
+	var files []api.File
+	for _, file := range d.agent.current.Files {
+		if xxhash.Sum64String(file.Path)%fileGroups == group {
+			files = append(files, file)
+		}
+	}
+	if err := verifyContent(c.root, files); err != nil {
+		return err
+	}
+	isNew := func(file api.File) bool { return d.listedFor[file.Path].Path == "" }
+	if slices.ContainsFunc(files, isNew) {
+		if err := d.listLoadedFiles(ctx, c); err != nil {
+			return err
+		}
+	}
+	var certificates []string
+	patterns := map[string]bool{}
+	for _, file := range files {
+		if d.certificates.Has(file.Path) {
+			certificates = append(certificates, file.Path)
+		}
+		if d.patterns.Has(file.Path) {
+			patterns[file.Path] = true
+		}
+	}
+	if err := c.compareFingerprints(ctx, certificates); err != nil || len(patterns) == 0 {
+		return err
+	}
+	c.changed = patterns
+	return errors.Join(c.comparePatterns(ctx, "map"), c.comparePatterns(ctx, "acl"))
+}
+
+// spreadOver returns a pause that spreads the steps of a drift check evenly, starting now. It stops waiting when
+// hurry is closed.
+func spreadOver(duration time.Duration, hurry <-chan struct{}) func(context.Context, float64) error {
+	began := time.Now()
+	return func(ctx context.Context, done float64) error {
+		select {
+		case <-ctx.Done():
+		case <-hurry:
+		case <-time.After(time.Duration(done*float64(duration)) - time.Since(began)):
+		}
+		return context.Cause(ctx)
+	}
+}
+
+// isIntact reports whether the worker and the files match the committed set, as far as the agent knows.
+func (a *agent) isIntact() bool {
+	return a.current != nil && a.workerStatus() == api.WorkerOwned && a.violation() == "" && !a.hasEarlyOps()
+}
+
+// noteVerified records the end of a verification of all files and the worker.
+func (a *agent) noteVerified() {
+	a.verifiedAt = time.Time{}
+	if a.isIntact() {
+		a.verifiedAt = time.Now()
+	}
+}
+
+// refreshedState observes HAProxy, calls locked under the same lock, and returns the resulting state.
+func (a *agent) refreshedState(ctx context.Context, locked func()) (*snapshot, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.lock.Release(1)
+	a.refresh(context.WithoutCancel(ctx)) // A canceled request must not make the worker appear absent.
+	locked()
+	a.publishState()
+	return a.published.Load(), nil
+}

@@ -1,0 +1,120 @@
+package fleet
+
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+)
+
+// driftCheck is a verified read of a pod that runs beside the pod's worker, so that it delays no apply.
+type driftCheck struct {
+	cancel context.CancelFunc
+	// overlapped is true if an apply was sent during the check. Only the pod's worker accesses it.
+	overlapped bool
+
+	// done is closed when the other fields in this group are set.
+	done  chan struct{}
+	state *api.State
+	err   error
+	// verifiedAt is the end of the check, but not later than planned, so that slow responses do not stretch the interval.
+	verifiedAt time.Time
+}
+
+// syncDriftCheck starts a drift check that is due, or collects a finished one. It returns the time until the pod
+// must be synced, and the check if that sync can use its result.
+func (f *Fleet) syncDriftCheck(ctx context.Context, m *member, pod Pod) (*driftCheck, time.Duration) {
+	if check := m.takeFinishedCheck(); check != nil {
+		if check.err == nil {
+			m.verifiedAt = laterOf(m.verifiedAt, check.verifiedAt)
+		}
+		switch {
+		case !check.overlapped && check.err != nil:
+			return check, 0
+		case !check.overlapped, check.sawLastApply(m.lastState):
+			f.noteState(m, check.state)
+			return check, 0
+		case !check.foundNothing() || m.lastState == nil:
+			m.lastState = nil // An apply may have repaired the pod since, so read it again.
+			return nil, 0
+		}
+		// The check passed, but its state is older than the last receipt.
+		f.noteState(m, check.state)
+	}
+	wait := f.untilDriftCheck(m)
+	if wait > 0 {
+		return nil, wait
+	}
+	f.startDriftCheck(ctx, m, pod)
+	return nil, f.settings.DriftInterval
+}
+
+// untilDriftCheck returns the time until the next drift check must start, so that it ends one interval after the
+// last verification.
+func (f *Fleet) untilDriftCheck(m *member) time.Duration {
+	if m.check != nil {
+		return f.settings.DriftInterval // the end of the check wakes the worker
+	}
+	return time.Until(m.verifiedAt.Add(f.settings.DriftInterval - m.spread))
+}
+
+func (f *Fleet) startDriftCheck(ctx context.Context, m *member, pod Pod) {
+	options := verifiedState
+	options.Spread = m.spread
+	ctx, cancel := context.WithTimeout(ctx, m.spread+f.settings.Timeout)
+	check := &driftCheck{cancel: cancel, done: make(chan struct{})}
+	m.check = check
+	f.workers.Go(func() {
+		defer cancel()
+		began := time.Now()
+		check.state, check.err = f.deps.Agents.State(ctx, f.target(pod), options)
+		check.verifiedAt = began.Add(min(time.Since(began), options.Spread))
+		close(check.done)
+		m.wake.Raise()
+	})
+}
+
+// noteState records what a verified state says about the pod, apart from its output.
+func (f *Fleet) noteState(m *member, state *api.State) {
+	m.version = state.HAProxy.Version
+	m.spread = 0
+	if state.SpreadsChecks {
+		m.spread = min(f.settings.DriftInterval/2, api.MaxSpread)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.noteDrift(m, state)
+	f.noteOldWorkers(m, state)
+}
+
+// sawLastApply reports whether the check's state is at least as new as predicted, the state after the last apply.
+func (c *driftCheck) sawLastApply(predicted *api.State) bool {
+	return c.err == nil && predicted != nil && !c.state.AppliedToken.Before(predicted.AppliedToken)
+}
+
+func (c *driftCheck) foundNothing() bool {
+	return c.err == nil && c.state.InvariantViolation == "" && c.state.Phase == api.PhaseConfigured && c.state.WorkerStatus == api.WorkerOwned
+}
+
+// takeFinishedCheck removes and returns the pod's drift check if it has finished.
+func (m *member) takeFinishedCheck() *driftCheck {
+	check := m.check
+	if check == nil {
+		return nil
+	}
+	select {
+	case <-check.done:
+		m.check = nil
+		return check
+	default:
+		return nil
+	}
+}
+
+// cancelDriftCheck discards the pod's drift check, if there is one.
+func (m *member) cancelDriftCheck() {
+	if m.check != nil {
+		m.check.cancel()
+		m.check = nil
+	}
+}

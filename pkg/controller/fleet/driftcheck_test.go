@@ -1,0 +1,88 @@
+package fleet
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		spreads  bool
+		period   time.Duration
+		blocking int
+	}{
+		{"frequent updates", true, 7 * time.Second, 1},
+		{"rare updates", true, 70 * time.Second, 1},
+		{"agent of an earlier release", false, 7 * time.Second, 4},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			env := newEnvWithPods(t, "a")
+			a := env.agent("a")
+			a.supportOps(plan.OperationKinds()...)
+			a.State.SpreadsChecks = tc.spreads
+			inTerm(t, env, func(t *testing.T, f *Fleet) {
+				for i := range uint64(210 * time.Second / tc.period) {
+					o := outputWithMap(t, i+1, "one", fmt.Sprintf("a %d\n", i))
+					f.Deploy(o)
+					synctest.Wait()
+					if a.plan() != o.Plan.ID {
+						t.Fatalf("update %d had to wait", i)
+					}
+					advanceTime(tc.period)
+				}
+				a.With(func() {
+					if a.Reads != 4 || a.BlockingReads != tc.blocking {
+						t.Errorf("%d reads, of which %d block applies; want 4 and %d", a.Reads, a.BlockingReads, tc.blocking)
+					}
+				})
+			})
+		})
+	}
+}
+
+// A state that is older than the last apply must not become a receipt, but its finding must not be lost.
+func TestDriftCheck_OvertakenByApply(t *testing.T) {
+	for violation, wantRead := range map[string]bool{"": false, "worker_maps_are_the_files": true} {
+		f := New(Settings{}, Dependencies{}, NewMetrics(prometheus.NewRegistry()))
+		check := &driftCheck{overlapped: true, done: make(chan struct{}), verifiedAt: time.Now(), state: &api.State{
+			Phase: api.PhaseConfigured, WorkerStatus: api.WorkerOwned, InvariantViolation: violation, AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 1},
+		}}
+		close(check.done)
+		m := &member{check: check, lastState: &api.State{AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 2}}}
+		usable, wait := f.syncDriftCheck(t.Context(), m, Pod{})
+		if read := wait == 0 && m.lastState == nil; usable != nil || read != wantRead {
+			t.Errorf("violation %q: state is used: %t, pod is read again: %t", violation, usable != nil, read)
+		}
+	}
+}
+
+func TestRehearsal_ReliesOnDriftChecksOnlyAfterDeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newEnvWithPods(t, "a")
+		a := env.agent("a")
+		blocksWithinInterval := func() (blocked bool) {
+			a.With(func() { a.BlockingReads = 0 })
+			advanceTime(DefaultDriftInterval + time.Second)
+			a.With(func() { blocked = a.BlockingReads > 0 })
+			return blocked
+		}
+		env.runRehearsing(t, func(f *runningFleet) {
+			if !blocksWithinInterval() {
+				t.Error("nothing verified the pod before the first deployment")
+			}
+			f.Deploy(outputWithMap(t, 1, "one", "a 1\n"))
+			synctest.Wait()
+			if blocksWithinInterval() {
+				t.Error("a rehearsal blocked the pod's applies")
+			}
+		})
+	})
+}
