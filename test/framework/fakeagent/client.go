@@ -2,8 +2,8 @@ package fakeagent
 
 import (
 	"context"
-	"time"
 	"fmt"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
