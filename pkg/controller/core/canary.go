@@ -178,6 +178,13 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 		m.podFailure = &setback{failure: loadFailure(record.PodName, result.Detail)}
 		c.reset(c.template)
 		return
+	case result.Reason == fencing.CanaryLoadFailed && m.isCold() && m.podFailure.needsSearch() && m.blocked != nil:
+		// The pods cannot load the earlier template either. An object may be at fault, so the failure is not final.
+		m.templateFailure = &setback{failure: loadFailure(record.PodName, result.Detail), retry: m.blocked.retry, seen: m.in.Newest.Objects}
+		m.templateFailure.fail(m.now)
+		m.templateFailure.raise(later)
+		c.reset(c.template)
+		return
 	case result.Outcome == fencing.CanaryUndecided:
 		record.Attempts++
 		c.record = &record

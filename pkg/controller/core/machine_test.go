@@ -668,3 +668,20 @@ func TestMachine_SearchOnPodKeepsNewObjectThatOthersNeed(t *testing.T) {
 	h.wait(5 * time.Minute)
 	h.wantServed("b/route:2", "z/route:needs=z/settings", "z/settings:2")
 }
+
+// The pods can load neither template with the object, so the canary's failure does not show what is at fault.
+func TestMachine_CanaryWithoutLoadableBaselineIsRepeated(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:unloadable")
+	h.template = "v1 unloadable"
+	h.step()
+	h.served = map[string]string{} // the pod accepts canaries
+	h.template = "v2"
+	h.restart()
+	h.wait(time.Minute)
+	if h.machine.Status().TemplateFailure == nil {
+		t.Error("the failed canary is not reported")
+	}
+	h.set("b/route:fixed")
+	h.wait(10 * time.Second)
+	h.wantServed("a/route:1", "b/route:fixed")
+}
