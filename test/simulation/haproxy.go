@@ -21,7 +21,7 @@ const (
 	// checkTimeout is the time after which the real checker gives up.
 	checkTimeout = 30 * time.Second
 
-	// maxChecksAtRest limits the configuration checks after the last input change. The search for
+	// maxChecksAtRest limits the configuration checks after the last input change or restart. The search for
 	// invalid inputs must end, whichever inputs are invalid.
 	maxChecksAtRest = 60
 )

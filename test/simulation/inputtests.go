@@ -80,6 +80,7 @@ func (s *schedule) changeBetweenLeaders(string) error {
 // restartControllers crashes all controllers, calls between, and starts two new ones.
 func (s *schedule) restartControllers(between func()) {
 	s.note("    all controllers crash")
+	s.checks = 0 // a new leader repeats the search of a predecessor that was blocked
 	for _, p := range s.running() {
 		s.crash(p)
 	}
@@ -129,7 +130,6 @@ func (s *schedule) testRestart() bool {
 	}
 	s.note("restart")
 	s.serving.frozen = s.leases.intent().PlanID
-	s.checks = 0
 	defer func() { s.serving.frozen = "" }()
 	s.restartControllers(func() { s.addPod() })
 	return s.rest()
