@@ -116,7 +116,9 @@ type member struct {
 	// responded is true if the agent processed the last attempt, even if it rejected the output.
 	responded bool
 	result    PodResult
-	progress  progress
+	// failedApplies counts toward maxFailedApplies.
+	failedApplies int
+	progress      progress
 	// driftFoundAt identifies the last drift of the pod that was reported.
 	driftFoundAt time.Time
 	// evictedAt identifies the last closed old worker that was reported.

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -14,7 +15,7 @@ type PodResult struct {
 	Name  string
 	Ready bool
 	// Loaded is the last output with a receipt. Answered is the last one that the pod loaded or rejected, or
-	// whose apply failed or timed out. Rejected is the last one whose content HAProxy could not load.
+	// whose apply timed out or kept failing. Rejected is the last one whose content HAProxy could not load.
 	Loaded, Answered, Rejected uint64
 	// Version is the pod's HAProxy version, and Message the redacted error of the last rejection.
 	Version, Message string
@@ -38,16 +39,28 @@ func (f *Fleet) Results() []PodResult {
 	return append(results, PodResult{Loaded: f.lastLoaded})
 }
 
+// maxFailedApplies is the number of consecutive failures, other than rejections and timeouts, after which the
+// verdict on an output no longer waits for a pod. After one lost request, the pod may still load the output.
+const maxFailedApplies = 3
+
 // noteResult updates the pod's PodResult after it has loaded an output, or has failed to with err. The
 // caller must hold f.mu.
 func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	before := m.result
-	m.result.Answered = max(m.result.Answered, o.Sequence)
+	rejected, isRejection := errors.AsType[*rejectedError](err)
+	responded := err == nil || isRejection
+	m.failedApplies++
+	if responded {
+		m.failedApplies = 0
+	}
+	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
+		m.result.Answered = max(m.result.Answered, o.Sequence)
+	}
 	if err == nil {
 		m.result.Loaded = o.Sequence
 		m.progress.meet(o)
 		f.lastLoaded = max(f.lastLoaded, o.Sequence)
-	} else if rejected, ok := errors.AsType[*rejectedError](err); ok && rejected.detail.Stage == api.StageReload {
+	} else if isRejection && rejected.detail.Stage == api.StageReload {
 		m.result.Rejected = o.Sequence
 		m.result.Version = m.version
 		m.result.Message = Truncate(o.redact(rejected.detail.Message), maxErrorBytes)
