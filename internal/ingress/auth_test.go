@@ -77,6 +77,11 @@ func TestExternalAuth_Targets(t *testing.T) {
 		{"https://$host/oauth2/auth", "1 a/a x.example/oauth2", "requires authentication itself"},
 		{"https://$host/oauth2/auth", "1 a/a x.example/; held 2 a/login x.example/oauth2", "not served"},
 		{"https://y.example/check", "1 a/a x.example/; 2 a/login y.example/", own},
+		{"https://y.example/check.php", "1 a/a x.example/; 2 a/site y.example/; 3 a/login ~y.example/check", noPath},
+		{"https://y.example/v1/check.php", "1 a/a x.example/; 2 a/site y.example/v1; 3 a/login ~y.example/v1/check", noPath},
+		{"https://y.example/v1/check.php", "1 a/a x.example/; 2 a/site y.example/v1 ~y.example/(x); 3 a/login y.example/v1/check", noPath},
+		{"https://y.example/check.php", "1 a/a x.example/; 2 a/login y.example/; 3 a/site y.example/check", own},
+		{"https://y.example/check/x", "1 a/a x.example/; 2 a/login ~y.example/check; 3 a/site ~y.example/ch", own},
 		{"https://y.example:9000/check", "1 a/a x.example/; 2 a/login y.example/", forbidden},
 		{"https://y.example/check", "1 a/a x.example/; 2 a/login y.example/ ~y.example/(check)", noPath},
 	} {
@@ -144,5 +149,14 @@ func TestExplain_NamesMissingAuthURLs(t *testing.T) {
 		if got := fmt.Sprint(Explain(in, Options{Class: "holdfast"}).MissingEntries("")["authURLs"]); got != want {
 			t.Errorf("%s: got %s, want %s", url, got, want)
 		}
+	}
+}
+
+func TestExternalAuth_LiteralExpressionIsAStringPrefix(t *testing.T) {
+	in := inputOf(t, "1 a/a x.example/; 2 a/site y.example/; 3 a/login y.example/check")
+	in.Ingresses[0].Annotations = annotationsOf("auth-url=https://y.example/check.php")
+	in.Ingresses[2].Annotations = annotationsOf("use-regex=true")
+	if got := authTargets(t, decide(t, in, Options{})); !strings.Contains(got, "has a literal path") {
+		t.Errorf("got %s, want closed routes", got)
 	}
 }

@@ -237,6 +237,8 @@ type declaredPaths struct {
 	exact, prefixes map[string]declaredPath
 	// hasPatterns is true if the host has further paths that are not literal.
 	hasPatterns bool
+	// hasExpressions is true if a path, which may be literal, is read as a regular expression.
+	hasExpressions bool
 }
 
 type declaredPath struct {
@@ -246,14 +248,23 @@ type declaredPath struct {
 	closed bool
 }
 
-// match returns the path that a request would be routed by, and whether that is the prefix "/".
+// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
+// path if a string prefix may take the request, because that depends on routes that are not known yet.
 func (p declaredPaths) match(path string) (found declaredPath, isRoot bool) {
 	if found, ok := p.exact[path]; ok {
 		return found, false
 	}
-	for ; len(path) > 1; path = path[:strings.LastIndex(path, "/")] {
-		if found, ok := p.prefixes[path+"/"]; ok {
-			return found, false
+	for end := len(path); end > 1; end-- {
+		prefix := path[:end] + "/"
+		declared, ok := p.prefixes[prefix]
+		if !ok {
+			continue
+		}
+		if end == len(path) || path[end] == '/' {
+			return declared, false
+		}
+		if mode := stringPrefixModeOf(declared.path, prefix); mode == stringPrefixAlways || mode == stringPrefixBesideExpressions && (p.hasPatterns || p.hasExpressions) {
+			return declaredPath{}, false
 		}
 	}
 	return p.prefixes["/"], true
@@ -271,7 +282,8 @@ func (d *decision) declaredPathsOf(namespace string) map[string]declaredPaths {
 		if c.Namespace != namespace {
 			continue
 		}
-		closed := new(parseAnnotations(c.Annotations, c.Ingress)).closes()
+		parsed := parseAnnotations(c.Annotations, c.Ingress)
+		closed := parsed.closes()
 		for i, rule := range c.Spec.Rules {
 			if rule.HTTP == nil {
 				continue
@@ -282,6 +294,9 @@ func (d *decision) declaredPathsOf(namespace string) map[string]declaredPaths {
 			}
 			for at := range rule.HTTP.Paths {
 				paths.add(declaredPath{c, &rule.HTTP.Paths[at], closed})
+				if parsed.isExpression(&rule.HTTP.Paths[at]) {
+					paths.hasExpressions = true
+				}
 			}
 			hosts[c.hosts[i]] = paths
 		}

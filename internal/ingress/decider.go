@@ -154,7 +154,7 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 		removed = was.Difference(is)
 		added = is.Difference(was).UnsortedList()
 	}
-	if len(added) > maxChanged || len(added) > 0 && (d.hasRemovals || d.hasWWWRedirects) {
+	if len(added) > maxChanged || len(added) > 0 && d.hasWWWRedirects {
 		return nil, false
 	}
 	for _, c := range d.ingresses {
@@ -168,8 +168,12 @@ func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 			added = slices.Delete(added, at, at+1)
 		}
 	}
+	// The paths that a quarantined revision closes depend on the hosts and routes of newer Ingresses.
+	if len(added) > 0 && len(in.RejectedIngresses)+len(in.Omitted) > 0 {
+		return nil, false
+	}
 	hasPolicy := func(i *networkingv1.Ingress) bool { return clientAuthOf(i) != nil }
-	if len(added) > 0 && slices.ContainsFunc(slices.Concat(added, in.RejectedIngresses, in.Omitted), hasPolicy) {
+	if slices.ContainsFunc(added, hasPolicy) {
 		return nil, false // a policy for client certificates also applies to other Ingresses
 	}
 	// A new Ingress can be the target of an older one's auth-url.

@@ -21,7 +21,7 @@ func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		prefixes, _ := r.Map("prefix") // the name is valid
+		prefixes, _ := r.Map("string-prefix") // the name is valid
 		return string(raw) + prefixes
 	}
 	base := inputOf(t, "1 a/first; 1 b/first")

@@ -93,8 +93,6 @@ type decision struct {
 	declaredPaths map[string]map[string]declaredPaths
 	// terminating has the names of the namespaces that are being deleted.
 	terminating map[string]bool
-	// hasRemovals is true if a quarantined revision removes a path. A new Ingress can change what closeRemoved does then.
-	hasRemovals bool
 	// hasWWWRedirects is true if an Ingress has from-to-www-redirect. A new Ingress can take the host of such a redirect.
 	hasWWWRedirects bool
 	// problemCounts count toward maxProblems. The keys have only an object and a reason.
@@ -125,6 +123,8 @@ type ingressInfo struct {
 	aliases map[string]string
 	// accepted is the revision in the input. Ingress lacks the parts of it that a quarantined revision removes.
 	accepted *networkingv1.Ingress
+	// newestModes has the paths of the quarantined revision, if there is one. It can narrow a string prefix.
+	newestModes map[pathKey]stringPrefixMode
 	// tlsNames has the canonical names of each entry of spec.tls.
 	tlsNames   [][]string
 	cost       cost
@@ -316,6 +316,9 @@ func (d *decision) addOrdinaryPath(c *ingressInfo, host string, p *networkingv1.
 	}
 	if route := d.addTarget(host+path, to); route.Backend != "" {
 		route.stringPrefixMode = stringPrefixModeOf(p, path)
+		if c.newestModes != nil {
+			route.stringPrefixMode = min(route.stringPrefixMode, c.newestModes[pathKey{host, path, exact}])
+		}
 		d.routes[key] = route
 		*routes = append(*routes, route)
 	}

@@ -25,6 +25,9 @@ func (r *Result) Map(name string) (string, error) {
 		writeRoutes(&out, r.Exact)
 	case "prefix":
 		writeRoutes(&out, r.Prefixes)
+	case "string-prefix":
+		// This has its own name, because a template that prints "prefix" may not understand copiedRoute there.
+		writeWithStringPrefixes(&out, r.Prefixes)
 	case "settings":
 		writeRows(&out, r.settings)
 		writeRows(&out, r.regexHosts)
@@ -45,6 +48,12 @@ func (r *Result) Map(name string) (string, error) {
 }
 
 func writeRoutes(out *strings.Builder, routes []Route) {
+	for i := range routes {
+		writeRow(out, routes[i].Match, routes[i].value())
+	}
+}
+
+func writeWithStringPrefixes(out *strings.Builder, routes []Route) {
 	for i := range routes {
 		writeRow(out, routes[i].Match, routes[i].value())
 		if routes[i].isStringPrefix {

@@ -24,7 +24,11 @@ func (d *decision) applyRemovals(c *ingressInfo) {
 	}
 	accepted := &c.accepted.Spec
 	c.Spec.Rules = remainingRules(accepted.Rules, newest.Spec.Rules)
+	c.newestModes = stringPrefixModesOf(newest.Spec.Rules)
 	c.Spec.TLS = remainingTLS(accepted, &newest.Spec)
+	if d.options.TLSForUnlistedHosts {
+		c.Spec.TLS = append(c.Spec.TLS, remainingUnlistedTLS(accepted, &newest.Spec, c.Spec.TLS)...)
+	}
 	// Without rules, a default backend serves all hosts. Removing the last rule must not have that effect.
 	if newest.Spec.DefaultBackend != nil && (len(c.Spec.Rules) > 0 || len(accepted.Rules)+len(newest.Spec.Rules) == 0) {
 		c.Spec.DefaultBackend = accepted.DefaultBackend
@@ -35,7 +39,7 @@ func (d *decision) applyRemovals(c *ingressInfo) {
 // revision that was quarantined for its size.
 func foldHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }
 
-// pathKey is equal for paths that match the same requests.
+// pathKey is equal for paths that match the same whole segments.
 type pathKey struct {
 	host, path string
 	exact      bool
@@ -117,6 +121,27 @@ func remainingTLS(accepted, newest *networkingv1.IngressSpec) (remaining []netwo
 	return remaining
 }
 
+// remainingUnlistedTLS returns entries without hosts for the Secrets that have lost all of their listed hosts, but that
+// the newest revision keeps or replaces. With Options.TLSForUnlistedHosts, the remaining rules still need them.
+func remainingUnlistedTLS(accepted, newest *networkingv1.IngressSpec, listed []networkingv1.IngressTLS) (remaining []networkingv1.IngressTLS) {
+	kept := tlsSecretNames(accepted.TLS)
+	if after := tlsSecretNames(newest.TLS); kept.IsSuperset(after) {
+		kept = after
+	}
+	for _, name := range sets.List(kept.Difference(tlsSecretNames(listed))) {
+		remaining = append(remaining, networkingv1.IngressTLS{SecretName: name})
+	}
+	return remaining
+}
+
+func tlsSecretNames(entries []networkingv1.IngressTLS) sets.Set[string] {
+	names := sets.New[string]()
+	for _, entry := range entries {
+		names.Insert(entry.SecretName)
+	}
+	return names
+}
+
 func tlsSecretsByHost(spec *networkingv1.IngressSpec) map[string]sets.Set[string] {
 	secrets := map[string]sets.Set[string]{}
 	names, _ := tlsNamesOf(spec)
@@ -137,7 +162,6 @@ func (d *decision) closeRemoved(created []*ingressInfo) {
 	for _, c := range created {
 		if c.isServed() && c.Ingress != c.accepted {
 			d.closeRevision(c.accepted, &c.parsed, c.closed || c.parsed.protects(), false)
-			d.hasRemovals = d.hasRemovals || len(backendsOf(c.Ingress)) < len(backendsOf(c.accepted))
 		}
 	}
 }

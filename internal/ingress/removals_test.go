@@ -49,3 +49,27 @@ func TestDecide_AppliesRemovalsOfQuarantinedRevision(t *testing.T) {
 		})
 	}
 }
+
+func TestDecide_QuarantinedRevisionNarrowsStringPrefix(t *testing.T) {
+	for newest, want := range map[string]bool{"~x.example/a": true, "~x.example/a x.example/a": true, "x.example/a": false, "~x.example/a/": false} {
+		in := inputOf(t, "1 a/a ~x.example/a")
+		in.RejectedIngresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a "+newest)}
+		if got := decide(t, in, Options{}).Prefixes[0].isStringPrefix; got != want {
+			t.Errorf("%s: isStringPrefix = %t, want %t", newest, got, want)
+		}
+		if got := MayWait(in.Ingresses[0], in.RejectedIngresses[0]); got != want {
+			t.Errorf("%s: MayWait() = %t, want %t", newest, got, want)
+		}
+	}
+}
+
+func TestDecide_QuarantinedRevisionKeepsTLSForUnlistedHosts(t *testing.T) {
+	for newest, want := range map[string]int{"tls:s:z.example": 1, "tls:newer:z.example": 1, "": 0} {
+		in := inputOf(t, "1 a/a x.example y.example tls:s:y.example")
+		in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "*.example")}
+		in.RejectedIngresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a x.example z.example "+newest)}
+		if r := decide(t, in, Options{TLSForUnlistedHosts: true}); len(r.Secure) != want || len(r.Certificates) != want {
+			t.Errorf("%q: got the TLS hosts %v and %d certificates, want %d of each", newest, r.Secure, len(r.Certificates), want)
+		}
+	}
+}

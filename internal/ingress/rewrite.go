@@ -85,13 +85,18 @@ func (s *rewrite) rewrites(path string) bool { return s != nil && s.target != ""
 // expressionOf returns the regular expression that a path stands for, or nil if it is an ordinary path. An ACME
 // challenge is ordinary, because cert-manager can add it to any Ingress.
 func (a *annotations) expressionOf(p *networkingv1.HTTPIngressPath) (*expression, error) {
-	s := rewriteFeature.of(&a.settings)
-	path := cmp.Or(p.Path, "/")
-	isChallenge := strings.HasPrefix(path, acmePath) && !strings.ContainsAny(path, `()[]{}|^$*+?\`)
-	if s == nil || isChallenge || !s.rewrites(path) && (!s.useRegex || path == "/") {
+	if !a.isExpression(p) {
 		return nil, nil
 	}
 	return parsePathExpression(p)
+}
+
+// isExpression reports whether the annotations make a path a regular expression, which may be invalid.
+func (a *annotations) isExpression(p *networkingv1.HTTPIngressPath) bool {
+	s := rewriteFeature.of(&a.settings)
+	path := cmp.Or(p.Path, "/")
+	isChallenge := strings.HasPrefix(path, acmePath) && !strings.ContainsAny(path, `()[]{}|^$*+?\`)
+	return s != nil && !isChallenge && (s.rewrites(path) || s.useRegex && path != "/")
 }
 
 func parsePathExpression(p *networkingv1.HTTPIngressPath) (*expression, error) {

@@ -10,7 +10,7 @@ import (
 
 // A string prefix is a path such as /app that also matches /apple.
 
-// stringPrefixMode says when ingress-nginx reads a path as a string prefix.
+// stringPrefixMode says when ingress-nginx reads a path as a string prefix. A larger value matches more.
 type stringPrefixMode uint8
 
 const (
@@ -28,6 +28,18 @@ func stringPrefixModeOf(p *networkingv1.HTTPIngressPath, canonical string) strin
 		return stringPrefixBesideExpressions
 	}
 	return stringPrefixAlways
+}
+
+// stringPrefixModesOf returns the widest mode of each path.
+func stringPrefixModesOf(rules []networkingv1.IngressRule) map[pathKey]stringPrefixMode {
+	modes := map[pathKey]stringPrefixMode{}
+	for _, rule := range rules {
+		for _, p := range pathsOf(&rule) {
+			key := keyOfPath(rule.Host, &p)
+			modes[key] = max(modes[key], stringPrefixModeOf(&p, key.path))
+		}
+	}
+	return modes
 }
 
 // markStringPrefixes sets Route.isStringPrefix. A path keeps to whole segments if it could otherwise take requests from

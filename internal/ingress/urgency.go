@@ -26,6 +26,12 @@ func MayWait(accepted, newest *networkingv1.Ingress) bool {
 }
 
 func removesAnything(accepted, newest *networkingv1.IngressSpec) bool {
+	newestModes := stringPrefixModesOf(newest.Rules)
+	for key, mode := range stringPrefixModesOf(accepted.Rules) {
+		if newestModes[key] < mode {
+			return true
+		}
+	}
 	keepsRules := equality.Semantic.DeepEqual(remainingRules(accepted.Rules, newest.Rules), accepted.Rules)
 	keepsTLS := equality.Semantic.DeepEqual(remainingTLS(accepted, newest), remainingTLS(accepted, accepted))
 	keepsDefault := accepted.DefaultBackend == nil || newest.DefaultBackend != nil

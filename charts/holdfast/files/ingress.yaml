@@ -507,7 +507,7 @@ spec:
         {{ (ingress).Map "exact" }}
     prefix.map:
       template: |
-        {{ (ingress).Map "prefix" }}
+        {{ (ingress).Map "string-prefix" }}
     # The paths of hosts with regular expressions. A request is compared with the rows of only one map.
     regex-0.map: {template: "{{ (ingress).Map `regex-0` }}\n"}
     regex-1.map: {template: "{{ (ingress).Map `regex-1` }}\n"}
