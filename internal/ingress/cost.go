@@ -6,6 +6,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
 )
 
 // This file says what a namespace is charged for. The charge depends only on the namespace's own objects, and not on
@@ -89,6 +90,14 @@ func costOf(i *networkingv1.Ingress) cost {
 			}
 		}
 	}
+	if len(i.Spec.TLS) > 0 {
+		isListed := tlsMatcher(i)
+		for host := range hosts {
+			if !isListed(host) {
+				c.textBytes += 2 * len(host) // see Options.TLSForUnlistedHosts
+			}
+		}
+	}
 	for service := range servicePortsOf(i) {
 		c.textBytes += 2 * (len(service.Name) + len(service.Port.Name))
 	}
@@ -128,6 +137,9 @@ func repeatedBytes(i *networkingv1.Ingress) (bytes int) {
 			// A protected path has a row for each other spelling, or for each start of its expression.
 			rows := 1 + len(reservedCharacter.FindAllStringIndex(p.Path, maxRespellings))
 			rows = max(rows, min(maxStarts, 1<<min(strings.Count(p.Path, "|"), maxStarts)))
+			if !strings.HasSuffix(p.Path, "/") && ptr.Deref(p.PathType, "") != networkingv1.PathTypeExact {
+				rows = max(rows, 2) // a string prefix has a second row
+			}
 			bytes += perPath + rows*(names+len(rule.Host)+len(p.Path))
 		}
 		if i.Spec.DefaultBackend != nil {

@@ -27,15 +27,17 @@ func (d *decision) reportHeldRenewals(ingresses []*ingressInfo, chosen map[strin
 		return
 	}
 	for _, c := range ingresses {
+		hosts := d.unlistedHosts(c)
 		for i := range c.Spec.TLS {
-			for _, host := range d.tlsHosts(c, i) {
-				for _, served := range held[host] {
-					source := served.secret.String()
-					if served.isDefault {
-						source = "the default certificate"
-					}
-					d.reportHeldRenewal(c.object(), source, served.pair)
+			hosts = append(hosts, d.tlsHosts(c, i)...)
+		}
+		for _, host := range hosts {
+			for _, served := range held[host] {
+				source := served.secret.String()
+				if served.isDefault {
+					source = "the default certificate"
 				}
+				d.reportHeldRenewal(c.object(), source, served.pair)
 			}
 		}
 	}
