@@ -225,6 +225,9 @@ func decodeError(err error) error {
 		if wrongType.Field == "" {
 			return fmt.Errorf("found a JSON %s", is)
 		}
+		if wrongType.Field == "metadata.annotations" && (is == "bool" || is == "number") {
+			return fmt.Errorf("an annotation is a %s, and must be a quoted string", is)
+		}
 		return fmt.Errorf("field %s has unexpected type %s", wrongType.Field, is)
 	case errors.As(err, &syntax):
 		return fmt.Errorf("syntax error at byte %d", syntax.Offset)

@@ -19,6 +19,16 @@ func (p *preview) noteBodyLimits() {
 	}
 }
 
+// notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port.
+func (p *preview) notePassthrough() {
+	for _, i := range p.ingresses {
+		if isTrue(annotation(i, "ssl-passthrough")) {
+			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and set backend-protocol to HTTPS or GRPCS, " +
+				"or give the pods their own load balancer if they verify client certificates", ""})
+		}
+	}
+}
+
 var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 
 // checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.

@@ -104,6 +104,7 @@ func Run(in *Input, request Request) (*Report, error) {
 	// 2. Compare with ingress-nginx.
 	p.checkExternalNames()
 	p.noteBodyLimits()
+	p.notePassthrough()
 	p.compareHosts()
 	p.compareController()
 
@@ -180,6 +181,9 @@ func (p *preview) noMatchError() error {
 	}
 	for _, unread := range p.in.Unread {
 		text.WriteString("; not checked: " + unread)
+	}
+	if len(p.in.Unread) > 0 {
+		return fmt.Errorf("none of the readable Ingresses has the class %q%s", p.Class, text.String())
 	}
 	return fmt.Errorf("no Ingress has the class %q%s", p.Class, text.String())
 }

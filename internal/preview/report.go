@@ -74,6 +74,8 @@ const (
 	findingPathMatching  = "PathMatching"
 	findingBodySize      = "BodySize"
 	findingExternalName  = "ExternalName"
+	findingPassthrough   = "Passthrough"
+	findingCookie        = "AffinityCookie"
 	findingCanary        = "Canary"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"
