@@ -115,10 +115,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"),
 		},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
-		{name: "affinity with TLS", objects: tlsIngress + sibling("/b", "affinity: cookie"), want: "1 a=works b=differs AffinityCookie"},
-		{name: "secure affinity", objects: tlsIngress + sibling("/b", "affinity: cookie", "session-cookie-secure: 'true'"), want: "0 a=works b=works"},
-		{name: "cross-site affinity", objects: tlsIngress + sibling("/b", "affinity: cookie", "session-cookie-samesite: None"), want: "0 a=works b=works"},
-		{name: "affinity without TLS", objects: sibling("/", "affinity: cookie"), want: "0 b=works"},
+		{name: "affinity with TLS", objects: tlsIngress + sibling("/b", "affinity: cookie"), want: "0 a=works b=works"},
 		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported PathTaken Canary"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
@@ -157,7 +154,6 @@ func TestPreview_ExplainsAnnotations(t *testing.T) {
 		"ssl-redirect: false":     "none of the readable Ingresses",
 		"proxy-read-timeout: 60":  "an annotation is a number, and must be a quoted string",
 		"ssl-passthrough: 'true'": "set backend-protocol to HTTPS",
-		"affinity: cookie":        "note: ingress-nginx marks the affinity cookie Secure",
 	} {
 		t.Run(annotation, func(t *testing.T) {
 			_, out, errOut := runPlugin(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")

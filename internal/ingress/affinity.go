@@ -41,7 +41,7 @@ var _ = register(feature[affinity]{
 		},
 		{
 			keys: keys(ingressNginx, "session-cookie-secure"), parse: parseCookieSecure,
-			description: "`true` sets the cookie's `Secure` attribute.",
+			description: "`true` sets the cookie's `Secure` attribute on plain HTTP connections too.",
 		},
 		{
 			keys: keys(ingressNginx, "session-cookie-samesite"), parse: parseCookieSameSite,

@@ -63,7 +63,6 @@ func (p *preview) compareHosts() {
 		p.compareCanaries(host, locations)
 		p.compareHostWide(host, locations)
 		p.compareRedirects(host, locations)
-		p.compareCookies(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
 		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" {
 			p.reportNoCertificate(host, locations)
@@ -192,23 +191,6 @@ func (p *preview) compareRedirects(host string, locations []location) {
 				p.report.SuggestedSettings["tlsForUnlistedHosts"] = true
 			}
 		}
-	}
-}
-
-// compareCookies reports the affinity cookies that lose their Secure attribute. On a host that does not ask for HTTPS,
-// the finding is only a note.
-func (p *preview) compareCookies(host string, locations []location) {
-	for _, l := range locations {
-		isSecure := isTrue(annotation(l.owner, "session-cookie-secure")) || strings.EqualFold(annotation(l.owner, "session-cookie-samesite"), "None")
-		if annotation(l.owner, "affinity") != "cookie" || isSecure {
-			continue
-		}
-		f := Finding{Works, findingCookie, "ingress-nginx marks the affinity cookie Secure on HTTPS connections, but Holdfast does not", ""}
-		if slices.Contains(p.decision.Secure, host) || isTrue(annotation(l.owner, "force-ssl-redirect")) {
-			f.Verdict = Differs
-			f.Fix = "set session-cookie-secure to true, unless clients need affinity over plain HTTP too"
-		}
-		p.resultOf(l.owner).add(f)
 	}
 }
 

@@ -75,7 +75,6 @@ const (
 	findingBodySize      = "BodySize"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"
-	findingCookie        = "AffinityCookie"
 	findingCanary        = "Canary"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"

@@ -258,6 +258,16 @@ func startReplicas(t *testing.T, count int) (port int, endpoints []string) {
 	return port, endpoints
 }
 
+func TestIngressLibrary_AffinityCookieIsSecureOverTLS(t *testing.T) {
+	p := serveBothSchemes(t, startApp(t, respondOK)+annotatedYAML("/cart", "affinity: cookie"), unchanged)
+	for scheme, want := range map[string]bool{"http": false, "https": true} {
+		cookie, err := http.ParseSetCookie(p.roundTrip(t, http.MethodGet, scheme+"://shop.example/cart", "").header.Get("Set-Cookie"))
+		if err != nil || cookie.Secure != want {
+			t.Errorf("%s: cookie = %v, %v; want Secure: %t", scheme, cookie, err, want)
+		}
+	}
+}
+
 func TestIngressLibrary_CookieAffinitySurvivesEndpointChanges(t *testing.T) {
 	port, endpoints := startReplicas(t, 3)
 	sticky := annotatedYAML("/cart", "affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "session-cookie-expires: '5'", "session-cookie-samesite: none")

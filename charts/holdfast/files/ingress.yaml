@@ -491,6 +491,9 @@ spec:
         dynamic-cookie-key {{ sha256sum .template.uid }}
         http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
         http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
+        acl arrived_over_tls ssl_fc
+        acl arrived_over_tls dst_port {{ .httpsPort }}
+        http-request set-var-fmt(txn.cookie_attributes) "%[var(txn.cookie_attributes)]; Secure" if arrived_over_tls !{ var(txn.cookie_attributes) -m sub "; Secure" }
         http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
         http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
         http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
