@@ -54,6 +54,8 @@ type Renderer struct {
 	lastFiles *auxiliaryFiles
 	// seesServers is true if maySeeServers is true for any template.
 	seesServers bool
+	// readsObjects is true if mayReadObjects is true for any template.
+	readsObjects bool
 	// lastExecution is nil unless the last execution of the templates can be reused with other servers.
 	lastExecution *execution
 }
@@ -131,6 +133,7 @@ func (r *Renderer) parse() error {
 			}
 			definedIn[t.Name()] = name
 			r.seesServers = r.seesServers || maySeeServers(t.Root)
+			r.readsObjects = r.readsObjects || mayReadObjects(t.Root)
 			instrumentTree(t.Tree)
 			template.Must(r.templates.AddParseTree(t.Name(), t.Tree))
 		}

@@ -129,6 +129,13 @@ func (i *Inputs) SetAccepted(objects []*unstructured.Unstructured) {
 	i.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
 }
 
+// Accepted returns the Ingresses that were last passed to SetAccepted.
+func (i *Inputs) Accepted() []*unstructured.Unstructured {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.accepted
+}
+
 // Snapshot returns the cached objects of the given resources, which must have been passed to
 // Update. If a resource has not synced or is unavailable, it returns an *Error that names it:
 // partial input could render a valid configuration that lacks routes.

@@ -87,8 +87,9 @@ type revision struct {
 	// spec and hash are the result of store.RenderSpec.
 	spec *v1alpha1.HAProxyTemplateConfigSpec
 	hash string
-	// renderer is nil if err is set.
+	// renderer and filter are nil if err is set.
 	renderer *render.Renderer
+	filter   *render.ChangeFilter
 	err      error
 	// firstSeen is when the revision was compiled. Its syncGrace starts at that time.
 	firstSeen time.Time
@@ -102,6 +103,9 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTem
 		return rev
 	}
 	rev.renderer, rev.err = render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: template.ObjectMeta, Spec: *spec})
+	if rev.err == nil {
+		rev.filter = rev.renderer.NewChangeFilter()
+	}
 	return rev
 }
 
@@ -112,6 +116,9 @@ func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 	err := rev.err
 	if err == nil {
 		source.Objects, err = in.snapshot(ctx, rev.spec)
+	}
+	if err == nil {
+		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted())
 	}
 	syncing := errors.Is(err, render.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
 	source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace

@@ -1,0 +1,86 @@
+package ingress
+
+import (
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// maxScopeSize bounds the memory of a Scope. A Scope that has reached it includes everything.
+const maxScopeSize = 100_000
+
+// Scope is a superset of the objects that can affect a Result. It never shrinks, because an earlier revision of an
+// Ingress may still be served.
+type Scope struct {
+	options    *Options
+	namespaces sets.Set[string]
+	services   sets.Set[Object]
+}
+
+// NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
+func NewScope(options *Options) *Scope {
+	s := &Scope{
+		options: options, services: sets.New[Object](),
+		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
+	}
+	s.addService(options.DefaultBackend.Namespace, options.DefaultBackend.Service)
+	for _, shared := range slices.Concat(options.SharedClientCAs, options.SharedAuthSecrets) {
+		namespace, _, _ := strings.Cut(shared, "/")
+		s.namespaces.Insert(namespace)
+	}
+	return s
+}
+
+// Add adds the objects that an Ingress may use.
+func (s *Scope) Add(i *networkingv1.Ingress) {
+	if s.isFull() {
+		return
+	}
+	s.namespaces.Insert(i.Namespace)
+	s.addBackend(i.Namespace, i.Spec.DefaultBackend)
+	for _, rule := range i.Spec.Rules {
+		if rule.HTTP != nil {
+			for _, path := range rule.HTTP.Paths {
+				s.addBackend(i.Namespace, &path.Backend)
+			}
+		}
+	}
+	if u := authURLOf(i); u != nil {
+		if service, ok := u.service(i.Namespace, s.options); ok {
+			s.addService(service.Namespace, service.Name)
+		}
+	}
+}
+
+func (s *Scope) addBackend(namespace string, b *networkingv1.IngressBackend) {
+	if b != nil && b.Service != nil {
+		s.addService(namespace, b.Service.Name)
+	}
+}
+
+func (s *Scope) addService(namespace, name string) {
+	s.namespaces.Insert(namespace)
+	s.services.Insert(Object{"Service", namespace, name})
+}
+
+func (s *Scope) isFull() bool { return len(s.namespaces)+len(s.services) >= maxScopeSize }
+
+// HasClass reports whether an Ingress with these annotations and this spec.ingressClassName may be served. That is
+// true without a class, because the served class can become the default.
+func (s *Scope) HasClass(annotations map[string]string, className string) bool {
+	if class, ok := annotations[classAnnotation]; ok {
+		return class == s.options.Class
+	}
+	return className == "" || className == s.options.Class
+}
+
+// HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so
+// that they have been accepted by the time that an Ingress switches to them.
+func (s *Scope) HasNamespace(namespace string) bool { return s.isFull() || s.namespaces.Has(namespace) }
+
+// HasEndpoints reports whether the EndpointSlices of a Service are in scope.
+func (s *Scope) HasEndpoints(namespace, service string) bool {
+	return s.isFull() || s.services.Has(Object{"Service", namespace, service})
+}

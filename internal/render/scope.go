@@ -1,0 +1,96 @@
+package render
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"text/template/parse"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+)
+
+// ChangeFilter postpones the changes of objects that a template does not serve, so that they cause no render.
+//
+// A watched resource keeps its previous objects until one of its changes is in scope. Then all of its changes appear
+// together. That is what a slow watch does, so resourceVersions stay in order and no object seems to be deleted.
+// It is not safe for concurrent use.
+type ChangeFilter struct {
+	// scope is nil if the templates can read any object.
+	scope *ingress.Scope
+	// ingresses are the Ingresses of the last call of Apply, and previous is its result.
+	ingresses []*unstructured.Unstructured
+	previous  Snapshot
+}
+
+// NewChangeFilter returns a filter for the snapshots that r renders.
+func (r *Renderer) NewChangeFilter() *ChangeFilter {
+	if r.readsObjects {
+		return &ChangeFilter{}
+	}
+	return &ChangeFilter{scope: ingress.NewScope(&r.ingress.Options)}
+}
+
+// Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
+// quarantined Ingresses.
+func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructured) Snapshot {
+	if f.scope == nil {
+		return newest
+	}
+	f.extendScope(append(newest.objectsOfKinds("Ingress"), accepted...))
+	out := maps.Clone(newest)
+	for name, previous := range f.previous {
+		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
+		if !slices.ContainsFunc(added, f.isInScope) && !slices.ContainsFunc(removed, f.isInScope) {
+			out[name] = previous
+		}
+	}
+	f.previous = out
+	return out
+}
+
+func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
+	_, added := sliceutil.Diff(f.ingresses, ingresses)
+	f.ingresses = ingresses
+	for _, o := range added {
+		if !f.isInScope(o) {
+			continue
+		}
+		typed, _ := toTyped(o) // the render reports a malformed object
+		if i, ok := typed.(*networkingv1.Ingress); ok {
+			f.scope.Add(i)
+		}
+	}
+}
+
+func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
+	switch o.GetKind() {
+	case "Ingress":
+		className, _, _ := unstructured.NestedString(o.Object, "spec", "ingressClassName")
+		return f.scope.HasClass(o.GetAnnotations(), className)
+	case "EndpointSlice":
+		service, _, _ := unstructured.NestedString(o.Object, "metadata", "labels", discoveryv1.LabelServiceName)
+		return f.scope.HasEndpoints(o.GetNamespace(), service)
+	case "Service", "Secret":
+		return f.scope.HasNamespace(o.GetNamespace())
+	}
+	return true
+}
+
+// objectFunctions matches the template functions that call renderState.watched.
+var objectFunctions = regexp.MustCompile(`\b(lookup|omitted|resources?)\b`)
+
+// mayReadObjects reports whether an action of a template mentions one of objectFunctions.
+func mayReadObjects(node parse.Node) bool {
+	if b := branchOf(node); b != nil {
+		return mayReadObjects(b.Pipe) || mayReadObjects(b.List) || mayReadObjects(b.ElseList)
+	}
+	if list, ok := node.(*parse.ListNode); ok {
+		return list != nil && slices.ContainsFunc(list.Nodes, mayReadObjects)
+	}
+	return node.Type() != parse.NodeText && objectFunctions.MatchString(node.String())
+}

@@ -1,0 +1,90 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+)
+
+func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
+	ingress := func(namespace, class, annotations string) *unstructured.Unstructured {
+		return object(t, fmt.Sprintf(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %s, name: web, annotations: {%s}},
+  spec: {ingressClassName: %q, defaultBackend: {service: {name: default}}, rules: [{http: {paths: [{backend: {service: {name: web}}}]}}]}}`, namespace, annotations, class))
+	}
+	named := func(kind, namespace, name string) *unstructured.Unstructured {
+		return object(t, fmt.Sprintf(`{apiVersion: v1, kind: %s, metadata: {namespace: %s, name: %s, labels: {kubernetes.io/service-name: %[3]s}}}`, kind, namespace, name))
+	}
+	with := func(s Snapshot, objects ...*unstructured.Unstructured) Snapshot {
+		s = maps.Clone(s)
+		for _, o := range objects {
+			s[o.GetKind()] = Kind{Objects: append(slices.Clone(s[o.GetKind()].Objects), o)}
+		}
+		return s
+	}
+	template := loadTemplate(t, ingressTemplate)
+	setIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
+	library, err := Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template.Spec.HAProxyConfig.Template += `{{ if true }}{{ range resources "services" }}{{ end }}{{ end }}`
+	custom, err := Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	base := with(Snapshot{"Service": {}, "Secret": {}, "EndpointSlice": {}, "IngressClass": {}},
+		ingress("shop", "holdfast", `nginx.ingress.kubernetes.io/auth-url: "http://login.sso.svc/check"`), ingress("other", "other", ""))
+	accepted := []*unstructured.Unstructured{ingress("quarantined", "holdfast", "")}
+
+	for name, tc := range map[string]struct {
+		changed *unstructured.Unstructured
+		want    int
+	}{
+		"Ingress of another class":     {ingress("new", "other", ""), 0},
+		"Service of another fleet":     {named("Service", "other", "web"), 0},
+		"Secret of another fleet":      {named("Secret", "other", "web"), 0},
+		"endpoints of another fleet":   {named("EndpointSlice", "other", "web"), 0},
+		"endpoints without an Ingress": {named("EndpointSlice", "shop", "database"), 0},
+		"served Ingress":               {ingress("new", "holdfast", ""), 1},
+		"class annotation":             {ingress("new", "other", "kubernetes.io/ingress.class: holdfast"), 1},
+		"Ingress without a class":      {ingress("new", "", ""), 1},
+		"served Service":               {named("Service", "shop", "web"), 1},
+		"served endpoints":             {named("EndpointSlice", "shop", "web"), 1},
+		"default backend":              {named("EndpointSlice", "shop", "default"), 1},
+		"authentication server":        {named("EndpointSlice", "sso", "login"), 1},
+		"accepted revision":            {named("EndpointSlice", "quarantined", "web"), 1},
+		"earlier revision":             {named("EndpointSlice", "earlier", "web"), 1},
+		"shared CA":                    {named("Secret", "pki", "ca"), 1},
+		"default certificate":          {named("Secret", "tls", "default"), 1},
+		"published Service":            {named("Service", "edge", "proxy"), 1},
+		"other kind":                   {named("IngressClass", "other", "other"), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			expect := func(what string, r *Renderer, from, to Snapshot, want int) {
+				f := r.NewChangeFilter()
+				f.Apply(with(from, ingress("earlier", "holdfast", "")), accepted)
+				before := f.Apply(from, accepted)
+				if got := len(f.Apply(to, accepted).Diff(before)); got != want {
+					t.Errorf("%s: got %d changes, want %d", what, got, want)
+				}
+			}
+			expect("creation", library, base, with(base, tc.changed), tc.want)
+			expect("deletion", library, with(base, tc.changed), base, tc.want)
+			expect("template that reads objects", custom, base, with(base, tc.changed), 1)
+		})
+	}
+
+	t.Run("postponed objects appear with their Ingress", func(t *testing.T) {
+		f := library.NewChangeFilter()
+		f.Apply(base, nil)
+		s := with(base, named("Service", "new", "web"), named("Secret", "new", "web"), named("EndpointSlice", "new", "web"))
+		f.Apply(s, nil)
+		s = with(s, ingress("new", "holdfast", ""))
+		if missing := s.Diff(f.Apply(s, nil)); len(missing) > 0 {
+			t.Errorf("still postponed: %v", missing)
+		}
+	})
+}
