@@ -1,9 +1,7 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -137,44 +135,5 @@ func TestInheritsValidation_RequiresPlanToMatchText(t *testing.T) {
 		if InheritsValidation(before.plan, before.text, next.plan, next.text) || InheritsValidation(next.plan, next.text, before.plan, before.text) {
 			t.Errorf("validation is inherited despite %s", name)
 		}
-	}
-}
-
-// largeDraft returns a draft with 3,000 backends.
-func largeDraft() draft {
-	d := validDraft()
-	for n := range 3000 {
-		b := draftBackend{name: fmt.Sprintf("web-%d", n), settings: []string{"# Service a/web", "mode http", "balance roundrobin", "option forwardfor"}}
-		for s := range 10 {
-			b.servers = append(b.servers, draftServer{name: fmt.Sprintf("srv-10-0-%d-%d", n%250, s), address: fmt.Sprintf("10.0.%d.%d:8080", n%250, s)})
-		}
-		d.blocks[0].backends = append(d.blocks[0].backends, b)
-		d.files["maps/str.map"] = append(d.files["maps/str.map"], b.name+".example "+b.name)
-	}
-	return d
-}
-
-func BenchmarkInheritsValidation(b *testing.B) {
-	before := largeDraft().output()
-	for name, change := range map[string]func(d *draft){
-		"an address": func(d *draft) { d.blocks[0].backends[1000].servers[3].address = "10.9.9.9:80" },
-		"a server":   func(d *draft) { d.blocks[0].backends[1000].servers = d.blocks[0].backends[1000].servers[1:] },
-		"a backend":  func(d *draft) { d.blocks[0].backends[1000].name = "new"; d.files["maps/str.map"][0] = "a new" },
-		"all servers": func(d *draft) {
-			for i := range d.blocks[0].backends[3:] {
-				d.blocks[0].backends[3+i].servers[0].name = "s1"
-			}
-		},
-	} {
-		next := largeDraft()
-		change(&next)
-		after := next.output()
-		b.Run(strings.ReplaceAll(name, " ", "_"), func(b *testing.B) {
-			for b.Loop() {
-				if !InheritsValidation(before.plan, before.text, after.plan, after.text) {
-					b.Fatal("validation was not inherited")
-				}
-			}
-		})
 	}
 }

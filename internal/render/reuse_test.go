@@ -152,3 +152,32 @@ func TestRender_ChangedDocumentExecutesTemplates(t *testing.T) {
 		expectFreshOutput(t, used, unused, s.withDocuments(map[string]string{"note": text}), Options{})
 	}
 }
+
+func manyRoutes(count int, template *v1alpha1.HAProxyTemplateConfig) Snapshot {
+	snapshot := Snapshot{}
+	for name := range template.Spec.WatchedResources {
+		snapshot[name] = Kind{}
+	}
+	add := func(name string, content map[string]any) {
+		kind := snapshot[name]
+		kind.Objects = append(kind.Objects, &unstructured.Unstructured{Object: content})
+		snapshot[name] = kind
+	}
+	for i := range count {
+		service := fmt.Sprintf("svc-%d", i)
+		meta := func(name string, labels map[string]any) map[string]any {
+			return map[string]any{"namespace": "shop", "name": name, "labels": labels, "creationTimestamp": "2026-01-01T00:00:00Z"}
+		}
+		add("ingresses", map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": meta(fmt.Sprint("route-", i), nil),
+			"spec": map[string]any{"ingressClassName": "holdfast", "rules": []any{map[string]any{"host": fmt.Sprintf("h%d.example", i),
+				"http": map[string]any{"paths": []any{map[string]any{"path": "/", "pathType": "Prefix",
+					"backend": map[string]any{"service": map[string]any{"name": service, "port": map[string]any{"number": int64(80)}}}}}}}}}})
+		add("services", map[string]any{"apiVersion": "v1", "kind": "Service", "metadata": meta(service, nil),
+			"spec": map[string]any{"ports": []any{map[string]any{"name": "web", "port": int64(80)}}}})
+		add("endpoints", map[string]any{"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+			"metadata": meta(service, map[string]any{"kubernetes.io/service-name": service}), "addressType": "IPv4",
+			"ports":     []any{map[string]any{"name": "web", "port": int64(8080)}},
+			"endpoints": []any{map[string]any{"addresses": []any{fmt.Sprintf("10.1.%d.%d", i/250, i%250)}}}})
+	}
+	return snapshot
+}

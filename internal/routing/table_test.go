@@ -261,36 +261,6 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 	})
 }
 
-// BenchmarkNew measures a table and its loss for 3,000 applications with a certificate each.
-func BenchmarkNew(b *testing.B) {
-	s := site{configuration: bindList, backends: map[string]int{}, files: map[string]string{}}
-	certificate := issue(b, "*.example")
-	var rows, list strings.Builder
-	for i := range 3000 {
-		fmt.Fprintf(&rows, "%d.example/ b%d\n", i, i)
-		fmt.Fprintf(&list, "ssl/%d %d.example\n", i, i)
-		s.backends[fmt.Sprint("b", i)] = 3
-		s.files[fmt.Sprint("ssl/", i)] = certificate
-	}
-	s.rows = rows.String()
-	s.files["files/list"] = list.String()
-	first := s.table()
-	run := func(name string, previous *Table) {
-		p := s.plan()
-		p.Maps = first.plan.Maps // as the renderer shares them
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				Lost(previous, New(p, s.content, previous))
-			}
-		})
-	}
-	run("fresh", nil)
-	s.backends["b0"] = 4
-	run("endpoints", first)
-	s.files["ssl/0"] = issue(b, "*.example")
-	run("renewal", first)
-}
-
 func TestTable_ForwardingBackendsExcludeRedirectsAndClosedRoutes(t *testing.T) {
 	table := site{backends: map[string]int{"a_web_80": 1, "a_web_redirect": 0, "a_redirect": 0, "b_redirect": 0, "own_redirect": 1, ClosedBackend: 0}}.table()
 	if total, empty := table.ForwardingBackends(); total != 3 || empty != 1 {

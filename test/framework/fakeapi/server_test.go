@@ -3,8 +3,6 @@ package fakeapi
 import (
 	"context"
 	"errors"
-	"strconv"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -204,73 +202,4 @@ func testClients(t *testing.T) {
 	if made, err = core.CoreV1().Pods(ns).Patch(t.Context(), made.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil || made.Labels["a"] != "b" {
 		t.Errorf("patched pod %v: %v", made, err)
 	}
-}
-
-func BenchmarkLeaseUpdate(b *testing.B) {
-	b.Run("tracked", func(b *testing.B) { benchmarkLeaseUpdate(b, Options{}) })
-	b.Run("tracked from apply", func(b *testing.B) { benchmarkLeaseUpdate(b, Options{TrackFromApply: true}) })
-}
-
-func benchmarkLeaseUpdate(b *testing.B, o Options) {
-	s := New(o)
-	core, _ := clientsOf(b, s, "one")
-	leases := core.CoordinationV1().Leases(ns)
-	current, err := leases.Create(b.Context(), lease("l"), metav1.CreateOptions{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer reportCPU(b)()
-	for b.Loop() {
-		renewed := metav1.NewMicroTime(current.Spec.RenewTime.Add(time.Second))
-		current.Spec.RenewTime = &renewed
-		if current, err = leases.Update(b.Context(), current, metav1.UpdateOptions{}); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-func BenchmarkOutputStatusUpdate(b *testing.B) {
-	s := New(Options{TrackFromApply: true})
-	_, haptic := clientsOf(b, s, "one")
-	outputs := haptic.HapticV1alpha1().HAProxyCfgs(ns)
-	current, err := outputs.Create(b.Context(), output("o"), metav1.CreateOptions{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer reportCPU(b)()
-	for i := 0; b.Loop(); i++ {
-		current.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{SetID: strconv.Itoa(i)}
-		if current, err = outputs.UpdateStatus(b.Context(), current, metav1.UpdateOptions{}); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-func BenchmarkLeaseGet(b *testing.B) {
-	s := New(Options{})
-	core, _ := clientsOf(b, s, "one")
-	leases := core.CoordinationV1().Leases(ns)
-	if _, err := leases.Create(b.Context(), lease("l"), metav1.CreateOptions{}); err != nil {
-		b.Fatal(err)
-	}
-	defer reportCPU(b)()
-	for b.Loop() {
-		if _, err := leases.Get(b.Context(), "l", metav1.GetOptions{}); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-// reportCPU reports the CPU time per operation, which other load on the machine affects less than
-// wall time.
-func reportCPU(b *testing.B) func() {
-	spent := func() time.Duration {
-		var usage syscall.Rusage
-		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-			b.Fatal(err)
-		}
-		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	}
-	before := spent()
-	return func() { b.ReportMetric(float64((spent()-before).Microseconds())/float64(b.N), "cpu-us/op") }
 }
