@@ -379,12 +379,21 @@ bench: build ## Run the benchmarks and print one line per performance target.
 	@hack/bench.sh
 	@hack/bench.sh demo
 
-APPLICATIONS ?= 300,3000
+APPLICATIONS ?= 3000
+BENCHFLAGS ?=
 WINDOW ?= 1m
 
 .PHONY: bench-peers
 bench-peers: build ## Compare Holdfast with the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.2].
-	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW)
+	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
+
+.PHONY: bench-scale
+bench-scale: build ## Measure up to 50 proxies, ten fleets, and the cost of objects that a fleet does not serve.
+	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
+
+.PHONY: bench-docs
+bench-docs: ## Put the last results of bench-peers and bench-scale into the README and docs/.
+	@$(GO) run ./test/bench -only docs
 
 .PHONY: bench-requests
 bench-requests: build haproxy ## Compare the CPU time per request with a minimal HAProxy and the traefik on PATH.

@@ -4,6 +4,7 @@
 #	hack/bench.sh -only lists,memory   # arguments go to test/bench
 #	hack/bench.sh demo                 # measures how quickly the demo serves new routes
 #	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
+#	hack/bench.sh scale -fleets 3      # measures many proxies and many fleets
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -19,9 +20,13 @@ for b in devcluster holdfast-apiserver; do
 	}
 done
 
-if [[ ${1:-} == peers ]] && ! command -v traefik >/dev/null; then
-	say "traefik is not on PATH; install it, for example from conda-forge" >&2
-	exit 1
+peer=
+if [[ ${1:-} == peers && $* != *-traefik=false* ]]; then
+	command -v traefik >/dev/null || {
+		say "traefik is not on PATH; install it, for example from conda-forge" >&2
+		exit 1
+	}
+	peer=", Traefik $(traefik version | sed -n 's/^Version: *//p')"
 fi
 
 # Keep the path short: the cluster creates Unix sockets below it.
@@ -57,19 +62,23 @@ start() {
 }
 
 say "building the benchmarks"
-go build -o "$work/bench" ./test/bench
+CGO_ENABLED=0 go build -ldflags=-w -o "$work/bench" ./test/bench
 say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
 	set -- -only routes
 	# Only HAProxy 3.4 adds backends at run time.
 	[[ ! -x $bin/haproxy || $("$bin/haproxy" -v) != *" 3.4"* ]] || set -- -only routes,apps
 	quietly hack/demo.sh up
-elif [[ ${1:-} == peers ]]; then
-	set -- -only peers "${@:2}"
+elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	# Report the version that the pods use.
 	PATH=$bin:$PATH
-	say "$(haproxy -v | sed -n '1s/ - .*//p'), Traefik $(traefik version | sed -n 's/^Version: *//p'), $(nproc) cores"
+	sha=without
+	! grep -qwE 'sha_ni|sha2' /proc/cpuinfo || sha=with
+	environment="HAProxy $(haproxy -v | sed -nE '1s/.*version ([0-9.]+).*/\1/p')$peer, $(nproc) cores $sha SHA instructions"
+	say "$environment"
+	set -- -only "$1" -environment "$environment" -results "$PWD/_output/bench" -manifests "$work/manifests.yaml" "${@:2}"
 	start "$bin" test/bench/peers-manifests
+	"$cluster" kubectl kustomize test/bench/peers-manifests >"$work/manifests.yaml"
 else
 	start "$bin" test/bench/manifests
 	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null

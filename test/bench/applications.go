@@ -24,17 +24,32 @@ const (
 	applicationNamespace = "bench-apps"
 	// backendPort is the port of every endpoint. One server answers on all addresses.
 	backendPort = 9000
+	// applicationWriters is high so that etcd can commit many writes at once.
+	applicationWriters = 32
 )
 
 // applications creates and changes the objects of numbered applications. Each has an Ingress, a
 // Service, an EndpointSlice with two endpoints and, if it uses TLS, its own certificate.
 type applications struct {
-	core kubernetes.Interface
+	core             kubernetes.Interface
+	namespace, class string
 	// next is the number of the next new application or host.
 	next int
 	// moves counts the endpoint changes, so that each one uses a new address.
 	moves int
 }
+
+// newApplications creates a namespace for applications of an Ingress class, and the first few of them, which have no TLS.
+func (c *cluster) newApplications(ctx context.Context, namespace, class string) (*applications, error) {
+	if _, err := c.core.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, metav1.CreateOptions{}); err != nil {
+		return nil, fmt.Errorf("creating namespace %s: %w", namespace, err)
+	}
+	a := &applications{core: c.core, namespace: namespace, class: class}
+	return a, a.grow(ctx, plainRoutes, false)
+}
+
+// churned returns the application that the ith change under churn affects.
+func churned(i int) int { return plainRoutes + i%churnApplications }
 
 func applicationName(n int) string { return "app-" + strconv.Itoa(n) }
 func applicationHost(n int) string { return applicationName(n) + ".example" }
@@ -64,7 +79,7 @@ func (a *applications) reserve() int {
 // grow creates count applications.
 func (a *applications) grow(ctx context.Context, count int, withTLS bool) error {
 	writers, ctx := errgroup.WithContext(ctx)
-	writers.SetLimit(fillWorkers)
+	writers.SetLimit(applicationWriters)
 	p := progress{what: "applications created", total: count}
 	for i := range count {
 		n := a.reserve()
@@ -74,7 +89,7 @@ func (a *applications) grow(ctx context.Context, count int, withTLS bool) error 
 			}
 			return a.createHost(ctx, n, n, withTLS)
 		})
-		if count > 1 {
+		if count > plainRoutes {
 			p.update(i + 1)
 		}
 	}
@@ -87,10 +102,10 @@ func (a *applications) createBackend(ctx context.Context, n int) error {
 		ObjectMeta: metav1.ObjectMeta{Name: applicationName(n)},
 		Spec:       corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone, Ports: []corev1.ServicePort{{Name: "http", Port: backendPort}}},
 	}
-	if _, err := a.core.CoreV1().Services(applicationNamespace).Create(ctx, service, metav1.CreateOptions{}); err != nil {
+	if _, err := a.core.CoreV1().Services(a.namespace).Create(ctx, service, metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating a Service: %w", err)
 	}
-	if _, err := a.core.DiscoveryV1().EndpointSlices(applicationNamespace).Create(ctx, newSlice(n, podAddress(2*n+1)), metav1.CreateOptions{}); err != nil {
+	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Create(ctx, newSlice(n, podAddress(2*n+1)), metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating an EndpointSlice: %w", err)
 	}
 	return nil
@@ -113,19 +128,19 @@ func (a *applications) createHost(ctx context.Context, n, backend int, withTLS b
 	ingress := newRoute(applicationHost(n), applicationName(backend))
 	// Also set the class annotation. Traefik serves an IngressClass only if it names Traefik's
 	// controller, but accepts any class in the annotation.
-	ingress.Annotations = map[string]string{"kubernetes.io/ingress.class": *ingress.Spec.IngressClassName}
+	ingress.Annotations = map[string]string{"kubernetes.io/ingress.class": a.class}
 	ingress.Spec.IngressClassName = nil
 	if withTLS {
 		secret, err := newTLSSecret(n)
 		if err != nil {
 			return err
 		}
-		if _, err := a.core.CoreV1().Secrets(applicationNamespace).Create(ctx, secret, metav1.CreateOptions{}); err != nil {
+		if _, err := a.core.CoreV1().Secrets(a.namespace).Create(ctx, secret, metav1.CreateOptions{}); err != nil {
 			return fmt.Errorf("creating a TLS Secret: %w", err)
 		}
 		ingress.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{applicationHost(n)}, SecretName: secret.Name}}
 	}
-	if _, err := a.core.NetworkingV1().Ingresses(applicationNamespace).Create(ctx, ingress, metav1.CreateOptions{}); err != nil {
+	if _, err := a.core.NetworkingV1().Ingresses(a.namespace).Create(ctx, ingress, metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating an Ingress: %w", err)
 	}
 	return nil
@@ -149,7 +164,7 @@ func (a *applications) renew(ctx context.Context, n int) (*x509.CertPool, error)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := a.core.CoreV1().Secrets(applicationNamespace).Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
+	if _, err := a.core.CoreV1().Secrets(a.namespace).Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
 		return nil, fmt.Errorf("renewing a certificate: %w", err)
 	}
 	pool := x509.NewCertPool()
@@ -162,7 +177,7 @@ func (a *applications) moveEndpoint(ctx context.Context, n int) (string, error) 
 	a.moves++
 	// Count down from the end of the range, away from the addresses of new applications.
 	address := podAddress(250*120 - a.moves)
-	if _, err := a.core.DiscoveryV1().EndpointSlices(applicationNamespace).Update(ctx, newSlice(n, address), metav1.UpdateOptions{}); err != nil {
+	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Update(ctx, newSlice(n, address), metav1.UpdateOptions{}); err != nil {
 		return "", fmt.Errorf("changing an endpoint: %w", err)
 	}
 	return address, nil
@@ -196,9 +211,9 @@ func (e expectation) await(ctx context.Context, address string) error {
 		if err == nil {
 			return nil
 		}
-		// Poll less often as time passes. This adds at most 5% to the result, and leaves the CPU to
-		// the proxy.
-		if wait(ctx, max(2*time.Millisecond, time.Since(began)/20)) != nil {
+		// Poll less often as time passes, to leave the CPU to the proxy. Two endpoints take turns, so this adds
+		// two intervals to the result at most: 1 ms or 5%.
+		if wait(ctx, max(500*time.Microsecond, time.Since(began)/40)) != nil {
 			return fmt.Errorf("waiting for %s at %s: %w", host, address, err)
 		}
 	}

@@ -3,103 +3,155 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // quantity is one row of the comparison with other products, together with Holdfast's target.
 type quantity struct {
-	title string
-	// bound is the highest value that meets the target. If peer is set, it is a ratio to the value
-	// of that product.
-	bound float64
-	peer  string
+	Title string `json:"title"`
+	// Bound is the highest value that meets the target, or nil if there is no target. If Peer is set, it is a ratio
+	// to the value of that product.
+	Bound *float64 `json:"bound,omitempty"`
+	Peer  string   `json:"peer,omitempty"`
+}
+
+func atMost(title string, bound float64, peer string) quantity {
+	return quantity{Title: title, Bound: &bound, Peer: peer}
+}
+
+func changeCPUGrowth(baseline int) quantity {
+	return atMost(fmt.Sprintf("CPU per endpoint change, relative to %d applications", baseline), 3, "")
 }
 
 var (
-	endpointLatency              = quantity{"Endpoint change served, ms", 1.0 / 20, traefik}
-	endpointLatencyDuringRenewal = quantity{"The same during another host's renewal, ms", 1.0 / 20, traefik}
-	hostLatency                  = quantity{"New TLS host for a known backend, ms", 1.0 / 5, traefik}
-	hostReloads                  = quantity{"Reloads for these new hosts", 0, ""}
-	renewalLatency               = quantity{"Certificate renewal, ms", 1.0 / 5, traefik}
-	applicationLatency           = quantity{"New application, ms", 1, traefik}
-	idleCPU                      = quantity{"CPU when idle, % of a core", 2, traefik}
-	churnCPU                     = quantity{"CPU under churn, % of a core", 1.0 / 6, traefik}
-	etcdWrites                   = quantity{"etcd writes under churn, MB a minute", 3, ""}
-	etcdWritesLargeFleet         = quantity{"The same with 10 proxies, MB a minute", 3, ""}
-	peakMemory                   = quantity{"Peak resident memory of the controller, MiB", 500, ""}
-	requestCPU                   = quantity{"CPU per request, µs", 1.5, minimalHAProxy}
-	loggedRequestCPU             = quantity{"The same with an access log, µs", 1.5, minimalHAProxy}
-	crowdedRequestCPU            = quantity{"The same without a log, beside 3,000 annotated routes, µs", 1.05, withoutAnnotated}
+	endpointLatency              = atMost("Endpoint change served, ms", 1.0/50, traefik)
+	endpointLatencyDuringRenewal = atMost("Endpoint change during a renewal, ms", 1.0/50, traefik)
+	hostLatency                  = atMost("New TLS host for a known backend, ms", 1.0/15, traefik)
+	hostReloads                  = atMost("Reloads for these new hosts", 0, "")
+	renewalLatency               = atMost("Certificate renewal, ms", 1.0/15, traefik)
+	applicationLatency           = atMost("New application, ms", 1.0/10, traefik)
+	idleCPU                      = quantity{Title: "CPU when idle, % of a core", Peer: traefik}
+	churnCPU                     = atMost("CPU under churn, % of a core", 1.0/8, traefik)
+	changeCPU                    = quantity{Title: "CPU per endpoint change, ms", Peer: traefik}
+	outputMegabytes              = quantity{Title: "Size of the output with its plan, MB"}
+	hashFloor                    = quantity{Title: "Floor for a change: one pass of SHA-256, ms"}
+	etcdWrites                   = atMost("etcd writes under churn, MB a minute", 3, "")
+	peakMemory                   = atMost("Peak memory of the controller, MiB", 1.3, traefik)
+	requestCPU                   = atMost("CPU per request, µs", 1.5, minimalHAProxy)
+	loggedRequestCPU             = atMost("The same with an access log, µs", 1.5, minimalHAProxy)
+	crowdedRequestCPU            = atMost("The same without a log, beside 3,000 annotated routes, µs", 1.05, withoutAnnotated)
 )
 
 // comparison holds the results of all products for one number of applications.
 type comparison struct {
-	size int
-	// rows and products are in the order of their first result.
-	rows     []quantity
-	products []string
-	values   map[cell]float64
+	Size int `json:"applications"`
+	// Products and Rows are in the order of their first result.
+	Products []string        `json:"products"`
+	Rows     []comparisonRow `json:"rows"`
 }
 
-type cell struct {
-	quantity quantity
-	product  string
+type comparisonRow struct {
+	quantity
+	// Values is keyed by product.
+	Values map[string]float64 `json:"values"`
 }
 
-func newComparison(size int) *comparison {
-	return &comparison{size: size, values: map[cell]float64{}}
+func newComparison(size int) *comparison { return &comparison{Size: size} }
+
+// values returns the value of each product, or nil if the quantity was not measured.
+func (c *comparison) values(q quantity) map[string]float64 {
+	for _, row := range c.Rows {
+		if row.Title == q.Title {
+			return row.Values
+		}
+	}
+	return nil
 }
 
 func (c *comparison) set(q quantity, product string, value float64) {
-	if !slices.Contains(c.rows, q) {
-		c.rows = append(c.rows, q)
+	if c.values(q) == nil {
+		c.Rows = append(c.Rows, comparisonRow{q, map[string]float64{}})
 	}
-	if !slices.Contains(c.products, product) {
-		c.products = append(c.products, product)
+	if !slices.Contains(c.Products, product) {
+		c.Products = append(c.Products, product)
 	}
-	c.values[cell{q, product}] = value
+	c.values(q)[product] = value
 }
 
 // print writes a Markdown table. A value that was not measured is left empty.
 func (c *comparison) print(w io.Writer) {
-	header := fmt.Sprintf("| %d applications |", c.size)
-	rule := "|---|"
-	for _, product := range c.products {
-		header = header + " " + product + " |"
-		rule = rule + "--:|"
-	}
-	fmt.Fprintf(w, "\n%s Target | Met |\n%s---|---|\n", header, rule)
-	for _, q := range c.rows {
-		fmt.Fprintf(w, "| %s |", q.title)
-		for _, product := range c.products {
-			if value, measured := c.values[cell{q, product}]; measured {
-				fmt.Fprint(w, " ", formatValue(value))
+	fmt.Fprintln(w)
+	printRow(w, slices.Concat([]string{fmt.Sprintf("%d applications", c.Size)}, c.Products, []string{"Ratio", "Target", "Met"})...)
+	fmt.Fprintf(w, "|---|%s--:|---|---|\n", strings.Repeat("--:|", len(c.Products)))
+	for _, row := range c.Rows {
+		cells := []string{row.Title}
+		for _, product := range c.Products {
+			cell := ""
+			if value, measured := row.Values[product]; measured {
+				cell = formatFigure(value)
 			}
-			fmt.Fprint(w, " |")
+			cells = append(cells, cell)
 		}
-		fmt.Fprintf(w, " %s | %s |\n", q.target(), c.verdict(q))
+		printRow(w, append(cells, row.ratio(), row.target(), row.verdict())...)
 	}
+}
+
+func printRow(w io.Writer, cells ...string) {
+	fmt.Fprintln(w, strings.ReplaceAll("| "+strings.Join(cells, " | ")+" |", "  ", " "))
+}
+
+// formatFigure omits the decimal places beyond three significant digits.
+func formatFigure(v float64) string {
+	if v >= 100 {
+		return strconv.FormatFloat(v, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(math.Round(v*100)/100, 'g', 3, 64)
+}
+
+// formatRatio writes a small ratio as a fraction, such as 1/50.
+func formatRatio(v float64) string {
+	if v > 0 && v <= 0.5 {
+		return "1/" + formatFigure(1/v)
+	}
+	return formatFigure(v)
+}
+
+func (r comparisonRow) ratio() string {
+	value, measured := r.Values[holdfast]
+	if !measured || r.Values[r.Peer] == 0 {
+		return ""
+	}
+	return formatRatio(value / r.Values[r.Peer])
 }
 
 func (q quantity) target() string {
-	if q.peer == "" {
-		return "≤ " + formatValue(q.bound)
+	switch {
+	case q.Bound == nil:
+		return ""
+	case q.Peer == "":
+		return "≤ " + formatFigure(*q.Bound)
+	default:
+		return fmt.Sprintf("≤ %s × %s", formatRatio(*q.Bound), q.Peer)
 	}
-	return fmt.Sprintf("≤ %s × %s", formatValue(q.bound), q.peer)
 }
 
 // verdict says whether Holdfast meets the target.
-func (c *comparison) verdict(q quantity) string {
-	value, measured := c.values[cell{q, holdfast}]
+func (r comparisonRow) verdict() string {
+	value, measured := r.Values[holdfast]
 	base := 1.0
 	hasBase := true
-	if q.peer != "" {
-		base, hasBase = c.values[cell{q, q.peer}]
+	if r.Peer != "" {
+		base, hasBase = r.Values[r.Peer]
 	}
 	switch {
+	case r.Bound == nil:
+		return ""
 	case !measured || !hasBase:
 		return "unknown"
-	case value <= q.bound*base:
+	case value <= *r.Bound*base:
 		return "yes"
 	default:
 		return "no"

@@ -9,21 +9,23 @@ import (
 
 func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 	c := newComparison(300)
-	c.set(endpointLatency, holdfast, 50)
+	c.set(endpointLatency, holdfast, 20.44)
 	c.set(endpointLatency, traefik, 2000)
 	c.set(renewalLatency, holdfast, 500)
 	c.set(renewalLatency, traefik, 2000)
 	c.set(hostReloads, holdfast, 0)
 	c.set(idleCPU, holdfast, 0)
+	c.set(churnCPU, holdfast, 5)
 	var got strings.Builder
 	c.print(&got)
 	const want = `
-| 300 applications | Holdfast | Traefik | Target | Met |
-|---|--:|--:|---|---|
-| Endpoint change served, ms | 50 | 2000 | ≤ 0.05 × Traefik | yes |
-| Certificate renewal, ms | 500 | 2000 | ≤ 0.2 × Traefik | no |
-| Reloads for these new hosts | 0 | | ≤ 0 | yes |
-| CPU when idle, % of a core | 0 | | ≤ 2 × Traefik | unknown |
+| 300 applications | Holdfast | Traefik | Ratio | Target | Met |
+|---|--:|--:|--:|---|---|
+| Endpoint change served, ms | 20.4 | 2000 | 1/97.8 | ≤ 1/50 × Traefik | yes |
+| Certificate renewal, ms | 500 | 2000 | 1/4 | ≤ 1/15 × Traefik | no |
+| Reloads for these new hosts | 0 | | | ≤ 0 | yes |
+| CPU when idle, % of a core | 0 | | | | |
+| CPU under churn, % of a core | 5 | | | ≤ 1/8 × Traefik | unknown |
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("table (-want +got):\n%s", diff)

@@ -23,32 +23,38 @@ type settings struct {
 	profiles     string
 	soak         time.Duration
 	// applications has the sizes of the peers benchmark, in ascending order.
-	applications []int
-	window       time.Duration
+	applications         []int
+	baseline             int
+	changes              int
+	withTraefik          bool
+	window, idle         time.Duration
+	fleets               int
+	proxies              []int
+	manifests            string
+	results, environment string
 }
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, requests and peers)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, requests, peers, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
-	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes in the peers benchmark; the requests benchmark loads each proxy for a quarter of it")
-	s.applications = []int{300, 3000}
-	flag.Func("applications", "comma-separated numbers of applications in the peers benchmark (default 300,3000)", func(list string) error {
-		s.applications = nil
-		for item := range strings.SplitSeq(list, ",") {
-			size, err := strconv.Atoi(item)
-			if err != nil || size < minApplications {
-				return fmt.Errorf("%q is not a number of at least %d", item, minApplications)
-			}
-			s.applications = append(s.applications, size)
-		}
-		slices.Sort(s.applications)
-		return nil
-	})
+	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
+	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurement of idle CPU usage in the peers benchmark; use a multiple of driftPreventionInterval")
+	s.applications = []int{3000}
+	flag.Func("applications", "comma-separated numbers of applications in the peers benchmark (default 3000)", sizesFlag(&s.applications, minApplications))
+	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of a small fleet: each fleet of the scale benchmark, and the reference for the cost of a change in the peers benchmark (0 for none)")
+	flag.IntVar(&s.changes, "changes", 5, "number of changes of each kind whose median latency the peers benchmark reports")
+	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
+	flag.IntVar(&s.fleets, "fleets", 10, "number of fleets in the scale benchmark")
+	s.proxies = []int{1, 10, 50}
+	flag.Func("proxies", "comma-separated numbers of proxies in the scale benchmark (default 1,10,50)", sizesFlag(&s.proxies, 1))
+	flag.StringVar(&s.manifests, "manifests", "", "file with the installed manifests, from which the scale benchmark copies the fleet")
+	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the peers and scale benchmarks")
+	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -59,6 +65,22 @@ func main() {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "bench: %v\n", err)
 		os.Exit(1)
+	}
+}
+
+// sizesFlag returns a function that parses a comma-separated list into ascending sizes.
+func sizesFlag(sizes *[]int, least int) func(string) error {
+	return func(list string) error {
+		*sizes = nil
+		for item := range strings.SplitSeq(list, ",") {
+			size, err := strconv.Atoi(item)
+			if err != nil || size < least {
+				return fmt.Errorf("%q is not a number of at least %d", item, least)
+			}
+			*sizes = append(*sizes, size)
+		}
+		slices.Sort(*sizes)
+		return nil
 	}
 }
 
@@ -91,6 +113,8 @@ func benchmarks() []benchmark {
 		{name: "apps", measure: measureApps, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
+		{name: "scale", measure: measureScale, demo: true},
+		{name: "docs", measure: generateDocs, local: true, demo: true},
 	}
 }
 
@@ -125,7 +149,7 @@ func run(ctx context.Context, s settings, r *report) error {
 				return errors.Join(append(errs, err)...)
 			}
 		}
-		logf("measuring %s", b.name)
+		logf("running %s", b.name)
 		if err := b.measure(ctx, c, s, r); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", b.name, err))
 		}

@@ -5,32 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os/exec"
+	"slices"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
 	// peerTimeout limits the wait for a product to start or to serve a change.
-	peerTimeout = 5 * time.Minute
-	// peerRounds is the number of changes of each kind. The median is reported.
-	peerRounds = 5
+	peerTimeout = 3 * time.Minute
 	// churnInterval is the time between two endpoint changes under churn.
 	churnInterval = 500 * time.Millisecond
 	// churnApplications is the number of applications whose endpoints change under churn.
 	churnApplications = 100
 	minApplications   = plainRoutes + churnApplications
-	// largeFleet is the number of proxies for the second measurement of etcd writes.
-	largeFleet = 10
 
 	// A product has settled once it uses less than quietPercent of a core during quietPeriod. The
 	// period exceeds the two seconds for which Traefik holds back a change after the previous one.
 	quietPercent = 15
 	quietPeriod  = 2500 * time.Millisecond
+	// quietSamples is the number of times that the usage is read during quietPeriod.
+	quietSamples = 10
 	// publicationDelay lets Holdfast store a change or a new pod before steady costs are measured.
 	publicationDelay = 15 * time.Second
 )
@@ -38,41 +31,39 @@ const (
 // measurePeers runs Holdfast and Traefik one after the other against the same
 // objects, so that they never compete for the CPU.
 func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error {
-	if _, err := exec.LookPath("traefik"); err != nil {
-		return errors.New("traefik is not on PATH; install it, for example from conda-forge")
+	sizes := s.applications
+	if s.baseline >= minApplications && s.baseline < sizes[0] {
+		sizes = slices.Concat([]int{s.baseline}, sizes)
 	}
 	backend, err := serveBackend("")
 	if err != nil {
 		return err
 	}
 	defer backend.Close()
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: applicationNamespace}}
-	if _, err := c.core.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil {
-		return fmt.Errorf("creating namespace %s: %w", namespace.Name, err)
-	}
-
-	apps := &applications{core: c.core}
-	compare := func(size int, products ...product) error {
-		results := newComparison(size)
-		defer r.addComparison(results)
-		for _, p := range products {
-			logf("  %s with %d applications", p.name, size)
-			t := &trial{product: p, cluster: c, apps: apps, results: results}
-			if err := t.run(ctx); err != nil {
-				return fmt.Errorf("%s with %d applications: %w", p.name, size, err)
-			}
-		}
-		return nil
-	}
-	if err := apps.grow(ctx, plainRoutes, false); err != nil {
+	apps, err := c.newApplications(ctx, applicationNamespace, firstClass)
+	if err != nil {
 		return err
 	}
-	for _, size := range s.applications {
+	saved := peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. Churn lasted %.0f s, and idling %.0f s.",
+		s.environment, s.changes, s.window.Seconds(), s.idle.Seconds())}
+	for _, size := range sizes {
 		if err := apps.grow(ctx, size-apps.next, true); err != nil {
 			return err
 		}
-		if err := compare(size, c.holdfast(), newTraefik()); err != nil {
-			return err
+		results := newComparison(size)
+		r.addComparison(results)
+		saved.Comparisons = append(saved.Comparisons, results)
+		churnOnly := !slices.Contains(s.applications, size)
+		products := []product{c.holdfast()}
+		if s.withTraefik && !churnOnly {
+			products = append(products, newTraefik())
+		}
+		for _, p := range products {
+			logf("  %s with %d applications", p.name, size)
+			t := &trial{product: p, cluster: c, apps: apps, results: results, smallest: saved.Comparisons[0], churnOnly: churnOnly}
+			if err := errors.Join(t.run(ctx), saveResults(s.results, peersFile, saved)); err != nil {
+				return fmt.Errorf("%s with %d applications: %w", p.name, size, err)
+			}
 		}
 	}
 	return nil
@@ -84,6 +75,9 @@ type trial struct {
 	cluster *cluster
 	apps    *applications
 	results *comparison
+	// smallest has the results for the smallest size.
+	smallest  *comparison
+	churnOnly bool
 	// ip is the address of the product's proxy.
 	ip string
 }
@@ -107,14 +101,21 @@ func (t *trial) run(ctx context.Context) (err error) {
 }
 
 func (t *trial) record(q quantity, value float64) {
-	logf("    %s: %s", q.title, formatValue(value))
+	logf("    %s: %s", q.Title, formatValue(value))
 	t.results.set(q, t.name, value)
 }
 
-// recordCPU records a percentage of one core, and logs how the processes share it.
+// recordCPU records a percentage of one core, and how the processes share it.
 func (t *trial) recordCPU(q quantity, used cpuUsage) {
 	t.record(q, used.percent())
-	logf("      CPU time by process: %v", used.byProcess)
+	if t.name != holdfast {
+		return
+	}
+	for _, part := range []struct{ title, process string }{
+		{"controller", controllerProcess}, {"agent", agentProcess}, {"HAProxy", "haproxy"}, {"API server", serverProcess},
+	} {
+		t.record(quantity{Title: q.Title + ": " + part.title}, used.percentOf(part.process))
+	}
 }
 
 // cpuUsage is the CPU time that a product used during the elapsed time.
@@ -126,9 +127,14 @@ type cpuUsage struct {
 // percent returns the usage as a percentage of one core.
 func (u cpuUsage) percent() float64 { return 100 * u.total.Seconds() / u.elapsed.Seconds() }
 
+// percentOf is like percent for the processes with one name.
+func (u cpuUsage) percentOf(name string) float64 {
+	return 100 * u.byProcess[name].Seconds() / u.elapsed.Seconds()
+}
+
 // cpuDuring returns the CPU time that the product uses while work runs.
-func (t *trial) cpuDuring(work func() error) (cpuUsage, error) {
-	before, err := findProcesses(t.processes...)
+func (p product) cpuDuring(work func() error) (cpuUsage, error) {
+	before, err := findProcesses(p.processes...)
 	if err != nil {
 		return cpuUsage{}, err
 	}
@@ -136,26 +142,35 @@ func (t *trial) cpuDuring(work func() error) (cpuUsage, error) {
 	if err := work(); err != nil {
 		return cpuUsage{}, err
 	}
-	after, err := findProcesses(t.processes...)
+	after, err := findProcesses(p.processes...)
 	used := cpuUsage{total: after.cpu() - before.cpu(), elapsed: time.Since(began), byProcess: map[string]time.Duration{}}
-	for _, p := range after {
-		used.byProcess[p.Comm] += processes{p}.cpu()
+	for _, stat := range after {
+		used.byProcess[stat.Comm] += processes{stat}.cpu()
 	}
-	for _, p := range before {
-		used.byProcess[p.Comm] -= processes{p}.cpu()
+	for _, stat := range before {
+		used.byProcess[stat.Comm] -= processes{stat}.cpu()
 	}
 	return used, err
 }
 
 // settle waits until the product has finished the work for earlier changes.
 func (t *trial) settle(ctx context.Context) error {
-	return owncluster.Poll(ctx, t.name+" to settle", peerTimeout, func(ctx context.Context) error {
-		used, err := t.cpuDuring(func() error { return wait(ctx, quietPeriod) })
-		if err == nil && used.percent() >= quietPercent {
-			err = fmt.Errorf("it uses %.0f%% of a core", used.percent())
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var samples []time.Duration
+	for {
+		found, err := findProcesses(t.processes...)
+		if err != nil {
+			return err
 		}
-		return err
-	})
+		if len(samples) >= quietSamples && found.cpu()-samples[len(samples)-quietSamples] < quietPeriod*quietPercent/100 {
+			return nil
+		}
+		samples = append(samples, found.cpu())
+		if err := wait(ctx, quietPeriod/quietSamples); err != nil {
+			return fmt.Errorf("waiting until %s uses less than %d%% of a core: %w", t.name, quietPercent, err)
+		}
+	}
 }
 
 // measureChanges measures the latency of each kind of change, and the cost of idling and of churn.
@@ -163,36 +178,69 @@ func (t *trial) measureChanges(ctx context.Context) error {
 	if err := (expectation{application: t.apps.next - 1}).await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
 		return err
 	}
-	if err := t.measureLatencies(ctx); err != nil {
+	if !t.churnOnly && t.cluster.changes > 0 {
+		if err := t.measureLatencies(ctx); err != nil {
+			return err
+		}
+	}
+	if t.name == holdfast {
+		if _, err := t.cluster.awaitCheckpoint(ctx, firstFleet); err != nil {
+			return err
+		}
+		if err := t.cluster.awaitPublication(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.settle(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(wait(ctx, publicationDelay), t.settle(ctx)); err != nil {
-		return err
+	if !t.churnOnly && t.cluster.idle > 0 {
+		idle, err := t.cpuDuring(func() error { return wait(ctx, t.cluster.idle) })
+		if err != nil {
+			return err
+		}
+		t.recordCPU(idleCPU, idle)
 	}
-	idle, err := t.cpuDuring(func() error { return wait(ctx, t.cluster.window) })
+	return t.measureChurn(ctx)
+}
+
+// awaitPublication waits for publicationDelay, except in a trial run with a shorter window.
+func (c *cluster) awaitPublication(ctx context.Context) error {
+	return wait(ctx, min(publicationDelay, c.window))
+}
+
+// measureChurn measures the cost of endpoint changes.
+func (t *trial) measureChurn(ctx context.Context) error {
+	var last expectation
+	cost, err := t.churn(ctx, t.cluster.window, func(i int) (err error) {
+		last.application = churned(i)
+		last.endpoint, err = t.apps.moveEndpoint(ctx, last.application)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	t.recordCPU(idleCPU, idle)
-	used, megabytes, err := t.churn(ctx)
-	if err != nil {
+	// A product that had stopped applying changes would get a misleadingly low cost.
+	if err := last.await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
 		return err
 	}
-	t.recordCPU(churnCPU, used)
-	t.record(etcdWrites, megabytes)
+	t.recordCPU(churnCPU, cost.cpuUsage)
+	t.record(etcdWrites, cost.etcdMegabytes)
+	perChange := 1e3 * cost.total.Seconds() / float64(cost.steps)
+	t.record(changeCPU, perChange)
 	if t.name != holdfast {
 		return nil
 	}
-	if _, err := t.cluster.scaleProxies(ctx, largeFleet); err != nil {
+	if t.smallest != t.results {
+		t.record(changeCPUGrowth(t.smallest.Size), perChange/t.smallest.values(changeCPU)[holdfast])
+	}
+	size, err := t.cluster.outputSize(ctx)
+	if err != nil {
 		return err
 	}
-	if err := wait(ctx, publicationDelay); err != nil {
-		return err
-	}
-	if _, megabytes, err = t.churn(ctx); err == nil {
-		t.record(etcdWritesLargeFleet, megabytes)
-	}
-	return err
+	t.record(outputMegabytes, float64(size)/1e6)
+	t.record(hashFloor, 1e3*hashDuration(size).Seconds())
+	return nil
 }
 
 // measureLatencies measures the time from the last write of a change until a request shows it.
@@ -233,7 +281,7 @@ func (t *trial) measureLatencies(ctx context.Context) error {
 	} {
 		var took []float64
 		workers := map[int]bool{}
-		for range peerRounds {
+		for range t.cluster.changes {
 			if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
 				return err
 			}
@@ -243,9 +291,9 @@ func (t *trial) measureLatencies(ctx context.Context) error {
 			}
 			began := time.Now()
 			if err := want.await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
-				return fmt.Errorf("%s: %w", kind.quantity.title, err)
+				return fmt.Errorf("%s: %w", kind.quantity.Title, err)
 			}
-			took = append(took, float64(time.Since(began).Milliseconds()))
+			took = append(took, 1e3*time.Since(began).Seconds())
 		}
 		t.record(kind.quantity, median(took))
 		if kind.quantity == hostLatency && t.name == holdfast {
@@ -265,20 +313,25 @@ func (t *trial) noteWorker(workers map[int]bool) error {
 	return err
 }
 
-// churn changes an endpoint of a different application at every churnInterval. It returns the
-// product's CPU usage, and the megabytes a minute that the whole cluster writes to etcd.
-func (t *trial) churn(ctx context.Context) (used cpuUsage, megabytes float64, err error) {
+// churnCost is the cost of a series of changes.
+type churnCost struct {
+	cpuUsage
+	steps int
+	// etcdMegabytes is what the whole cluster writes to etcd in a minute.
+	etcdMegabytes float64
+}
+
+// churn calls step at every churnInterval of the window.
+func (p product) churn(ctx context.Context, window time.Duration, step func(i int) error) (churnCost, error) {
 	before, err := etcdBytesWritten(ctx)
 	if err != nil {
-		return cpuUsage{}, 0, err
+		return churnCost{}, err
 	}
+	steps := max(1, int(window/churnInterval))
 	began := time.Now()
-	var last expectation
-	used, err = t.cpuDuring(func() (err error) {
-		for i := range int(t.cluster.window / churnInterval) {
-			last.application = plainRoutes + i%churnApplications
-			last.endpoint, err = t.apps.moveEndpoint(ctx, last.application)
-			if err != nil {
+	used, err := p.cpuDuring(func() error {
+		for i := range steps {
+			if err := step(i); err != nil {
 				return err
 			}
 			if err := wait(ctx, time.Until(began.Add(time.Duration(i+1)*churnInterval))); err != nil {
@@ -288,14 +341,8 @@ func (t *trial) churn(ctx context.Context) (used cpuUsage, megabytes float64, er
 		return nil
 	})
 	if err != nil {
-		return cpuUsage{}, 0, err
+		return churnCost{}, err
 	}
 	after, err := etcdBytesWritten(ctx)
-	if err != nil {
-		return cpuUsage{}, 0, err
-	}
-	megabytes = (after - before) / 1e6 / time.Since(began).Minutes()
-	// Check that the last change is served. A product that had stopped applying changes would
-	// otherwise get a misleadingly low cost.
-	return used, megabytes, last.await(ctx, net.JoinHostPort(t.ip, "8443"))
+	return churnCost{cpuUsage: used, steps: steps, etcdMegabytes: (after - before) / 1e6 / time.Since(began).Minutes()}, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,6 +18,13 @@ import (
 
 // clockTick is the unit of the CPU times in /proc.
 const clockTick = 10 * time.Millisecond
+
+// The kernel truncates process names to 15 bytes.
+const (
+	controllerProcess = "holdfast-contro"
+	serverProcess     = "holdfast-apiser"
+	agentProcess      = "holdfast-agent"
+)
 
 // processes is a snapshot of processes in the cluster's PID namespace.
 type processes []procfs.ProcStat
@@ -102,10 +108,24 @@ func etcdBytesWritten(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("reading the metrics of etcd: %w", err)
 	}
+	return sumMetric(metrics, "etcd_debugging_mvcc_total_put_size_in_bytes")
+}
+
+// sumMetric adds up all series of a metric in the Prometheus text format.
+func sumMetric(metrics, name string) (sum float64, err error) {
+	found := false
 	for line := range strings.Lines(metrics) {
-		if value, found := strings.CutPrefix(line, "etcd_debugging_mvcc_total_put_size_in_bytes "); found {
-			return strconv.ParseFloat(strings.TrimSpace(value), 64)
+		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
+			value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
+			if err != nil {
+				return 0, fmt.Errorf("reading metric %s: %w", name, err)
+			}
+			sum += value
+			found = true
 		}
 	}
-	return 0, errors.New("etcd does not report the size of its writes")
+	if !found {
+		return 0, fmt.Errorf("metric %s is missing", name)
+	}
+	return sum, nil
 }

@@ -5,13 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
-
-	autoscalingv1 "k8s.io/api/autoscaling/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // Names of the compared products.
@@ -35,50 +28,14 @@ type product struct {
 }
 
 func (c *cluster) holdfast() product {
-	// The kernel truncates process names to 15 bytes.
-	return product{name: holdfast, processes: []string{"holdfast-", "haproxy"}, controller: "holdfast-contro",
+	return product{name: holdfast, processes: []string{"holdfast-", "haproxy"}, controller: controllerProcess,
 		start: func(ctx context.Context) (string, func() error, error) {
-			if _, err := c.scale(ctx, "holdfast-controller", "holdfast-controller", 1); err != nil {
-				return "", nil, err
-			}
-			proxies, err := c.scaleProxies(ctx, 1)
-			if err != nil {
-				return "", nil, err
-			}
-			return proxies[0].Status.PodIP, func() error {
-				if _, err := c.scale(ctx, "holdfast-controller", "holdfast-controller", 0); err != nil {
-					return err
-				}
-				_, err := c.scaleProxies(ctx, 0)
+			pods, err := c.scaleFleet(ctx, firstFleet, 1)
+			return pods.proxyIP(), func() error {
+				_, err := c.scaleFleet(ctx, firstFleet, 0)
 				return err
-			}, nil
+			}, err
 		}}
-}
-
-func (c *cluster) scaleProxies(ctx context.Context, replicas int) ([]corev1.Pod, error) {
-	return c.scale(ctx, "proxy", "holdfast-proxy", replicas)
-}
-
-// scale scales a Deployment of the fleet, and waits until exactly that many pods exist and are
-// Ready. app is the value of their app.kubernetes.io/name label.
-func (c *cluster) scale(ctx context.Context, deployment, app string, replicas int) (pods []corev1.Pod, err error) {
-	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: deployment}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(replicas)}}
-	if _, err := c.core.AppsV1().Deployments("edge").UpdateScale(ctx, deployment, scale, metav1.UpdateOptions{}); err != nil {
-		return nil, fmt.Errorf("scaling %s: %w", deployment, err)
-	}
-	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
-	notReady := func(p corev1.Pod) bool { return !slices.ContainsFunc(p.Status.Conditions, ready) }
-	err = owncluster.Poll(ctx, "scaling "+deployment, peerTimeout, func(ctx context.Context) error {
-		list, err := c.core.CoreV1().Pods("edge").List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + app})
-		if err != nil {
-			return err
-		}
-		if pods = list.Items; len(pods) != replicas || slices.ContainsFunc(pods, notReady) {
-			return fmt.Errorf("found %d pods, want %d that are all Ready", len(pods), replicas)
-		}
-		return nil
-	})
-	return pods, err
 }
 
 // localProduct is a single process that listens on the loopback address.

@@ -74,7 +74,7 @@ func (r *report) print(w io.Writer) {
 
 // logf prints a line of progress or detail.
 func logf(format string, args ...any) {
-	fmt.Printf("bench: "+format+"\n", args...)
+	fmt.Printf("bench: %s %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
 // progress logs the progress of a long operation, at most once per progressInterval.

@@ -199,3 +199,9 @@ func (p *localProxy) verifyMetrics(ctx context.Context) error {
 	}
 	return nil
 }
+
+// cell identifies one value of a comparison.
+type cell struct {
+	quantity quantity
+	product  string
+}

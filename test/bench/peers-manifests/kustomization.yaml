@@ -1,4 +1,4 @@
-# The installation that make bench-peers measures: full mode with the Ingress library.
+# The installation that make bench-peers and make bench-scale measure: full mode with the Ingress library.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -21,8 +21,8 @@ patches:
           listenAddresses: ["${POD_IP}"]
           # Traefik has no access log by default.
           accessLog: false
-          # All applications are in one namespace.
-          ingress: {namespaceLimits: {bench-apps: {routes: 0, endpoints: 0}}}
+          # All applications of a fleet are in one namespace.
+          ingress: {namespaceLimits: {"*": {routes: 0, endpoints: 0}}}
 - target: {kind: Deployment, name: proxy}
   patch: |-
     - op: replace

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	peersFile = "peers.json"
+	scaleFile = "scale.json"
+
+	performancePage = "docs/design/performance.md"
+	capacityPage    = "docs/tasks/capacity.md"
+	chartFile       = "docs/images/comparison.svg"
+)
+
+// peerResults is the content of peersFile.
+type peerResults struct {
+	Conditions string `json:"conditions"`
+	// Comparisons are sorted by size.
+	Comparisons []*comparison `json:"comparisons"`
+}
+
+// scaleResults is the content of scaleFile.
+type scaleResults struct {
+	Conditions string     `json:"conditions"`
+	Rows       []scaleRow `json:"rows"`
+}
+
+// scaleRow is one measurement of the scale benchmark. The leader's CPU usage and memory are means over the fleets.
+type scaleRow struct {
+	Changes          string  `json:"changes"`
+	ChangesPerSecond float64 `json:"changesPerSecond"`
+	Fleets           int     `json:"fleets"`
+	Proxies          int     `json:"proxiesPerFleet"`
+	Applications     int     `json:"applicationsInCluster"`
+	Renders          float64 `json:"rendersOfFirstFleet"`
+	LeaderCPU        float64 `json:"leaderCPUPercent"`
+	LeaderMiB        float64 `json:"leaderMiB"`
+	ServerCPU        float64 `json:"apiServerCPUPercent"`
+	ServerMiB        float64 `json:"apiServerMiB"`
+	EtcdMegabytes    float64 `json:"etcdMegabytesPerMinute"`
+}
+
+var scaleColumns = []string{
+	"Changes", "Changes a second", "Fleets × proxies", "Applications in the cluster", "Renders of one fleet",
+	"Leader CPU, %", "Leader memory, MiB", "API server CPU, %", "API server memory, MiB", "etcd writes, MB a minute",
+}
+
+func (r scaleRow) cells() []string {
+	return []string{
+		r.Changes, formatFigure(r.ChangesPerSecond), fmt.Sprintf("%d × %d", r.Fleets, r.Proxies), strconv.Itoa(r.Applications), formatFigure(r.Renders),
+		formatFigure(r.LeaderCPU), formatFigure(r.LeaderMiB), formatFigure(r.ServerCPU), formatFigure(r.ServerMiB), formatFigure(r.EtcdMegabytes),
+	}
+}
+
+func (r *scaleResults) print(w io.Writer) {
+	fmt.Fprintf(w, "Measured with %s\n\n", r.Conditions)
+	printRow(w, scaleColumns...)
+	fmt.Fprintln(w, "|---|"+strings.Repeat("--:|", len(scaleColumns)-1))
+	for _, row := range r.Rows {
+		printRow(w, row.cells()...)
+	}
+}
+
+func saveResults(dir, name string, results any) error {
+	encoded, err := json.MarshalIndent(results, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encoding %s: %w", name, err)
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, name), encoded, 0o600)
+}
+
+func loadResults(dir, name string, results any) error {
+	encoded, err := os.ReadFile(filepath.Join(dir, name))
+	if err != nil {
+		return fmt.Errorf("reading results (run the benchmark first): %w", err)
+	}
+	return json.Unmarshal(encoded, results)
+}
+
+// generateDocs puts the saved results into the documents below the working directory.
+func generateDocs(_ context.Context, _ *cluster, s settings, _ *report) error {
+	return errors.Join(documentPeers(s.results), documentScale(s.results))
+}
+
+func documentPeers(dir string) error {
+	var results peerResults
+	if err := loadResults(dir, peersFile, &results); err != nil {
+		return err
+	}
+	if len(results.Comparisons) == 0 {
+		return fmt.Errorf("%s has no results", peersFile)
+	}
+	largest := results.Comparisons[len(results.Comparisons)-1]
+	chart, err := drawChart(largest)
+	if err != nil {
+		return err
+	}
+	conditions := "Measured with " + results.Conditions + "\n"
+	var tables strings.Builder
+	for _, c := range slices.Backward(results.Comparisons) {
+		c.print(&tables)
+	}
+	image := fmt.Sprintf("![Latency, CPU usage and memory of Holdfast and Traefik with %d applications](%s)\n\n", largest.Size, chartFile)
+	return errors.Join(
+		os.WriteFile(chartFile, chart, 0o600),
+		replaceGenerated("README.md", image+conditions),
+		replaceGenerated(performancePage, conditions+tables.String()))
+}
+
+func documentScale(dir string) error {
+	var results scaleResults
+	if err := loadResults(dir, scaleFile, &results); err != nil {
+		return err
+	}
+	var table strings.Builder
+	results.print(&table)
+	return replaceGenerated(capacityPage, table.String())
+}
+
+const (
+	generatedBegin = "<!-- BEGIN make bench-docs -->\n"
+	generatedEnd   = "<!-- END make bench-docs -->\n"
+)
+
+// replaceGenerated replaces the text between the markers of a document.
+func replaceGenerated(path, text string) error {
+	document, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	before, rest, _ := strings.Cut(string(document), generatedBegin)
+	_, after, found := strings.Cut(rest, generatedEnd)
+	if !found {
+		return fmt.Errorf("%s lacks the markers %q and %q", path, generatedBegin, generatedEnd)
+	}
+	return os.WriteFile(path, []byte(before+generatedBegin+"\n"+text+"\n"+generatedEnd+after), 0o600)
+}
