@@ -91,7 +91,10 @@ func (c *cluster) findCrash(ctx context.Context, pods []corev1.Pod) error {
 				continue
 			}
 			options := &corev1.PodLogOptions{Container: s.Name, Previous: true, TailLines: ptr.To[int64](10)}
-			output, _ := c.core.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, options).DoRaw(ctx) // a container that never started has no log
+			output, err := c.core.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, options).DoRaw(ctx)
+			if err != nil {
+				output = nil // a container that never started has no log
+			}
 			return fmt.Errorf("container %s of pod %s keeps exiting with code %d: %s\n%s", s.Name, pod.Name, last.ExitCode, last.Message, output)
 		}
 	}
