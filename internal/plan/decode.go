@@ -30,6 +30,14 @@ type Decoded struct {
 // The caller must not modify text while using the Decoded. The Plan itself shares no memory with
 // text.
 func Decode(text []byte) (*Decoded, error) {
+	if p := decodeCanonical(text); p != nil {
+		return &Decoded{Plan: p, ComputedID: p.ID, text: text}, nil
+	}
+	return decodeAnyLayout(text)
+}
+
+// decodeAnyLayout defines which input Decode accepts, and its errors.
+func decodeAnyLayout(text []byte) (*Decoded, error) {
 	p, unknown, err := ReadJSON[Plan](text)
 	if err != nil {
 		return nil, preferSchemaError(text, err)
