@@ -133,9 +133,9 @@ func (k *soak) changeRandomly(ctx context.Context) error {
 	case k.deleted[v.checkpoint]:
 		return nil
 	case k.rand.IntN(soakDeletes) == 0 && len(k.deleted) < len(k.victims)/2:
-		err := k.c.stored.HapticV1alpha1().HAProxyCfgs(largeNamespace).Delete(ctx, v.checkpoint, metav1.DeleteOptions{})
+		err := k.c.stored.HapticV1alpha1().HAProxyCfgs(largeNamespace).Delete(ctx, v.storedName, metav1.DeleteOptions{})
 		if err != nil {
-			return fmt.Errorf("deleting checkpoint %s: %w", v.checkpoint, err)
+			return fmt.Errorf("deleting checkpoint %s: %w", v.storedName, err)
 		}
 		k.deleted[v.checkpoint] = true
 		return nil

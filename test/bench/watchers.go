@@ -42,8 +42,10 @@ const (
 
 // victim is a checkpoint and the map file in it that gets corrupted and repaired.
 type victim struct {
-	checkpoint, object, entries string
-	tampered                    bool
+	// checkpoint is the name of the view, and storedName is the name of its HAProxyCfg.
+	checkpoint, storedName string
+	object, entries        string
+	tampered               bool
 	// writing keeps two changes of the file from overlapping.
 	writing sync.Mutex
 }
@@ -147,7 +149,7 @@ func (t *tampering) victims(ctx context.Context, count int) ([]*victim, error) {
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, &victim{checkpoint: t.checkpoints[i].Name, object: object, entries: entries})
+		found = append(found, &victim{checkpoint: t.checkpoints[i].Name, storedName: t.checkpoints[i].Status.StoredName, object: object, entries: entries})
 	}
 	return found, nil
 }
