@@ -30,14 +30,14 @@ func ClusterClient(stored versioned.Interface, core kubernetes.Interface, dynami
 	return &clusterClient{
 		templates: dynamicClient.Resource(v1alpha1.SchemeGroupVersion.WithResource("haproxytemplateconfigs")),
 		others: map[string]resource{
-			v1alpha1.KindCfg:         {haptic, "haproxycfgs", false},
-			v1alpha1.KindMapFile:     {haptic, "haproxymapfiles", false},
-			v1alpha1.KindGeneralFile: {haptic, "haproxygeneralfiles", false},
-			v1alpha1.KindCRTListFile: {haptic, "haproxycrtlistfiles", false},
-			v1alpha1.KindSecret:      {core.CoreV1().RESTClient(), "secrets", true},
-			inventory.KindLease:      {core.CoordinationV1().RESTClient(), "leases", true},
-			inventory.KindPod:        {core.CoreV1().RESTClient(), "pods", true},
-			inventory.KindEvent:      {core.CoreV1().RESTClient(), "events", true},
+			v1alpha1.KindCfg:         {haptic, "haproxycfgs", &customTypes{&v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}}},
+			v1alpha1.KindMapFile:     {haptic, "haproxymapfiles", &customTypes{&v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}}},
+			v1alpha1.KindGeneralFile: {haptic, "haproxygeneralfiles", &customTypes{&v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}}},
+			v1alpha1.KindCRTListFile: {haptic, "haproxycrtlistfiles", &customTypes{&v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}}},
+			v1alpha1.KindSecret:      {core.CoreV1().RESTClient(), "secrets", nil},
+			inventory.KindLease:      {core.CoordinationV1().RESTClient(), "leases", nil},
+			inventory.KindPod:        {core.CoreV1().RESTClient(), "pods", nil},
+			inventory.KindEvent:      {core.CoreV1().RESTClient(), "events", nil},
 		},
 	}
 }
@@ -49,14 +49,19 @@ type clusterClient struct {
 
 // resource is the REST client and resource name for one kind.
 type resource struct {
-	client   rest.Interface
-	name     string
-	protobuf bool // false for custom resources, which do not support protobuf
+	client rest.Interface
+	name   string
+	// custom is nil for built-in resources, which are read as protobuf.
+	custom *customTypes
 }
 
 func (c *clusterClient) request(kind, namespace string) *rest.Request {
 	r := c.others[kind]
-	return r.client.Get().UseProtobufAsDefaultIfPreferred(r.protobuf).NamespaceIfScoped(namespace, namespace != "").Resource(r.name)
+	request := r.client.Get().NamespaceIfScoped(namespace, namespace != "").Resource(r.name)
+	if r.custom != nil {
+		return request.SetHeader("Accept", runtime.ContentTypeJSON)
+	}
+	return request.UseProtobufAsDefault()
 }
 
 // List implements Client.
@@ -64,7 +69,11 @@ func (c *clusterClient) List(ctx context.Context, kind, namespace string, opts m
 	if kind == v1alpha1.KindTemplateConfig {
 		return c.templates.Namespace(namespace).List(ctx, opts)
 	}
-	return c.request(kind, namespace).VersionedParams(&opts, metav1.ParameterCodec).Do(ctx).Get()
+	result := c.request(kind, namespace).VersionedParams(&opts, metav1.ParameterCodec).Do(ctx)
+	if custom := c.others[kind].custom; custom != nil {
+		return decodeResult(result, custom.list)
+	}
+	return result.Get()
 }
 
 // Watch implements Client.
@@ -73,7 +82,11 @@ func (c *clusterClient) Watch(ctx context.Context, kind, namespace string, opts 
 		return c.templates.Namespace(namespace).Watch(ctx, opts)
 	}
 	opts.Watch = true
-	return c.request(kind, namespace).VersionedParams(&opts, metav1.ParameterCodec).Watch(ctx)
+	request := c.request(kind, namespace).VersionedParams(&opts, metav1.ParameterCodec)
+	if custom := c.others[kind].custom; custom != nil {
+		return watchJSON(ctx, request, custom.object)
+	}
+	return request.Watch(ctx)
 }
 
 // Get implements Client.
@@ -81,5 +94,9 @@ func (c *clusterClient) Get(ctx context.Context, kind, namespace, name string) (
 	if kind == v1alpha1.KindTemplateConfig {
 		return c.templates.Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
 	}
-	return c.request(kind, namespace).Name(name).Do(ctx).Get()
+	result := c.request(kind, namespace).Name(name).Do(ctx)
+	if custom := c.others[kind].custom; custom != nil {
+		return decodeResult(result, custom.object)
+	}
+	return result.Get()
 }

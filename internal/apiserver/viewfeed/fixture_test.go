@@ -38,13 +38,13 @@ type fixture struct {
 	checksum    string
 }
 
-func newFixture(t *testing.T, marker string) *fixture {
+func newFixture(t testing.TB, marker string) *fixture {
 	t.Helper()
 	return fixtureWith(t, marker, fixtureArtifacts())
 }
 
 // fixtureWith returns a fixture whose first three artifacts have the kinds of fixtureArtifacts.
-func fixtureWith(t *testing.T, marker string, artifacts []checkpoint.Artifact) *fixture {
+func fixtureWith(t testing.TB, marker string, artifacts []checkpoint.Artifact) *fixture {
 	t.Helper()
 	configuration := []byte("global\n  maxconn 100\n# " + marker + "\n")
 	output := &checkpoint.Output{ConfigurationPath: "haproxy.cfg", Configuration: configuration, Artifacts: artifacts, Plan: planOf(t, configuration, artifacts)}
@@ -63,7 +63,7 @@ func fixtureArtifacts() []checkpoint.Artifact {
 	}
 }
 
-func planOf(t *testing.T, configuration []byte, artifacts []checkpoint.Artifact) *plan.Plan {
+func planOf(t testing.TB, configuration []byte, artifacts []checkpoint.Artifact) *plan.Plan {
 	t.Helper()
 	p := &plan.Plan{
 		SchemaVersion: plan.SchemaVersion,
