@@ -275,7 +275,7 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 	case in.Verdict.PlanID == "" && in.namesChecksum(in.Verdict.Checksum):
 		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
 	case in.isBase(in.Verdict.PlanID, in.Verdict.Checksum):
-		if problem := in.deltaProblem(); problem != nil {
+		if problem := in.DeltaProblem; problem != nil {
 			return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
 		}
 		// The message and the time do not depend on the delta, so the view stays the same while

@@ -238,6 +238,7 @@ func (n *Namespace) leadershipOf(template string) leadership {
 		if t.Strict {
 			l.Intent.Intent.Delta = nil
 		}
+		l.DeltaProblem = n.checkDelta(template, &l.Intent.Intent)
 		output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
 		l.Proxies = n.proxiesOf(&l, output)
 		if l.controller() == views.ControllerHAPTIC {

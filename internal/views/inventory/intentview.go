@@ -98,7 +98,7 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 		status.Intent = &views.Intent{
 			PlanID: intent.PlanID, Checksum: intent.Checksum, Holder: intent.Holder, Epoch: intent.Epoch,
 		}
-		if d := intent.Delta; d != nil && in.deltaProblem() == nil {
+		if d := intent.Delta; d != nil && in.DeltaProblem == nil {
 			status.Intent.ServerDelta = &views.ServerDelta{BasePlanID: d.Base.PlanID, BaseChecksum: d.Base.Checksum, ChangedServers: d.Changed}
 		}
 		if intent.Claim != "" {
@@ -125,7 +125,7 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 // prefers a usable checkpoint of the intended output to the base of the server delta.
 func (in *intentInput) intendedCheckpoint() *views.RetainedCheckpoint {
 	exact := in.bestCheckpoint(in.Intent.Intent.Matches)
-	if base := in.bestCheckpoint(in.isBase); base != nil && in.deltaProblem() == nil && (exact == nil || recoveryRank(base) > recoveryRank(exact)) {
+	if base := in.bestCheckpoint(in.isBase); base != nil && in.DeltaProblem == nil && (exact == nil || recoveryRank(base) > recoveryRank(exact)) {
 		return base
 	}
 	return exact
@@ -212,7 +212,7 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	if r, _ := in.rehearsed(in.lastChanged()); r.Status == metav1.ConditionFalse {
 		return conditionFalse(r.Reason, "the leader cannot start replacement pods: "+r.Message, r.Since)
 	}
-	if problem := in.deltaProblem(); intended == nil && problem != nil {
+	if problem := in.DeltaProblem; intended == nil && problem != nil {
 		return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
 	}
 	if intended == nil {

@@ -102,6 +102,8 @@ type leadership struct {
 	Template *Template
 	Leases   Leases
 	Intent   fencing.EffectiveIntent
+	// DeltaProblem is the result of checkDelta for Intent.
+	DeltaProblem *checkpoint.DeltaError
 	// Proxies is nil if the pods are not known.
 	Proxies *proxies
 	// RecoveryEvent is HAPTIC's current event about a recovery, or nil.
@@ -120,15 +122,24 @@ func (in *leadership) namesChecksum(checksum string) bool {
 	return intent.Checksum == checksum || intent.Delta != nil && intent.Delta.Base.Checksum == checksum
 }
 
-// deltaProblem returns why the intent's server delta is unusable. It returns nil if there is no
+// checkedDelta caches the result of checkDelta, which all views of a template need. Each version of
+// a Lease has its own delta, so the pointer also identifies the rest of the intent.
+type checkedDelta struct {
+	delta   *checkpoint.ServerDelta
+	problem *checkpoint.DeltaError
+}
+
+// checkDelta returns why the intent's server delta is unusable. It returns nil if there is no
 // delta or if it passes the checks that need neither file content nor the key. The leader's
 // rehearsal runs the other checks.
-func (in *leadership) deltaProblem() *checkpoint.DeltaError {
-	intent := &in.Intent.Intent
+func (n *Namespace) checkDelta(template string, intent *fencing.Intent) *checkpoint.DeltaError {
 	if intent.Delta == nil {
 		return nil
 	}
-	return intent.Delta.Check(intent.DeltaTarget())
+	if n.deltas[template].delta != intent.Delta {
+		n.deltas[template] = checkedDelta{intent.Delta, intent.Delta.Check(intent.DeltaTarget())}
+	}
+	return n.deltas[template].problem
 }
 
 // recordedAt returns when the intent was recorded. It prefers the time in the history, because the

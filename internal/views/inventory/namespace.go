@@ -32,6 +32,8 @@ type Namespace struct {
 	publications map[string]*publication
 	// intents maps a template name to the state of its last view.
 	intents map[string]intentEntry
+	// deltas maps a template name to the server delta that was checked last.
+	deltas map[string]checkedDelta
 	// now is the time from SetTime.
 	now time.Time
 	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
@@ -54,6 +56,7 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		pods:                  map[string]*storedPod{},
 		events:                map[string]*recoveryEvent{},
 		intents:               map[string]intentEntry{},
+		deltas:                map[string]checkedDelta{},
 		files:                 map[File]*file{},
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
@@ -144,7 +147,9 @@ func (n *Namespace) markForVerification(names ...string) {
 // MarkAll makes the next Update evaluate everything. Call it when the results of the AbsenceFunc
 // change, for example when a kind becomes readable.
 func (n *Namespace) MarkAll() {
-	n.staleTemplates.Insert(slices.Collect(maps.Keys(n.templates))...)
+	for name := range n.templates {
+		n.markPublication(name)
+	}
 	n.markForVerification(slices.Collect(maps.Keys(n.checkpoints))...)
 }
 
@@ -185,6 +190,7 @@ func (n *Namespace) Remove(kind, name string) {
 		delete(n.templates, name)
 		delete(n.publications, name)
 		delete(n.intents, name)
+		delete(n.deltas, name)
 	case v1alpha1.KindCfg:
 		n.removeCheckpoint(name)
 		n.removeOutput(name)
@@ -240,6 +246,7 @@ func (n *Namespace) removeOutput(name string) {
 	if before := n.outputs[name]; before != nil {
 		delete(n.outputs, name)
 		n.markTemplate(before.owner.Name)
+		n.markPublication(before.owner.Name)
 	}
 }
 

@@ -19,6 +19,9 @@ type publication struct {
 	templateUID string
 	// complete is the last set that passed verification, or nil.
 	complete *views.PublishedSet
+	// verified is the True verdict about the current set, or nil if the set must be verified. Every
+	// endpoint change evaluates the template, and a set can have thousands of files.
+	verified *fleetstatus.Verdict
 	// awaited is a referenced file whose watch event may still arrive. overdue is such a file for
 	// which the caller has stopped waiting. At most one of them is set.
 	awaited, overdue File
@@ -45,8 +48,16 @@ func (n *Namespace) markPublishers(key File, before, after *storedFile) {
 	}
 	for _, output := range n.outputs {
 		if output.files.Has(key) {
-			n.staleTemplates.Insert(output.owner.Name)
+			n.markPublication(output.owner.Name)
 		}
+	}
+}
+
+// markPublication makes the next Update verify the files of a template's ordinary output.
+func (n *Namespace) markPublication(template string) {
+	n.staleTemplates.Insert(template)
+	if p := n.publications[template]; p != nil {
+		p.verified = nil
 	}
 }
 
@@ -97,6 +108,9 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	if damage, found := n.verifyOrdinaryContent(t, output); found {
 		return damage
 	}
+	if p.verified != nil {
+		return *p.verified
+	}
 	found := output.set.Verify(p.acceptedFormat(), children)
 	switch found.State {
 	case checkpoint.Damaged:
@@ -107,7 +121,8 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	p.complete = &views.PublishedSet{
 		Name: name, SetID: output.set.SetID, Format: checkpoint.FormatOf(output.set.SetID).String(), Files: int32(len(output.set.Lists)),
 	}
-	return conditionTrue(checkpoint.ReasonVerified, "all files of the ordinary HAProxyCfg match its committed references", children.modified)
+	p.verified = new(conditionTrue(checkpoint.ReasonVerified, "all files of the ordinary HAProxyCfg match its committed references", children.modified))
+	return *p.verified
 }
 
 // acceptedFormat returns the newest format that was accepted. It is that of the last complete set,
