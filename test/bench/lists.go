@@ -3,12 +3,15 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"time"
 
 	"k8s.io/client-go/rest"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // Listing views must be at least this many times faster, and smaller, than listing the stored
@@ -25,6 +28,11 @@ const (
 	listTurns  = 3
 	listRounds = 7
 )
+
+const viewsPath = "/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/" + largeNamespace + "/"
+
+// firstViewTimeout limits the wait for a fleet's first change record.
+const firstViewTimeout = 2 * time.Minute
 
 // listing holds the measurements for one list URL.
 type listing struct {
@@ -49,8 +57,39 @@ func measureLists(ctx context.Context, c *cluster, _ settings, r *report) error 
 	}
 	r.add(target{name: "list-1000-time", value: found.time, bound: listTimeRatioBound, unit: "x", relation: floor})
 	r.add(target{name: "list-1000-bytes", value: found.bytes, bound: listBytesRatioBound, unit: "x", relation: floor})
-	_, err = c.compareLists(ctx, false)
-	return err
+	if _, err := c.compareLists(ctx, false); err != nil {
+		return err
+	}
+	return c.listOtherViews(ctx)
+}
+
+// listOtherViews measures the views that have no stored list to be compared with.
+func (c *cluster) listOtherViews(ctx context.Context) error {
+	client, err := rest.HTTPClientFor(c.config)
+	if err != nil {
+		return fmt.Errorf("creating HTTP client: %w", err)
+	}
+	for _, resource := range []string{"deploymentintents", "changerecords"} {
+		l := &listing{path: viewsPath + resource}
+		var items int
+		err := owncluster.Poll(ctx, "the first of the "+resource, firstViewTimeout, func(ctx context.Context) (err error) {
+			items, err = l.count(ctx, client, c.config.Host)
+			if err == nil && items == 0 {
+				return errors.New("the list is empty")
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for range listRounds {
+			if err := l.read(ctx, client, c.config.Host, false); err != nil {
+				return err
+			}
+		}
+		logf("  %s: %d items, %d bytes in %s", resource, items, l.bytes, median(l.durations).Round(time.Microsecond))
+	}
+	return nil
 }
 
 // ratios are the cost of listing stored objects divided by the cost of listing views.
@@ -66,7 +105,7 @@ func (c *cluster) compareLists(ctx context.Context, gzip bool) (ratios, error) {
 	if err != nil {
 		return ratios{}, fmt.Errorf("creating HTTP client: %w", err)
 	}
-	views := &listing{path: "/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/" + largeNamespace + "/retainedcheckpoints"}
+	views := &listing{path: viewsPath + "retainedcheckpoints"}
 	stored := &listing{path: "/apis/haproxy-haptic.org/v1alpha1/namespaces/" + largeNamespace + "/haproxycfgs"}
 	for _, l := range []*listing{views, stored} {
 		if err := l.warmUp(ctx, client, c.config.Host, c.checkpoints); err != nil {
@@ -106,21 +145,27 @@ func (c *cluster) compareLists(ctx context.Context, gzip bool) (ratios, error) {
 
 // warmUp reads the list once to warm up the servers, and checks the number of items.
 func (l *listing) warmUp(ctx context.Context, client *http.Client, host string, want int) error {
+	items, err := l.count(ctx, client, host)
+	if err == nil && items != want {
+		return fmt.Errorf("%s has %d items, expected %d", l.path, items, want)
+	}
+	return err
+}
+
+// count returns the number of items in the list.
+func (l *listing) count(ctx context.Context, client *http.Client, host string) (int, error) {
 	response, err := l.get(ctx, client, host, false)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer response.Body.Close()
 	var list struct {
 		Items []json.RawMessage `json:"items"`
 	}
 	if err := json.NewDecoder(response.Body).Decode(&list); err != nil {
-		return fmt.Errorf("reading %s: %w", l.path, err)
+		return 0, fmt.Errorf("reading %s: %w", l.path, err)
 	}
-	if len(list.Items) != want {
-		return fmt.Errorf("%s has %d items, expected %d", l.path, len(list.Items), want)
-	}
-	return nil
+	return len(list.Items), nil
 }
 
 // read measures the time from sending the request to receiving the last byte of the response.

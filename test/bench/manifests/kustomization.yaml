@@ -6,6 +6,8 @@ resources:
 - ../../../manifests/base/apiserver
 - namespaces.yaml
 - rbac.yaml
+components:
+- ../../../manifests/components/change-log
 patches:
 # The benchmarks rewrite --namespaces as they go. They use --profiling to collect heap profiles
 # and to force garbage collection before measuring memory.
