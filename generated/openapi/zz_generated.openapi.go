@@ -4251,7 +4251,7 @@ func schema_pkg_apis_retained_v1alpha1_Routing(ref common.ReferenceCallback) com
 					},
 					"backends": {
 						SchemaProps: spec.SchemaProps{
-							Description: "backends is the number of backends.",
+							Description: "backends is the number of backends, without those for redirects and closed routes.",
 							Default:     0,
 							Type:        []string{"integer"},
 							Format:      "int32",
