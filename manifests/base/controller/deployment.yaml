@@ -53,10 +53,13 @@ spec:
         env:
         - name: HOLDFAST_TEMPLATE
           value: edge
-        # GOMEMLIMIT is five eighths of the memory limit, so change them together. The rest is for
+        # With the default GOGC, garbage collection takes a quarter of the CPU time under churn.
+        - name: GOGC
+          value: "200"
+        # GOMEMLIMIT is half of the memory limit, so change them together. It does not cover
         # haproxy -c and its files, which take about 150 MiB with 3,000 certificates.
         - name: GOMEMLIMIT
-          value: 640MiB
+          value: 512MiB
         - name: POD_NAME
           valueFrom:
             fieldRef:

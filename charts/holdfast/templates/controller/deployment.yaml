@@ -2,7 +2,8 @@
 {{- $args := list "--template=$(HOLDFAST_TEMPLATE)" "--agent-cert-dir=/etc/holdfast/agent-tls" }}
 {{- $env := list
   (dict "name" "HOLDFAST_TEMPLATE" "value" "edge")
-  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 640))) }}
+  (dict "name" "GOGC" "value" "200")
+  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 512))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
 {{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount "strategy" $v.updateStrategy) }}
