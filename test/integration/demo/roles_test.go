@@ -142,6 +142,11 @@ func roleCommands(t *testing.T) []roleCommand {
 	if err := os.WriteFile(manifest, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// If an earlier test has restored etcd, verification must report the records that the log has lost.
+	verifyCode := 0
+	if strings.Contains(kube(t, "-n", fleet, "get", "changerecords", "-o", "json"), `"LogRolledBack"`) {
+		verifyCode = 1
+	}
 	const dryRun, noValidation = " --dry-run=server", " --validate=false"
 	return []roleCommand{
 		{"get rckpt,dintent -o yaml", viewerRole, 0, sum},
@@ -171,7 +176,7 @@ func roleCommands(t *testing.T) []roleCommand {
 		{"retained status", viewerRole, 0, "2 of 2 ready"},
 		{"retained list -o yaml", viewerRole, 0, sum},
 		{"retained history", viewerRole, 0, "Deployed"},
-		{"retained history --verify", viewerRole, 0, "head deployments:"},
+		{"retained history --verify", viewerRole, verifyCode, "head deployments:"},
 		{"retained public-key", viewerRole, 0, "PUBLIC KEY"},
 		{"retained config --at now", configReaderRole, 0, "frontend"},
 		{"retained report -o OUT", viewerRole, 0, "2 of 2 ready"},
