@@ -685,3 +685,22 @@ func TestMachine_CanaryWithoutLoadableBaselineIsRepeated(t *testing.T) {
 	h.wait(10 * time.Second)
 	h.wantServed("a/route:1", "b/route:fixed")
 }
+
+func TestMachine_NewLeaderRetriesUnloadableObjectWithNewTemplate(t *testing.T) {
+	h := newHarness(t, "a/route:1")
+	h.settle()
+	h.set("b/route:unloadable")
+	h.wait(time.Minute)
+	h.template = "v2"
+	for h.record.Template != "v2" && h.step() {
+	}
+	// The first successor makes the retry that the crash has prevented. The second one need not repeat it.
+	for _, wantRetry := range []bool{true, false} {
+		h.restart()
+		h.transcript = &strings.Builder{}
+		h.wait(time.Minute)
+		if retried := strings.Contains(h.transcript.String(), "b/route:unloadable"); retried != wantRetry {
+			t.Errorf("retried = %t, want %t:\n%s", retried, wantRetry, h.transcript)
+		}
+	}
+}

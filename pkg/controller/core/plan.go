@@ -336,6 +336,9 @@ func (m *Machine) entriesOf(r *round) map[Key]Entry {
 		if failure := r.failures[key]; failure != nil {
 			newest := r.changes[key].New
 			e = Entry{Key: key, UID: newest.GetUID(), Hash: ContentHash(newest), Reason: failure.Reason, Rejected: newest, Message: failure.Message}
+		} else if r.newTemplate && e.Reason == ReasonLoadFailed {
+			// The object is due for a retry with this template. A new leader retries it only if it appears to have changed.
+			e.Hash = ""
 		}
 		e.Accepted = accepted
 		e.Unserved = accepted == nil

@@ -19,7 +19,8 @@ import (
 type Entry struct {
 	Key Key
 	UID types.UID
-	// Hash is the ContentHash of the quarantined revision.
+	// Hash is the ContentHash of the quarantined revision. It is empty while a LoadFailed object awaits its retry with a
+	// new template.
 	Hash string
 	// Reason is the reason code of the failure.
 	Reason string
