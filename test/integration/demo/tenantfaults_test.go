@@ -37,7 +37,7 @@ var (
 		},
 	}
 	largePair = fault{
-		description: "two Ingresses with 0.7 MB of paths each", wantEvent: "can be stored",
+		description: "two Ingresses with 0.7 MB of paths each", wantEvent: "would exceed its limit of 1000 routes",
 		objects: func(name string) []any {
 			return []any{ingress(name, "a."+name+".example", longPaths()...), ingress(name+".b", "b."+name+".example", longPaths()...)}
 		},
@@ -70,22 +70,34 @@ func certificateFaults(t *testing.T) []fault {
 	leaf, _ := pem.Decode([]byte(good))
 	var faults []fault
 	for what, p := range map[string]keyPair{
-		"a truncated second certificate in the chain":           {good + block("CERTIFICATE", leaf.Bytes[:len(leaf.Bytes)*2/3]), key},
-		"a PKCS#1 key with a PKCS#8 PEM label":                  {good, strings.ReplaceAll(old, "RSA PRIVATE", "PRIVATE")},
-		"a 1024-bit RSA key":                                    {small, privateKey(t, weak)},
-		"a chain certificate with a 1024-bit RSA key":           {good + small, key},
-		"a chain entry that is not a certificate":               {good + block("CERTIFICATE", []byte("none")), key},
-		"a SHA-1 signature":                                     {certificate(t, strong, x509.SHA1WithRSA), key},
-		"a certificate with a PEM header, as some tools export": {strings.Replace(good, "TE-----\n", "TE-----\nFriendly-Name: shop\n\n", 1), key},
-		"an RSA key with a DSA PEM label":                       {good, strings.ReplaceAll(old, "RSA", "DSA")},
-		"a key with PEM encryption headers": {good, strings.Replace(old, "KEY-----\n",
-			"KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00112233445566778899AABBCCDDEEFF\n\n", 1)},
+		"a truncated second certificate in the chain": {good + block("CERTIFICATE", leaf.Bytes[:len(leaf.Bytes)*2/3]), key},
+		"a PKCS#1 key with a PKCS#8 PEM label":        {good, strings.ReplaceAll(old, "RSA PRIVATE", "PRIVATE")},
+		"a 1024-bit RSA key":                          {small, privateKey(t, weak)},
+		"a chain certificate with a 1024-bit RSA key": {good + small, key},
+		"a chain entry that is not a certificate":     {good + block("CERTIFICATE", []byte("none")), key},
+		"an RSA key with a DSA PEM label":             {good, strings.ReplaceAll(old, "RSA", "DSA")},
 	} {
 		faults = append(faults, fault{description: what, wantEvent: "rejects the configuration", objects: func(name string) []any {
 			return withCertificate(name, p)
 		}})
 	}
 	return faults
+}
+
+// unusualCertificates returns key pairs that some builds of HAProxy reject as they are. The controller removes PEM
+// headers, and the shipped HAProxy accepts the signature.
+func unusualCertificates(t *testing.T) map[string]keyPair {
+	t.Helper()
+	strong := rsaKey(t, 2048)
+	good := certificate(t, strong, x509.SHA256WithRSA)
+	key := privateKey(t, strong)
+	old := block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(strong))
+	return map[string]keyPair{
+		"a SHA-1 signature": {certificate(t, strong, x509.SHA1WithRSA), key},
+		"a certificate with a PEM header, as some tools export": {strings.Replace(good, "TE-----\n", "TE-----\nFriendly-Name: shop\n\n", 1), key},
+		"a key with PEM encryption headers": {good, strings.Replace(old, "KEY-----\n",
+			"KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00112233445566778899AABBCCDDEEFF\n\n", 1)},
+	}
 }
 
 // withCertificate returns an Ingress and the TLS Secret for its host.

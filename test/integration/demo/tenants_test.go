@@ -43,7 +43,25 @@ func TestTenantIsolation_FaultyCertificate(t *testing.T) {
 	}
 }
 
-// TestTenantIsolation_ManyFaultsAtOnce creates ten faults of each of ten kinds at once.
+func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
+	s := newTenants(t, "unusual")
+	defer s.cleanUp(t)
+	for description, pair := range unusualCertificates(t) {
+		name := fmt.Sprint("unusual-", s.routes)
+		s.create(t, s.tenant, withCertificate(name, pair)...)
+		s.checkTeamUnaffected(t)
+		eventually(t, description+" is served", func(ctx context.Context) error {
+			served, err := execInCluster(ctx, "curl", "-sS", "--max-time", "5", "--insecure", "--write-out", "%{certs}",
+				"--connect-to", "::"+s.proxies[0].IP+":8443", "https://"+name+".example/")
+			if err == nil && !strings.Contains(strings.ReplaceAll(served, " ", ""), "CN=tenant") {
+				return fmt.Errorf("got another certificate: %.300s", served)
+			}
+			return err
+		})
+	}
+}
+
+// TestTenantIsolation_ManyFaultsAtOnce creates about a hundred faults of several kinds at once.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	s := newTenants(t, "many")
 	// Allow more time, because a new route waits until the search for faulty objects ends. The
@@ -53,7 +71,7 @@ func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	faults := map[string]fault{}
 	var objects []any
 	for kind, f := range append(certificateFaults(t), longRow) {
-		for i := range 10 {
+		for i := range 15 {
 			name := fmt.Sprintf("fault-%d-%d", kind, i)
 			faults[name] = f
 			objects = append(objects, f.objects(name)...)
@@ -78,7 +96,7 @@ func TestTenantIsolation_OverlongMapLine(t *testing.T) {
 }
 
 // TestTenantIsolation_RoutesTooLargeTogether uses two Ingresses that can each be stored alone, but
-// not together.
+// not together. The default limit of their namespace already refuses them.
 //
 // See netscaler/netscaler-k8s-ingress-controller#410.
 func TestTenantIsolation_RoutesTooLargeTogether(t *testing.T) {
