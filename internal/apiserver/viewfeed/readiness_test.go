@@ -65,7 +65,10 @@ func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
 				if got := testutil.CollectAndCount(p.feed.config.Metrics.Failing); got != 1 {
 					t.Errorf("%d streams are reported as failing, want 1", got)
 				}
-				if lists, most := p.cluster.lists[tc.kind], 2*int(3*staleAfter/2/failedRetry)+10; lists > most {
+				p.cluster.mu.Lock()
+				lists := p.cluster.lists[tc.kind]
+				p.cluster.mu.Unlock()
+				if most := 2*int(3*staleAfter/2/failedRetry) + 10; lists > most {
 					t.Errorf("%d lists in %s, want at most %d", lists, 3*staleAfter/2, most)
 				}
 				refuse(nil)
