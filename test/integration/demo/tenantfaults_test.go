@@ -31,7 +31,7 @@ type fault struct {
 
 var (
 	longRow = fault{
-		description: "a map line longer than HAProxy's buffer", wantEvent: "bytes, the limit is 15000",
+		description: "a map line longer than HAProxy's buffer", wantEvent: "bytes, the limit is 8192",
 		objects: func(name string) []any {
 			return []any{ingress(name, name+".example", "/"+strings.Repeat("a", 16383)+"shop.example/login")}
 		},
