@@ -46,6 +46,10 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testOverriddenTemplate)
 }
 
+func TestOverride_RemovesTheBackendThatTheRefusalNames(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool { return s.runLargeTypo(true) && s.runOverride() })
+}
+
 func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
 	runConverged(t, false, (*schedule).testSpentOverride)
 }

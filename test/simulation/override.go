@@ -16,7 +16,8 @@ var overrideCommand = regexp.MustCompile(regexp.QuoteMeta(v1alpha1.AnnotationOve
 
 // override is one use of the override annotation.
 type override struct {
-	value string
+	// value is the annotation, and refusal the message that offered it.
+	value, refusal string
 	// template was the newest one at the time, and serial numbers the use among the input changes.
 	template inputs
 	serial   int
@@ -25,14 +26,20 @@ type override struct {
 	spentAt int
 }
 
-// offeredOverride returns the value that the Validated condition offers for the annotation, or "".
-func (s *schedule) offeredOverride() string {
+// validatedMessage returns the message of the Validated condition, or "".
+func (s *schedule) validatedMessage() string {
 	template, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(s.t.Context(), templateName, metav1.GetOptions{})
 	s.must(err)
 	if validated := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionValidated); validated != nil {
-		if found := overrideCommand.FindStringSubmatch(validated.Message); found != nil {
-			return found[1]
-		}
+		return validated.Message
+	}
+	return ""
+}
+
+// offeredOverride returns the value that the Validated condition offers for the annotation, or "".
+func (s *schedule) offeredOverride() string {
+	if found := overrideCommand.FindStringSubmatch(s.validatedMessage()); found != nil {
+		return found[1]
 	}
 	return ""
 }
@@ -50,8 +57,9 @@ func (s *schedule) override(string) error {
 	if value == "" {
 		return errors.New("the Validated condition offers no override")
 	}
-	s.note("    the override is now %s", value)
-	s.overrides = append(s.overrides, &override{value: value, template: s.inputs, serial: s.serial})
+	refusal := s.validatedMessage()
+	s.note("    the override is now %s, for: %s", value, refusal)
+	s.overrides = append(s.overrides, &override{value: value, refusal: refusal, template: s.inputs, serial: s.serial})
 	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) {
 		metav1.SetMetaDataAnnotation(&t.ObjectMeta, v1alpha1.AnnotationOverride, value)
 	})
