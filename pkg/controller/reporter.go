@@ -279,8 +279,8 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 		if e.Rejected == nil || e.Undecided() {
 			continue // the predecessor has emitted the event, or the object has not been found invalid
 		}
-		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
-		if r.notified[e.Key] == notified[e.Key] {
+		notified[e.Key] = e.Hash
+		if r.notified[e.Key] == e.Hash {
 			continue
 		}
 		consequence := "is quarantined and not used: "

@@ -694,7 +694,7 @@ func TestMachine_NewLeaderRetriesUnloadableObjectWithNewTemplate(t *testing.T) {
 	h.template = "v2"
 	for h.record.Template != "v2" && h.step() {
 	}
-	// The first successor makes the retry that the crash has prevented. The second one need not repeat it.
+	// The leader crashes before it retries the object. The next leader must retry it, and the one after that must not.
 	for _, wantRetry := range []bool{true, false} {
 		h.restart()
 		h.transcript = &strings.Builder{}

@@ -196,11 +196,11 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 }
 
 // retryOf returns the retry of a quarantined object. One that the machine has not tried itself is due at once,
-// unless pods have rejected it: each such retry can pause a pod.
+// unless pods have rejected it with the intended template: each such retry can pause a pod.
 func (m *Machine) retryOf(e Entry) *retry {
 	if m.retries[e.Key] == nil {
 		m.retries[e.Key] = new(immediately)
-		if e.Reason == ReasonLoadFailed {
+		if e.Reason == ReasonLoadFailed && !e.RetryDue {
 			m.retries[e.Key] = &retry{}
 		}
 	}
@@ -337,8 +337,7 @@ func (m *Machine) entriesOf(r *round) map[Key]Entry {
 			newest := r.changes[key].New
 			e = Entry{Key: key, UID: newest.GetUID(), Hash: ContentHash(newest), Reason: failure.Reason, Rejected: newest, Message: failure.Message}
 		} else if r.newTemplate && e.Reason == ReasonLoadFailed {
-			// The object is due for a retry with this template. A new leader retries it only if it appears to have changed.
-			e.Hash = ""
+			e.RetryDue = true
 		}
 		e.Accepted = accepted
 		e.Unserved = accepted == nil

@@ -19,8 +19,7 @@ import (
 type Entry struct {
 	Key Key
 	UID types.UID
-	// Hash is the ContentHash of the quarantined revision. It is empty while a LoadFailed object awaits its retry with a
-	// new template.
+	// Hash is the ContentHash of the quarantined revision.
 	Hash string
 	// Reason is the reason code of the failure.
 	Reason string
@@ -28,6 +27,8 @@ type Entry struct {
 	Accepted *Object
 	// Unserved means that no revision is in use. Accepted is also nil if a revision was too large to store.
 	Unserved bool
+	// RetryDue means that pods rejected the input with an earlier template, and have not tried it with the intended one.
+	RetryDue bool
 
 	// Rejected and Message are the quarantined revision and its error. They are not stored, so they are empty
 	// until this machine has retried the input.

@@ -145,7 +145,7 @@ func (l *loader) quarantined(ctx context.Context, reference string) (entries []c
 	for _, stored := range list.Entries {
 		e := core.Entry{
 			Key: core.Key{Resource: stored.Resource, Namespace: stored.Namespace, Name: stored.Name},
-			UID: stored.UID, Hash: stored.Hash, Reason: stored.Reason, Unserved: stored.Unserved,
+			UID: stored.UID, Hash: stored.Hash, Reason: stored.Reason, Unserved: stored.Unserved, RetryDue: stored.RetryDue,
 		}
 		if raw := byNamespace[e.Key.Namespace][revisionKey(e.Key)]; raw != nil {
 			e.Accepted = &core.Object{}

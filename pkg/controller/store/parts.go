@@ -66,7 +66,8 @@ func (p *parts) addQuarantined(entries []core.Entry) {
 	list := quarantineList{Revisions: map[string]string{}}
 	for _, e := range entries {
 		list.Entries = append(list.Entries, storedEntry{
-			Resource: e.Key.Resource, Namespace: e.Key.Namespace, Name: e.Key.Name, UID: e.UID, Hash: e.Hash, Reason: e.Reason, Unserved: e.Unserved,
+			Resource: e.Key.Resource, Namespace: e.Key.Namespace, Name: e.Key.Name,
+			UID: e.UID, Hash: e.Hash, Reason: e.Reason, Unserved: e.Unserved, RetryDue: e.RetryDue,
 		})
 	}
 	byNamespace, overBudget := groupRevisions(entries)

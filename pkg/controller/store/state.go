@@ -40,7 +40,8 @@ type State struct {
 func (s State) sameContent(other State) bool {
 	return s.Spec == other.Spec && maps.Equal(s.HTTPResources, other.HTTPResources) &&
 		slices.EqualFunc(s.Quarantined, other.Quarantined, func(a, b core.Entry) bool {
-			return a.Key == b.Key && a.UID == b.UID && a.Hash == b.Hash && a.Reason == b.Reason && a.Accepted == b.Accepted && a.Unserved == b.Unserved
+			return a.Key == b.Key && a.UID == b.UID && a.Hash == b.Hash && a.Reason == b.Reason &&
+				a.Accepted == b.Accepted && a.Unserved == b.Unserved && a.RetryDue == b.RetryDue
 		})
 }
 
@@ -91,6 +92,7 @@ type storedEntry struct {
 	Hash      string    `json:"hash"`
 	Reason    string    `json:"reason"`
 	Unserved  bool      `json:"unserved,omitempty"`
+	RetryDue  bool      `json:"retryDue,omitempty"`
 }
 
 // revisions is the stored form of one namespace's last accepted revisions, by revisionKey.

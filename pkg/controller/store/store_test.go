@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -167,6 +169,23 @@ func TestStore_OverrideNeedsNoRequest(t *testing.T) {
 		}
 		if got := f.restore(s, refs).State.Override; got != state.Override {
 			t.Errorf("Load() found the override %q, want %q", got, state.Override)
+		}
+	})
+}
+
+func TestStore_SuccessorLearnsThatRetryIsDue(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		state := version(1)
+		for _, due := range []bool{false, true, false} {
+			key := core.Key{Resource: "ingresses", Namespace: "shop", Name: "web"}
+			state.Quarantined = []core.Entry{{Key: key, Reason: core.ReasonLoadFailed, Unserved: true, RetryDue: due}}
+			refs, _ := s.Save(t.Context(), state)
+			s.Recorded()
+			synctest.Wait()
+			if got := f.restore(s, refs).State.Quarantined; !slices.Equal(got, state.Quarantined) {
+				t.Errorf("Load() found %+v, want %+v", got, state.Quarantined)
+			}
 		}
 	})
 }
