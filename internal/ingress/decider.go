@@ -194,5 +194,6 @@ func (c *ingressInfo) sameRouting(other *networkingv1.Ingress) bool {
 }
 
 func sameElements[T comparable](a, b []T) bool {
-	return slices.Equal(a, b) || len(a) == len(b) && sets.New(a...).HasAll(b...)
+	removed, added := sliceutil.Diff(a, b)
+	return len(removed) == 0 && len(added) == 0
 }

@@ -39,24 +39,13 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 		return
 	}
 	s.namespaces.Insert(i.Namespace)
-	s.addBackend(i.Namespace, i.Spec.DefaultBackend)
-	for _, rule := range i.Spec.Rules {
-		if rule.HTTP != nil {
-			for _, path := range rule.HTTP.Paths {
-				s.addBackend(i.Namespace, &path.Backend)
-			}
-		}
+	for port := range servicePortsOf(i) {
+		s.addService(i.Namespace, port.Name)
 	}
 	if u := authURLOf(i); u != nil {
 		if service, ok := u.service(i.Namespace, s.options); ok {
 			s.addService(service.Namespace, service.Name)
 		}
-	}
-}
-
-func (s *Scope) addBackend(namespace string, b *networkingv1.IngressBackend) {
-	if b != nil && b.Service != nil {
-		s.addService(namespace, b.Service.Name)
 	}
 }
 

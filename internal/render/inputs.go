@@ -129,7 +129,7 @@ func (i *Inputs) SetAccepted(objects []*unstructured.Unstructured) {
 	i.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
 }
 
-// Accepted returns the Ingresses that were last passed to SetAccepted.
+// Accepted returns the earlier revisions that are served in place of quarantined Ingresses.
 func (i *Inputs) Accepted() []*unstructured.Unstructured {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -102,7 +102,7 @@ func CommonSuffix[T string | []byte](a, b T) int {
 	return limit - start
 }
 
-// Apply returns the target of a difference, or ErrMalformed. It does not modify base.
+// Apply applies a result of Diff to a copy of base. The only error is ErrMalformed.
 func Apply(base, diff []byte) ([]byte, error) {
 	target := make([]byte, 0, len(base)+len(diff))
 	for len(diff) > 0 {

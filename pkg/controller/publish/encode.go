@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -221,18 +222,10 @@ func linePairs(text string) iter.Seq2[string, string] {
 
 // trimCommonLines removes the leading and trailing lines that a and b have in common.
 func trimCommonLines(a, b []byte) (restA, restB []byte) {
-	same := 0
-	for same < min(len(a), len(b)) && a[same] == b[same] {
-		same++
-	}
-	same = bytes.LastIndexByte(a[:same], '\n') + 1
-	a = a[same:]
-	b = b[same:]
-	same = 0
-	for same < min(len(a), len(b)) && a[len(a)-1-same] == b[len(b)-1-same] {
-		same++
-	}
-	_, lines, _ := bytes.Cut(a[len(a)-same:], []byte("\n"))
+	start := bytes.LastIndexByte(a[:bytediff.CommonPrefix(a, b)], '\n') + 1
+	a = a[start:]
+	b = b[start:]
+	_, lines, _ := bytes.Cut(a[len(a)-bytediff.CommonSuffix(a, b):], []byte("\n"))
 	return a[:len(a)-len(lines)], b[:len(b)-len(lines)]
 }
 
