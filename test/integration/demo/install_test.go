@@ -58,9 +58,12 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
 	fmt.Printf("install: a checkpoint was recoverable %.0f s after the first command\n", time.Since(began).Seconds())
 	examples = exampleReplacer(t)
-	// The migration guide expects an Ingress of ingress-nginx, and a values file.
+	// The migration guide expects an Ingress of ingress-nginx, an overlay with its manifests, and a values file.
 	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
 	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")
+	runDocumented(t, dir, "mkdir -p overlays/production")
+	runDocumented(t, dir, "kubectl get -n default service/old ingress/old -o yaml > overlays/production/old.yaml")
+	runDocumented(t, dir, "echo 'resources: [old.yaml]' > overlays/production/kustomization.yaml")
 	runDocumented(t, dir, "echo 'ingress: {extraContext: {ingress: {class: nginx}}}' > values.yaml")
 
 	run(documentedCommands(t, func(c docs.Command) bool {
