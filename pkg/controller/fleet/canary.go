@@ -185,6 +185,17 @@ func (f *Fleet) endCanary() {
 	f.canary = nil
 }
 
+// withdrawPendingCanary ends a canary that has not begun when the term gets its first receipt. The canary's output
+// may lack routes or certificates that are served now. The caller must hold f.mu.
+func (f *Fleet) withdrawPendingCanary() {
+	for _, m := range f.members {
+		if run := m.pendingCanary; run != nil {
+			m.pendingCanary = nil
+			f.finishCanary(run, notStarted(errors.New("a pod has loaded the intended output in the meantime")))
+		}
+	}
+}
+
 // finishCanary stores the result of a canary. The caller must hold f.mu.
 func (f *Fleet) finishCanary(run *canaryRun, result fencing.CanaryResult) {
 	run.result = &result

@@ -56,6 +56,9 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
 	}
+	if err == nil && f.lastLoaded == 0 {
+		f.withdrawPendingCanary()
+	}
 	if err == nil {
 		m.result.Loaded = o.Sequence
 		m.progress.meet(o)

@@ -4,6 +4,10 @@ import (
 	"context"
 	"io"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
@@ -25,6 +29,41 @@ func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
 			}
 			if m.result.Answered != tc.wantAnswered {
 				t.Errorf("Answered = %d, want %d", m.result.Answered, tc.wantAnswered)
+			}
+		})
+	}
+}
+
+func TestNoteResult_FirstReceiptWithdrawsPendingCanary(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lastLoaded    uint64
+		err           error
+		running       bool
+		wantWithdrawn bool
+	}{
+		"first receipt":        {wantWithdrawn: true},
+		"later receipt":        {lastLoaded: 1},
+		"rejection":            {err: &rejectedError{}},
+		"the canary has begun": {running: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := New(Settings{}, Dependencies{}, nil)
+			f.lastLoaded = tc.lastLoaded
+			m := &member{wake: NewSignal()}
+			f.members["uid"] = m
+			f.StartCanary(Canary{Pod: Pod{UID: "uid"}, Output: &Prepared{Sequence: 3, Output: &checkpoint.Output{}}})
+			if tc.running {
+				f.takeCanary(m)
+			}
+
+			f.noteResult(m, &Prepared{Sequence: 2, Output: &checkpoint.Output{Plan: &plan.Plan{}}}, tc.err)
+
+			result, ended := f.CanaryResult()
+			if ended != tc.wantWithdrawn {
+				t.Fatalf("the canary has ended = %t, want %t", ended, tc.wantWithdrawn)
+			}
+			if ended && (result.Outcome != fencing.CanaryNotStarted || f.takeCanary(m) != nil) {
+				t.Errorf("the result is %+v, want a canary that never starts", result)
 			}
 		})
 	}
