@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,7 +76,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 		}
 	}
 	chart := run(t, repository, os.Getenv("HOLDFAST_BIN")+"/helm", "template", "holdfast", "oci://"+repository+"/charts/holdfast", "--version=0.0.1",
-		"--plain-http", "--namespace=holdfast-system", "--no-hooks", "--set=mode=audit")
+		"--plain-http", "--namespace=holdfast-system", "--no-hooks", "--set=mode=audit,setupJob.enabled=false")
 	if !strings.HasSuffix(read(t, out, "install-audit.yaml"), chart) {
 		t.Error("the pushed chart and install-audit.yaml differ")
 	}
@@ -95,13 +96,13 @@ func TestRelease_ImagesRun(t *testing.T) {
 
 func run(t *testing.T, repository string, command string, args ...string) string {
 	t.Helper()
-	var errors bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), command, args...)
 	cmd.Env = append(os.Environ(), "REGISTRY="+repository, "ARCHS="+runtime.GOARCH, "UNRELEASED=1")
-	cmd.Stderr = &errors
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, errors.Bytes())
+		t.Fatalf("%s: %v\n%s", command, err, stderr.Bytes())
 	}
 	return string(out)
 }
@@ -139,6 +140,11 @@ func pull(t *testing.T, ref name.Reference) (string, v1.Config) {
 	tar.Stdin = content
 	if out, err := tar.CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v\n%s", err, out)
+	}
+	// A container runtime provides /dev/null. A plain file is enough for HAProxy.
+	null := filepath.Join(root, "dev", "null")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(null), 0o755), os.WriteFile(null, nil, 0o666), os.Chmod(null, 0o666)); err != nil {
+		t.Fatal(err)
 	}
 	return root, file.Config
 }

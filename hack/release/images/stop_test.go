@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -45,12 +44,6 @@ func testGracefulStop(t *testing.T, root string, config v1.Config) {
 	text := fmt.Sprintf("global\n maxconn 10\ndefaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m\n"+
 		"listen l\n bind %s\n server s %s\n", address, backend.Listener.Addr())
 	if err := os.WriteFile(filepath.Join(root, "stop.cfg"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-
-	// A container runtime provides /dev/null. A plain file is enough for HAProxy.
-	null := filepath.Join(root, "dev", "null")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(null), 0o755), os.WriteFile(null, nil, 0o666), os.Chmod(null, 0o666)); err != nil {
 		t.Fatal(err)
 	}
 
