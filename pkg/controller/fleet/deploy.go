@@ -188,9 +188,10 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 				return applyResult{}, errors.Join(lastErr, err)
 			}
 			m.verifiedAt = time.Now()
-			f.noteScheduledRejection(m, o, state)
+			f.noteEarlierResults(m, o, state)
 			f.noteState(m, state)
 		}
+		m.noteUnconfirmed(o)
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
 		// runs the output.

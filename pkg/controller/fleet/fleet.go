@@ -137,6 +137,8 @@ type member struct {
 
 	// Only the pod's worker goroutine accesses the fields in this group.
 	announcement announcement
+	// unconfirmed are the outputs that the pod may have received, but has neither confirmed nor rejected, oldest first.
+	unconfirmed []*Prepared
 	// version is the HAProxy version in the pod's last state.
 	version  string
 	lastGood *checkpoint.PodEntry

@@ -52,6 +52,7 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	m.failedApplies++
 	if responded {
 		m.failedApplies = 0
+		m.unconfirmed = slices.DeleteFunc(m.unconfirmed, func(sent *Prepared) bool { return sent == o })
 	}
 	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
@@ -61,6 +62,7 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	}
 	if err == nil {
 		m.result.Loaded = o.Sequence
+		m.unconfirmed = slices.DeleteFunc(m.unconfirmed, func(sent *Prepared) bool { return sent.Sequence < o.Sequence })
 		m.progress.meet(o)
 		f.lastLoaded = max(f.lastLoaded, o.Sequence)
 	} else if isRejection && rejected.detail.Stage == api.StageReload {
@@ -73,17 +75,35 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	}
 }
 
-// noteScheduledRejection looks for a failure of the reload that the pod had scheduled for an earlier output.
-// Under steady changes, a newer output arrives before the pod is asked about that reload.
-func (f *Fleet) noteScheduledRejection(m *member, next *Prepared, state *api.State) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !m.scheduled || m.output == nil || m.output == next {
+// maxUnconfirmed bounds member.unconfirmed. A few are enough, because the pod's state is read before each is added.
+const maxUnconfirmed = 3
+
+// noteUnconfirmed notes that the pod may load an output from now on.
+func (m *member) noteUnconfirmed(o *Prepared) {
+	if slices.Contains(m.unconfirmed, o) {
 		return
 	}
-	if err := m.output.rejectionFromState(state, nil); err != nil {
-		f.noteResult(m, m.output, err)
-	} else if state.RunningPlanID == m.output.Plan.ID && state.RunningPlanProof == m.output.planProof {
-		f.noteResult(m, m.output, nil)
+	if len(m.unconfirmed) == maxUnconfirmed {
+		m.unconfirmed = slices.Delete(m.unconfirmed, 0, 1)
+	}
+	m.unconfirmed = append(m.unconfirmed, o)
+}
+
+// noteEarlierResults reads from a pod's state whether it has loaded or rejected an output before next. A newer output
+// can arrive before the pod is asked about a scheduled reload, or about an apply whose response was lost.
+func (f *Fleet) noteEarlierResults(m *member, next *Prepared, state *api.State) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if m.scheduled && m.output != nil && m.output != next {
+		if err := m.output.rejectionFromState(state, nil); err != nil {
+			f.noteResult(m, m.output, err)
+		}
+	}
+	for _, o := range slices.Backward(m.unconfirmed) {
+		reloaded := state.RunningPlanID == o.Plan.ID && state.RunningPlanProof == o.planProof
+		if o != next && (reloaded || workerRunsPlan(state, o.Plan.ID, o.planProof)) && state.InvariantViolation == "" {
+			f.noteResult(m, o, nil)
+			return
+		}
 	}
 }

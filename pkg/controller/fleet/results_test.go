@@ -2,12 +2,17 @@ package fleet
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
 func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
@@ -65,6 +70,41 @@ func TestNoteResult_FirstReceiptWithdrawsPendingCanary(t *testing.T) {
 			if ended && (result.Outcome != fencing.CanaryNotStarted || f.takeCanary(m) != nil) {
 				t.Errorf("the result is %+v, want a canary that never starts", result)
 			}
+		})
+	}
+}
+
+// Without this receipt, the rejection would take the fleet back to an output that lacks routes of the pod.
+func TestResults_IncludeOutputLoadedWhileUnreachable(t *testing.T) {
+	for name, delayReceipt := range map[string]func(*fakeAgent){
+		"scheduled reload": func(a *fakeAgent) { a.Schedule = time.Second },
+		"lost response": func(a *fakeAgent) {
+			a.Delay = time.Second
+			a.DropResponse = true
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			env := newEnvWithPods(t, "a")
+			a := env.agent("a")
+			delayReceipt(a)
+			inTerm(t, env, func(t *testing.T, f *Fleet) {
+				f.Deploy(rendered(t, 1, "loaded"))
+				synctest.Wait()
+				a.With(func() { a.Down = errors.New("connection refused") })
+				for sequence := uint64(2); sequence < 10; sequence++ {
+					f.Deploy(rendered(t, sequence, fmt.Sprint("missed", sequence)))
+					advanceTime(time.Second)
+				}
+				a.With(func() {
+					a.Down = nil
+					a.Rejects = fakeagent.RejectAll("cannot bind socket")
+				})
+				f.Deploy(rendered(t, 10, "rejected"))
+				advanceTime(5 * time.Second)
+				if got := f.Results()[0]; got.Loaded != 1 || got.Rejected != 10 {
+					t.Errorf("the result is %+v, want output 1 loaded and output 10 rejected", got)
+				}
+			})
 		})
 	}
 }
