@@ -704,3 +704,13 @@ func TestMachine_NewLeaderRetriesUnloadableObjectWithNewTemplate(t *testing.T) {
 		}
 	}
 }
+
+// Without d/holder the baseline is invalid, and with it the check hangs. Neither it nor a/old has a route.
+func TestMachine_NewLeaderSeparatesHangingObjectFromInvalidBaseline(t *testing.T) {
+	h := newHarness(t, "a/old:dormant=d/holder", "b/route:1", "d/holder:dormant=b/route")
+	h.settle()
+	h.restart()
+	h.set("c/route:1", "d/holder:hangs")
+	h.wait(10 * time.Minute)
+	h.wantServed("b/route:1", "c/route:1")
+}

@@ -312,7 +312,8 @@ func (r *round) endsRound(failure *build.Failure) bool {
 		if r.phase == withQuarantined && byCheck {
 			return false // the search continues with the failure of allChanges
 		}
-		return !r.bisectsUndecided || !byCheck || r.phase != allChanges && r.phase != withoutNewest && r.phase != bisect
+		triesChanges := slices.Contains([]phase{allChanges, withoutNewest, withNewObject, bisect}, r.phase)
+		return !r.bisectsUndecided || !byCheck || !triesChanges
 	}
 	// A new template may leave out objects for lack of room, but for no other reason.
 	return r.searching() && r.newTemplate && !r.mayOverride && failure.NoRoom == nil
