@@ -174,6 +174,9 @@ func (a *Agent) activate(up *upload) (*api.Result, error) {
 	s := a.State
 	if a.Rejects != nil {
 		if message := a.Rejects(up.Output); message != "" {
+			if s.ReloadPendingAt != nil {
+				a.store(a.beforeSchedule) // The real agent's rollback also discards a scheduled output.
+			}
 			return a.reject(m, api.StageReload, message), nil
 		}
 	}
