@@ -37,8 +37,10 @@ func (s *schedule) validatedMessage() string {
 }
 
 // offeredOverride returns the value that the Validated condition offers for the annotation, or "".
-func (s *schedule) offeredOverride() string {
-	if found := overrideCommand.FindStringSubmatch(s.validatedMessage()); found != nil {
+func (s *schedule) offeredOverride() string { return overrideIn(s.validatedMessage()) }
+
+func overrideIn(refusal string) string {
+	if found := overrideCommand.FindStringSubmatch(refusal); found != nil {
 		return found[1]
 	}
 	return ""
@@ -53,11 +55,11 @@ func (s *schedule) ifOverrideOffered() []string {
 
 // override runs the command that the Validated condition prints, as an operator would.
 func (s *schedule) override(string) error {
-	value := s.offeredOverride()
+	refusal := s.validatedMessage()
+	value := overrideIn(refusal)
 	if value == "" {
 		return errors.New("the Validated condition offers no override")
 	}
-	refusal := s.validatedMessage()
 	s.note("    the override is now %s, for: %s", value, refusal)
 	s.overrides = append(s.overrides, &override{value: value, refusal: refusal, template: s.inputs, serial: s.serial})
 	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) {
