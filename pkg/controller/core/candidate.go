@@ -40,6 +40,8 @@ type candidate struct {
 	// stale means that upkeep was deployed after the render. repeated means that the attempt was rendered again
 	// for that reason.
 	stale, repeated bool
+	// yielded means that the lane for edits has had its turn during this attempt.
+	yielded bool
 	// loaded means that the attempt has passed stepLoad, if only with older endpoints.
 	loaded bool
 	// reference is the answer to the gate's RenderTable.

@@ -20,7 +20,7 @@
 //
 //	machine.go    the state, Step, and the choice of the next effect
 //	events.go     the events and effects
-//	upkeep.go     endpoint changes and deletions, which are deployed beside the candidate
+//	upkeep.go     endpoints, deletions and edits that are deployed beside the candidate
 //	candidate.go  the steps of a candidate: render, check, gate, trial, accept
 //	plan.go       which changes and retries the next round tries
 //	round.go      the search for the input that is at fault; search.go bisects

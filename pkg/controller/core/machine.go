@@ -28,7 +28,7 @@ type Machine struct {
 	// counter is the source of job IDs, and sequence that of the outputs' sequence numbers.
 	counter, sequence uint64
 
-	endpoints, deletions lane
+	endpoints, deletions, edits lane
 	// failedUpkeep has the revisions that the lanes have left to a round, with nil for a deletion.
 	failedUpkeep map[Key]*Object
 	// round is the evaluation of one snapshot of the inputs, or nil.
@@ -97,7 +97,7 @@ type deployment struct {
 	// sequence is the sequence number of output. A receipt for firstSequence or a later number proves
 	// these inputs, because the outputs in between differ only in endpoints.
 	firstSequence, sequence uint64
-	// upkeepOnly means that only endpoints and deletions distinguish it from the deployment before.
+	// upkeepOnly means that only upkeep distinguishes it from the deployment before.
 	upkeepOnly bool
 }
 
@@ -176,7 +176,9 @@ func (m *Machine) advance() {
 		m.record()
 	case !candidateFirst && m.startEndpoints():
 		m.schedule.candidateFirst = true
+	case m.repeatChecked():
 	case m.startDeletions():
+	case m.startEdits():
 	case m.advanceCandidate():
 	case candidateFirst && m.startEndpoints():
 		m.schedule.candidateFirst = true
@@ -286,7 +288,7 @@ func (m *Machine) certificates() (certificates ingress.ServedCertificates) {
 
 // onBuilt handles the result of a render or of a check.
 func (m *Machine) onBuilt(id JobID, result build.Result) {
-	for _, l := range []*lane{&m.endpoints, &m.deletions} {
+	for _, l := range m.lanes() {
 		if l.job.is(id) && m.isBuilt(l.job, result) {
 			m.finishUpkeep(l, result.Failure)
 		}

@@ -714,3 +714,17 @@ func TestMachine_NewLeaderSeparatesHangingObjectFromInvalidBaseline(t *testing.T
 	h.wait(10 * time.Minute)
 	h.wantServed("b/route:1", "c/route:1")
 }
+
+func TestMachine_NewLeaderRetriesAnObjectThatWasReleasedWithAnUnloadableOne(t *testing.T) {
+	h := newHarness(t, "a/r:needs=c/new", "b/r:unloadable needs=c/new", "c/r:v1")
+	h.wait(time.Minute)
+	h.set("c/new:v1")
+	for h.record.Quarantined == nil || h.record.Quarantined[0].Reason != ReasonLoadFailed {
+		if !h.step() {
+			t.Fatal("the rejection was not stored")
+		}
+	}
+	h.restart()
+	h.wait(time.Minute)
+	h.wantServed("a/r:needs=c/new", "c/new:v1", "c/r:v1")
+}

@@ -263,6 +263,7 @@ func (m *Machine) postponeRetries(r *round) {
 func (m *Machine) dropRound() {
 	if r := m.round; r != nil {
 		m.abandon(r.candidate.job)
+		m.stopLane(&m.edits)
 		m.round = nil
 		m.recordSoon() // a trial may have ended
 	}
@@ -284,8 +285,8 @@ func (m *Machine) rejectRound(r *round) {
 		m.postponeRetries(r)
 	}
 	switch {
-	case r.overtaken.byDeletions && !r.failure.Undecided:
-		// The deletions may have broken the base of the search, so the next round starts over.
+	case r.overtaken.byObjects && !r.failure.Undecided:
+		// Upkeep may have broken the base of the search, so the next round starts over.
 	case r.newTemplate:
 		m.templateFailure = m.templateFailure.next(m.offerOverride(r), r, m.now)
 	default:
@@ -305,9 +306,11 @@ func (m *Machine) rejectRound(r *round) {
 func (m *Machine) acceptRound(r *round) {
 	before := m.intended
 	built := r.candidate.job
+	// The resourceVersion of an edit that has passed the round says nothing about the changes before it.
+	versioned := r.source.Objects.With(r.overtaken.edited)
 	next := deployment{
 		template: r.source.Template, objects: built.attempt.Objects, quarantined: m.entriesOf(r), override: before.override,
-		versions: highestVersions(r.source.Objects, before.versioned, before.versions), versioned: r.source.Objects,
+		versions: highestVersions(versioned, before.versioned, before.versions), versioned: versioned,
 		upkeepOnly: len(r.suspects) == 0 && !r.newTemplate,
 	}
 	if r.candidate.overridden != "" {

@@ -27,7 +27,12 @@ const maxAwaitedOutputs = 8
 
 // intend makes the output of a job the intended one. next are its inputs.
 func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
-	m.stopUpkeep()
+	if onlyEndpoints {
+		m.deletions.stale = true
+		m.edits.stale = true
+	} else {
+		m.stopUpkeep()
+	}
 	m.schedule.record = recordNow
 	m.schedule.unrecordedSince = earliest(m.schedule.unrecordedSince, built.started)
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(built.started)})
@@ -121,7 +126,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 		m.blocked.retryNow()
 	}
 	m.podFailure = &setback{failure: failure}
-	// If only endpoints or deletions were rejected, the lanes must not simply deploy them again.
+	// If only upkeep was rejected, the lanes must not simply deploy it again.
 	if !slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }) {
 		m.leaveToRound(m.intended.objects.Diff(m.proven.objects))
 	}
@@ -152,6 +157,7 @@ func (m *Machine) quarantineAfterRejection() map[Key]Entry {
 	for key, e := range entries {
 		if _, stayed := m.intended.quarantined[key]; !stayed {
 			e.Reason = ReasonLoadFailed
+			e.RetryDue = true
 			entries[key] = e
 			m.retries[key] = new(immediately)
 		}

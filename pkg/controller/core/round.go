@@ -158,7 +158,10 @@ type conditions struct {
 
 // overtaken says what has happened since the round's snapshot was taken.
 type overtaken struct {
-	byInputs, byDeletions bool
+	// byInputs means that newer inputs were observed, and byObjects that deletions or edits were deployed.
+	byInputs, byObjects bool
+	// edited are the objects whose edits were deployed. The values are nil, as Snapshot.With needs them to omit objects.
+	edited map[Key]*Object
 	// lostSuspect means that upkeep has deployed or deleted a suspect.
 	lostSuspect bool
 }
@@ -167,7 +170,7 @@ func newRound(source Source, accepted render.Snapshot) *round {
 	r := &round{
 		conditions: conditions{onlyEndpoints: true}, phase: allChanges, source: source,
 		changes: map[Key]render.Change{}, deleted: map[Key]*Object{}, held: map[Key]*Object{}, displaced: map[Key]*Object{},
-		failures: map[Key]*build.Failure{}, selfInflicted: sets.New[string](),
+		failures: map[Key]*build.Failure{}, selfInflicted: sets.New[string](), overtaken: overtaken{edited: map[Key]*Object{}},
 	}
 	for _, change := range source.Objects.Diff(accepted) {
 		// A recreated object must not fall back to the revision of its deleted namesake.
@@ -693,7 +696,7 @@ func describeEndpointFailure(key Key, message string) string {
 // the newest objects for the round's template, and intended is the result of the upkeep.
 func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *deployment) {
 	r.candidate.stale = r.candidate.job != nil
-	r.overtaken.byDeletions = r.overtaken.byDeletions || !build.IsEndpointChange(upkeep[0])
+	r.overtaken.byObjects = r.overtaken.byObjects || !build.IsEndpointChange(upkeep[0])
 	changes := slices.Clone(upkeep)
 	if r.newTemplate {
 		// The new template may watch endpoints under another name, or select other ones.
@@ -706,6 +709,9 @@ func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *
 	}
 	for i, change := range changes {
 		r.forget(change.Key)
+		if change.New != nil && !build.IsEndpointChange(change) {
+			r.overtaken.edited[change.Key] = nil
+		}
 		e, quarantined := intended.quarantined[change.Key]
 		if !quarantined {
 			continue

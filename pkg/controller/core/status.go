@@ -27,7 +27,7 @@ type Entry struct {
 	Accepted *Object
 	// Unserved means that no revision is in use. Accepted is also nil if a revision was too large to store.
 	Unserved bool
-	// RetryDue means that pods rejected the input with an earlier template, and have not tried it with the intended one.
+	// RetryDue means that pods rejected the input only with an earlier template, or together with other changes.
 	RetryDue bool
 
 	// Rejected and Message are the quarantined revision and its error. They are not stored, so they are empty
@@ -179,9 +179,9 @@ func (m *Machine) WaitingSince() time.Time {
 	if m.blocked != nil {
 		since = earliest(since, m.blocked.undecidedSince)
 	}
-	for _, j := range []*job{m.endpoints.job, m.deletions.job} {
-		if j != nil {
-			since = earliest(since, j.started)
+	for _, l := range m.lanes() {
+		if l.job != nil {
+			since = earliest(since, l.job.started)
 		}
 	}
 	return since

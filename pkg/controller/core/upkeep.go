@@ -5,16 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// Upkeep is the intended inputs plus the newest endpoints, or minus deleted objects. It is deployed
-// beside the candidate, so that a slow or invalid change cannot delay it. It omits no object and keeps
-// the template, so the gate allows whatever it loses.
+// Upkeep is the intended inputs plus the newest endpoints, or minus deleted objects, or plus the edits that a
+// long search keeps waiting. It is deployed beside the candidate, so that a slow or invalid change cannot delay
+// it. It omits no object and keeps the template, so the gate allows whatever it loses.
 
-// patience is how long a round may keep deletions waiting, and how long a retry of undecided changes
-// may keep new changes waiting.
+// patience is how long a round may keep deletions and the edits of other namespaces waiting, and how long a retry of
+// undecided changes may keep new changes waiting.
 const patience = 10 * time.Second
 
 // lane builds one kind of upkeep.
@@ -25,7 +27,13 @@ type lane struct {
 	// splitting means that the changes of several namespaces have failed together. The lane takes one namespace at
 	// a time until it has found one that fails alone.
 	splitting bool
+	// stale means that endpoints were deployed after job was rendered. checked is such a job once it has passed its
+	// check. It is rendered again and inherits that check, so that steady endpoint changes cannot starve the lane.
+	stale   bool
+	checked *job
 }
+
+func (m *Machine) lanes() []*lane { return []*lane{&m.endpoints, &m.deletions, &m.edits} }
 
 // upkeepSource returns the newest objects for the intended template, or nil if the lane may not start.
 func (m *Machine) upkeepSource(l *lane) *Source {
@@ -99,18 +107,81 @@ func (m *Machine) startDeletions() bool {
 	changes := m.selectUpkeep(&m.deletions, slices.DeleteFunc(source.Objects.Diff(m.intended.objects), func(c render.Change) bool {
 		return c.New != nil || build.IsEndpointChange(c)
 	}))
+	return m.startChanges(&m.deletions, changes)
+}
+
+// startEdits starts a render if a long search keeps namespaces without a fault waiting. A search takes a few checks
+// for each invalid object, and one tenant can create any number of those. Edits take turns with the search's attempts.
+func (m *Machine) startEdits() bool {
+	r := m.round
+	if !r.letsEditsPass() || m.now.Sub(r.started) < patience || m.blocked != nil || m.reloads.enforced || m.deletions.job != nil {
+		return false
+	}
+	source := m.upkeepSource(&m.edits)
+	if source == nil {
+		return false
+	}
+	r.candidate.yielded = true
+	return m.startChanges(&m.edits, m.selectUpkeep(&m.edits, m.waitingEdits(r, source)))
+}
+
+// letsEditsPass reports whether the round is searching among changed objects, has found a fault, and has not yet
+// let edits pass during this attempt. r may be nil.
+func (r *round) letsEditsPass() bool {
+	return r != nil && r.phase == bisect && len(r.failures) > 0 && len(r.displaced) == 0 && !r.newTemplate && !r.onPod && !r.candidate.yielded
+}
+
+// waitingEdits returns the changes of the namespaces that need no round. It takes all changes of a namespace or none,
+// because an Ingress must not be deployed without its new Service or Secret.
+func (m *Machine) waitingEdits(r *round, source *Source) []render.Change {
+	needsRound := sets.New("")
+	for key := range r.failures {
+		needsRound.Insert(key.Namespace)
+	}
+	for key := range m.failedUpkeep {
+		needsRound.Insert(key.Namespace)
+	}
+	var edits []render.Change
+	for _, change := range source.Objects.Diff(m.intended.objects) {
+		e, quarantined := m.intended.quarantined[change.Key]
+		switch {
+		case build.IsEndpointChange(change):
+		case !quarantined:
+			edits = append(edits, change)
+		case change.New == nil || e.isOutdatedBy(change.New):
+			needsRound.Insert(change.Key.Namespace)
+		}
+	}
+	return slices.DeleteFunc(edits, func(c render.Change) bool { return needsRound.Has(c.Key.Namespace) })
+}
+
+// repeatChecked renders a checked job again with the newest endpoints, if a lane has one.
+func (m *Machine) repeatChecked() bool {
+	for _, l := range m.lanes() {
+		checked := l.checked
+		l.checked = nil
+		if checked != nil && m.upkeepSource(l) != nil {
+			return m.startChanges(l, checked.attempt.Changes, checked.output)
+		}
+	}
+	return false
+}
+
+// startChanges starts a render of the intended inputs with the changes, if there are any.
+func (m *Machine) startChanges(l *lane, changes []render.Change, validated ...*build.Output) bool {
 	if len(changes) == 0 {
 		return false
 	}
 	next := m.intended.copyForUpkeep(changes)
 	next.objects = withChanges(next.objects, changes)
-	m.startUpkeep(&m.deletions, next, changes)
+	m.startUpkeep(l, next, changes, validated...)
 	return true
 }
 
-func (m *Machine) startUpkeep(l *lane, next deployment, changes []render.Change) {
+func (m *Machine) startUpkeep(l *lane, next deployment, changes []render.Change, validated ...*build.Output) {
 	l.next = next
-	l.job = m.newJob(build.Attempt{Template: next.template, Objects: next.objects, Changes: changes})
+	l.stale = false
+	l.job = m.newJob(build.Attempt{Template: next.template, Objects: next.objects, Changes: changes}, validated...)
 	m.await(Render{Job: l.job.id, Attempt: l.job.attempt})
 }
 
@@ -124,6 +195,10 @@ func (m *Machine) finishUpkeep(l *lane, failure *build.Failure) {
 		if !l.splitting {
 			m.leaveToRound(changes)
 		}
+		return
+	}
+	if l.stale {
+		l.checked = built
 		return
 	}
 	m.intend(l.next, built, l == &m.endpoints)
@@ -148,10 +223,14 @@ func (m *Machine) leaveToRound(changes []render.Change) {
 
 // stopUpkeep abandons the outputs that the lanes are building. They start again from the intended inputs.
 func (m *Machine) stopUpkeep() {
-	for _, l := range []*lane{&m.endpoints, &m.deletions} {
-		m.abandon(l.job)
-		*l = lane{splitting: l.splitting}
+	for _, l := range m.lanes() {
+		m.stopLane(l)
 	}
+}
+
+func (m *Machine) stopLane(l *lane) {
+	m.abandon(l.job)
+	*l = lane{splitting: l.splitting}
 }
 
 // copyForUpkeep returns a copy of d whose maps may be modified, with the quarantine list after the changes.

@@ -64,9 +64,8 @@ func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
 // TestTenantIsolation_ManyFaultsAtOnce creates about a hundred faults of several kinds at once.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	s := newTenants(t, "many")
-	// Allow more time, because a new route waits until the search for faulty objects ends. The
-	// duration of that search depends on the available CPU.
-	s.routeLimit = manyFaultsLimit
+	// A new route passes the search after 10 s, and then shares the CPU with it.
+	s.routeLimit = 2 * routeLimit
 	defer s.cleanUp(t)
 	faults := map[string]fault{}
 	var objects []any
