@@ -40,6 +40,8 @@ type candidate struct {
 	// stale means that upkeep was deployed after the render. repeated means that the attempt was rendered again
 	// for that reason.
 	stale, repeated bool
+	// superseded means that upkeep has deleted or replaced an object that the attempt tries.
+	superseded bool
 	// yielded means that the lane for edits has had its turn during this attempt.
 	yielded bool
 	// loaded means that the attempt has passed stepLoad, if only with older endpoints.
@@ -279,6 +281,10 @@ func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
 // finishCandidate passes the candidate's outcome to the round, which chooses the next attempt or ends.
 func (m *Machine) finishCandidate(r *round) {
 	c := &r.candidate
+	if c.superseded && c.failure.Outcome() == build.Invalid {
+		*c = candidate{validated: c.validated} // the rest of the group may be valid
+		return
+	}
 	if c.timedOut != nil {
 		m.served = m.served.WithCertificatesOf(c.timedOut)
 	}

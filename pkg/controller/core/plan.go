@@ -287,6 +287,7 @@ func (m *Machine) rejectRound(r *round) {
 	switch {
 	case r.overtaken.byObjects && !r.failure.Undecided:
 		// Upkeep may have broken the base of the search, so the next round starts over.
+		m.schedule.editsPaused = true
 	case r.newTemplate:
 		m.templateFailure = m.templateFailure.next(m.offerOverride(r), r, m.now)
 	default:
@@ -306,8 +307,11 @@ func (m *Machine) rejectRound(r *round) {
 func (m *Machine) acceptRound(r *round) {
 	before := m.intended
 	built := r.candidate.job
-	// The resourceVersion of an edit that has passed the round says nothing about the changes before it.
-	versioned := r.source.Objects.With(r.overtaken.edited)
+	versioned := r.source.Objects
+	if len(r.overtaken.edited) > 0 && m.hasNewChanges(r) {
+		// An edit that has passed the round may have a higher resourceVersion than changes that are still untried.
+		versioned = versioned.With(r.overtaken.edited)
+	}
 	next := deployment{
 		template: r.source.Template, objects: built.attempt.Objects, quarantined: m.entriesOf(r), override: before.override,
 		versions: highestVersions(versioned, before.versioned, before.versions), versioned: versioned,
@@ -326,6 +330,7 @@ func (m *Machine) acceptRound(r *round) {
 		m.podFailure = nil
 	}
 	m.blocked = nil
+	m.schedule.editsPaused = false
 	clear(m.failedUpkeep)
 	m.endRound(r)
 	m.intend(next, built, false)

@@ -708,10 +708,10 @@ func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *
 		}
 	}
 	for i, change := range changes {
-		r.forget(change.Key)
-		if change.New != nil && !build.IsEndpointChange(change) {
-			r.overtaken.edited[change.Key] = nil
+		if !build.IsEndpointChange(change) {
+			r.noteDeployed(change)
 		}
+		r.forget(change.Key)
 		e, quarantined := intended.quarantined[change.Key]
 		if !quarantined {
 			continue
@@ -723,6 +723,16 @@ func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *
 		r.baselineHeld[change.Key] = e.Accepted
 	}
 	r.source.Objects = withChanges(r.source.Objects, changes)
+}
+
+// noteDeployed notes a deletion or an edit that has passed the round.
+func (r *round) noteDeployed(change render.Change) {
+	if change.New != nil {
+		r.overtaken.edited[change.Key] = nil
+	}
+	if r.phase == bisect && r.candidate.stale && slices.ContainsFunc(r.tried(), func(c revision) bool { return c.key == change.Key }) {
+		r.candidate.superseded = true
+	}
 }
 
 // forget stops tracking an object. The round then uses the revision in its source, if there is one.

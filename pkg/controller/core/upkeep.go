@@ -114,8 +114,11 @@ func (m *Machine) startDeletions() bool {
 // for each invalid object, and one tenant can create any number of those. Edits take turns with the search's attempts.
 func (m *Machine) startEdits() bool {
 	r := m.round
-	if !r.letsEditsPass() || m.now.Sub(r.started) < patience || m.blocked != nil || m.reloads.enforced || m.deletions.job != nil {
+	if !r.letsEditsPass() || m.now.Sub(r.started) < patience || m.blocked != nil || m.reloads.enforced || m.schedule.editsPaused {
 		return false
+	}
+	if m.endpoints.job != nil || m.deletions.job != nil {
+		return false // deploying an edit would cancel their checks
 	}
 	source := m.upkeepSource(&m.edits)
 	if source == nil {

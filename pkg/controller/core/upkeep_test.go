@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
 // newFloodedHarness returns a fleet in which namespace a has just created 100 invalid objects between valid ones.
@@ -97,4 +99,54 @@ func TestUpkeep_EditsDoNotBypassTheReloadBudget(t *testing.T) {
 	h.set("a/ing1:reloads v3")
 	h.runUnderChurn(patience)
 	h.wantValue("a/ing1", "reloads v2")
+}
+
+func TestUpkeep_EditIsStoredAsAccepted(t *testing.T) {
+	h := newFloodedHarness(t, "b/r:v1")
+	h.runUnderChurn(patience)
+	h.set("b/r:v2")
+	h.wait(time.Minute)
+	want, _ := resourceVersion(h.objects["b/r"])
+	if got := h.record.ResourceVersions["Route"]; got != want {
+		t.Errorf("got the stored resourceVersion %d, want %d", got, want)
+	}
+}
+
+func TestUpkeep_ConflictingEditsRestartASearchOnlyOnce(t *testing.T) {
+	h := newHarness(t, "b/r:v1")
+	h.settle()
+	h.set("a/first:host=0", "a/second:host=1")
+	h.set(routes("a/r", 50, "bad")...)
+	h.set("a/last:v1")
+	for i := range 2 {
+		h.runUnderChurn(patience)
+		h.set(fmt.Sprint("b/r:host=", i))
+		for r := h.machine.round; r != nil && h.machine.round == r; {
+			h.runUnderChurn(time.Second / 4)
+		}
+	}
+	h.wantValue("a/last", "v1")
+}
+
+func TestUpkeep_FailureOfAReplacedObjectDoesNotBlameItsGroup(t *testing.T) {
+	h := newHarness(t, "c/r:slow")
+	h.wait(time.Minute)
+	h.set("a/r:bad", "b/r:v1", "a/innocent:v1")
+	for r := h.machine.round; r == nil || len(r.failures) == 0; r = h.machine.round {
+		h.step()
+	}
+	h.now = h.now.Add(patience)
+	h.set("b/r:v2")
+	h.settle() // starts the check of b/r:v1 with a/innocent, and then that of the edit
+	if len(h.checks) != 2 {
+		t.Fatalf("got %d running checks, want 2", len(h.checks))
+	}
+	group := h.checks[0]
+	h.checks = h.checks[1:]
+	h.finishCheck()
+	h.settle()
+	h.wantValue("b/r", "v2")
+	h.send(Checked{Job: group.Job, Result: build.Result{Failure: &build.Failure{Reason: "Invalid"}}})
+	h.wait(time.Minute)
+	h.wantQuarantined("a/r")
 }
