@@ -67,7 +67,7 @@ func (c *lossChecker) onLoad(l load) {
 		}
 	}
 	unprotected := l.canary && c.firstOutputIsUnproven(before.output)
-	if len(ignored) > c.removalsAllowed(next.template, since) && !unprotected {
+	if len(ignored)-c.offsettingRoutes(before.output, next) > c.removalsAllowed(next.template, since) && !unprotected {
 		c.w.violate(invariantLosses, "%s removed the routes %v from pod %s with template %v", l.process, ignored, l.pod, next.template)
 	}
 	if len(before.servers) > 0 && len(next.servers) == 0 && !c.mayLoseServers(before.output, next, since) {
@@ -203,6 +203,20 @@ func (c *lossChecker) removalsAllowed(template inputs, since []recordedIntent) i
 		}
 	}
 	return allowed
+}
+
+// offsettingRoutes returns how many new routes count against those that a new template removes. A leader that has
+// lost the previous template can only compare the number of routes with the number that is served.
+func (c *lossChecker) offsettingRoutes(before, next *output) (added int) {
+	if !c.w.stored.lostInTerm || next.template == before.template {
+		return 0
+	}
+	for key := range next.routes {
+		if !before.routes[key] {
+			added++
+		}
+	}
+	return added
 }
 
 // isUnlimited reports whether a template may remove everything, because of strict mode or an override.
