@@ -82,17 +82,27 @@ func saveResults(dir, name string, results any) error {
 	return os.WriteFile(filepath.Join(dir, name), encoded, 0o600)
 }
 
+var errNoResults = errors.New("no results; run the benchmark first")
+
 func loadResults(dir, name string, results any) error {
 	encoded, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
-		return fmt.Errorf("reading results (run the benchmark first): %w", err)
+		return fmt.Errorf("%w: %w", errNoResults, err)
 	}
 	return json.Unmarshal(encoded, results)
 }
 
-// generateDocs puts the saved results into the documents below the working directory.
+// generateDocs puts the saved results into the documents below the working directory. One of the two benchmarks is enough.
 func generateDocs(_ context.Context, _ *cluster, s settings, _ *report) error {
-	return errors.Join(documentPeers(s.results), documentScale(s.results))
+	peersErr := documentPeers(s.results)
+	scaleErr := documentScale(s.results)
+	switch {
+	case errors.Is(scaleErr, errNoResults):
+		return peersErr
+	case errors.Is(peersErr, errNoResults):
+		return scaleErr
+	}
+	return errors.Join(peersErr, scaleErr)
 }
 
 func documentPeers(dir string) error {
