@@ -27,6 +27,8 @@
 //	gate.go       whether an output may lose what is served
 //	canary.go     the trial of a new template on one pod
 //	pods.go       receipts, and outputs that pods reject
+//	reloads.go    the budget for changes that need a reload
+//	endpoints.go  the parts of an EndpointSlice that a failing template can still render
 //	retry.go      the backoff of everything that has failed
 //	policy.go     strict mode and the override
 //	status.go     what the loop stores and reports
@@ -41,8 +43,8 @@
 //  4. If the changed objects do not explain the failure, it searches the unchanged ones. The gate
 //     refuses a result that loses what they serve, unless a deletion in their own namespace broke them.
 //  5. A quarantined object keeps its last accepted revision, or is omitted if it has none. A deleted
-//     object is never used again. An object is retried when it changes, when the template changes,
-//     and with backoff. One that pods rejected is retried only in the first two cases.
+//     object is never quarantined. An object is retried when it or the template changes. Unless pods
+//     rejected it, it is also retried with backoff after other inputs change.
 //  6. Endpoints are never at fault. If the template cannot render them, it gets as many of the current
 //     endpoints as it has rendered before.
 //  7. Valid objects for which there is no room are quarantined too. There can be thousands, so they

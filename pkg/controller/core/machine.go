@@ -61,7 +61,7 @@ type schedule struct {
 	nothingToTry bool
 	// retriesSkipped means that the last round postponed due retries for other changes.
 	retriesSkipped bool
-	// editsPaused means that edits may have made a search fail. They wait for the next one, so that it ends.
+	// editsPaused means that upkeep may have made a search fail. Edits wait for the next one, so that it ends.
 	editsPaused bool
 	record      recordState
 	// unrecordedSince is when work began on the oldest output that is not recorded, or zero if there is none.

@@ -45,7 +45,7 @@ func (p Policy) AllowsFallback() bool { return !p.Strict }
 // runsCanary reports whether a new template goes to one pod first.
 func (p Policy) runsCanary() bool { return !p.Strict }
 
-// allowsUpkeep reports whether endpoints and deletions may be deployed with the intended inputs. ADR-0033 deploys
+// allowsUpkeep reports whether upkeep may be deployed. ADR-0033 deploys
 // only the newest template, and nothing while rendering fails.
 func (p Policy) allowsUpkeep(newestTemplate, blocked bool) bool {
 	return !p.Strict || newestTemplate && !blocked
