@@ -37,6 +37,8 @@ type Canary struct {
 // canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards result.
 type canaryRun struct {
 	Canary
+	// afterReceipt means that the caller knew of a receipt of this term when it started the canary.
+	afterReceipt bool
 	// result is nil until the canary has ended.
 	result *fencing.CanaryResult
 }
@@ -142,7 +144,7 @@ func (f *Fleet) StartCanary(c Canary) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.endCanary()
-	f.canary = &canaryRun{Canary: c}
+	f.canary = &canaryRun{Canary: c, afterReceipt: f.receiptReported}
 	m := f.members[c.Pod.UID]
 	if m == nil || f.draining {
 		f.finishCanary(f.canary, notStarted(ErrNoCanaryPod))
@@ -185,15 +187,16 @@ func (f *Fleet) endCanary() {
 	f.canary = nil
 }
 
-// withdrawPendingCanary ends a canary that has not begun when the term gets its first receipt. The canary's output
-// may lack routes or certificates that are served now. The caller must hold f.mu.
-func (f *Fleet) withdrawPendingCanary() {
-	for _, m := range f.members {
-		if run := m.pendingCanary; run != nil {
-			m.pendingCanary = nil
-			f.finishCanary(run, notStarted(errors.New("a pod has loaded the intended output in the meantime")))
-		}
+// isOvertaken reports whether the term's first receipt is newer than the decision to run a canary. The canary's
+// output may then lack routes or certificates that are served now. state is that of the canary pod.
+func (f *Fleet) isOvertaken(run *canaryRun, m *member, state *api.State) bool {
+	if run.afterReceipt {
+		return false
 	}
+	f.noteEarlierResults(m, run.Output, state)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.lastLoaded > 0
 }
 
 // finishCanary stores the result of a canary. The caller must hold f.mu.
@@ -231,7 +234,7 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 // other apply of this term in flight.
 func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun) {
 	m.lastState = nil
-	result := f.applyCanary(ctx, m, pod, run.Canary)
+	result := f.applyCanary(ctx, m, pod, run)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	result.Version = m.version
@@ -245,12 +248,15 @@ func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRu
 }
 
 // applyCanary sends the canary once. Every attempt can harm traffic, so only the caller decides to repeat it.
-func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) fencing.CanaryResult {
+func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canaryRun) fencing.CanaryResult {
 	state, err := f.stateForCanary(ctx, pod)
 	if err != nil {
 		return notStarted(err)
 	}
-	o := c.Output
+	if f.isOvertaken(run, m, state) {
+		return notStarted(errors.New("a pod has loaded the intended output in the meantime"))
+	}
+	o := run.Output
 	target := f.target(pod)
 	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
@@ -258,7 +264,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, c Canary) f
 		return notStarted(err)
 	}
 	request := f.newApplyRequest(o, state, f.currentEpoch(applyCtx))
-	request.Manifest.Canary = &api.Canary{Probes: c.Probes}
+	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
 	m.version = state.HAProxy.Version
 	m.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)

@@ -71,6 +71,8 @@ type Fleet struct {
 	deployed, converged *Prepared
 	// lastLoaded is the highest sequence that a pod has loaded.
 	lastLoaded uint64
+	// receiptReported means that Results has returned a receipt.
+	receiptReported bool
 	// deployedAt is the time of the last deployment.
 	deployedAt time.Time
 	// canary is the last canary that was started. It is nil after EndCanary.

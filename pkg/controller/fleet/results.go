@@ -27,6 +27,7 @@ type PodResult struct {
 func (f *Fleet) Results() []PodResult {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.receiptReported = f.lastLoaded > 0
 	results := make([]PodResult, 0, len(f.members)+1)
 	for _, m := range f.members {
 		result := m.result
@@ -56,9 +57,6 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	}
 	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
-	}
-	if err == nil && f.lastLoaded == 0 {
-		f.withdrawPendingCanary()
 	}
 	if err == nil {
 		m.result.Loaded = o.Sequence

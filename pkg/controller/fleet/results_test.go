@@ -9,9 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
@@ -39,37 +37,39 @@ func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
 	}
 }
 
-func TestNoteResult_FirstReceiptWithdrawsPendingCanary(t *testing.T) {
+func TestStartCanary_IsWithdrawnIfItPredatesTheFirstReceipt(t *testing.T) {
 	for name, tc := range map[string]struct {
-		lastLoaded    uint64
-		err           error
-		running       bool
-		wantWithdrawn bool
+		// schedule and delay postpone the pod's reload and its response. The canary starts after wait.
+		schedule, delay, wait time.Duration
+		reported              bool
+		want                  fencing.CanaryOutcome
 	}{
-		"first receipt":        {wantWithdrawn: true},
-		"later receipt":        {lastLoaded: 1},
-		"rejection":            {err: &rejectedError{}},
-		"the canary has begun": {running: true},
+		"the caller has seen the receipt":     {reported: true, want: fencing.CanaryPassed},
+		"the caller has not seen the receipt": {want: fencing.CanaryNotStarted},
+		"the apply is in flight":              {delay: time.Second, reported: true, want: fencing.CanaryNotStarted},
+		"only the pod knows of its reload":    {schedule: time.Millisecond, wait: 2 * time.Millisecond, reported: true, want: fencing.CanaryNotStarted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := New(Settings{}, Dependencies{}, nil)
-			f.lastLoaded = tc.lastLoaded
-			m := &member{wake: NewSignal()}
-			f.members["uid"] = m
-			f.StartCanary(Canary{Pod: Pod{UID: "uid"}, Output: &Prepared{Sequence: 3, Output: &checkpoint.Output{}}})
-			if tc.running {
-				f.takeCanary(m)
-			}
-
-			f.noteResult(m, &Prepared{Sequence: 2, Output: &checkpoint.Output{Plan: &plan.Plan{}}}, tc.err)
-
-			result, ended := f.CanaryResult()
-			if ended != tc.wantWithdrawn {
-				t.Fatalf("the canary has ended = %t, want %t", ended, tc.wantWithdrawn)
-			}
-			if ended && (result.Outcome != fencing.CanaryNotStarted || f.takeCanary(m) != nil) {
-				t.Errorf("the result is %+v, want a canary that never starts", result)
-			}
+			env := newEnvWithPods(t, "a")
+			a := env.agent("a")
+			a.Schedule = tc.schedule
+			a.Delay = tc.delay
+			inTerm(t, env, func(t *testing.T, f *Fleet) {
+				f.Deploy(rendered(t, 1, "intended"))
+				advanceTime(tc.wait)
+				if tc.reported {
+					f.Results()
+				}
+				pods, _ := f.deps.Pods()
+				f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+				advanceTime(10 * time.Second)
+				if got, _ := f.CanaryResult(); got.Outcome != tc.want {
+					t.Errorf("the result is %+v, want %v", got, tc.want)
+				}
+				if got := f.Results()[0].Loaded; got != 1 {
+					t.Errorf("got a receipt for output %d, want 1", got)
+				}
+			})
 		})
 	}
 }
