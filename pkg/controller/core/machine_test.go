@@ -728,3 +728,23 @@ func TestMachine_NewLeaderRetriesAnObjectThatWasReleasedWithAnUnloadableOne(t *t
 	h.wait(time.Minute)
 	h.wantServed("a/r:needs=c/new", "c/new:v1", "c/r:v1")
 }
+
+// A typo breaks every object, so its search would delay the repair by a few checks for each of them.
+func TestMachine_OverrideForThePreviousTemplateStartsNoSearchForTheNewOne(t *testing.T) {
+	h := newHarness(t, append(routes("a/r", 100, "v1"), "b/r:legacy")...)
+	h.settle()
+	h.hint = func(Key) []Key { return nil }
+	h.haproxy = "rejects=legacy"
+	h.template = "rejects=v1"
+	h.restart()
+	h.settle()
+	h.wantBlocked(true)
+
+	before := h.attempts
+	h.override()
+	h.wait(time.Minute)
+	h.wantQuarantined("b/r")
+	if got := h.attempts - before; got > 50 {
+		t.Errorf("the repair took %d attempts, want at most 50", got)
+	}
+}

@@ -337,7 +337,7 @@ func (r *round) observeAllChanges(failure *build.Failure, served *routing.Table)
 	switch {
 	case r.phase == allChanges && r.triesQuarantined() && len(r.held) > len(r.suspects):
 		r.phase = withQuarantined
-	case r.failure.Override != "", r.newTemplate && !r.mayOverride && r.failure.NoRoom == nil:
+	case r.failure.Override != "", r.newTemplate && !r.searchesForNewTemplate():
 		r.phase = failed // the template is at fault
 	case len(r.suspects) == 0 && r.failure.Undecided:
 		r.phase = failed
@@ -351,6 +351,12 @@ func (r *round) observeAllChanges(failure *build.Failure, served *routing.Table)
 	default:
 		r.phase = baseline
 	}
+}
+
+// searchesForNewTemplate reports whether the failure of a new template starts a search. An override is offered only
+// for a failure that names objects. Any other override was meant for another refusal.
+func (r *round) searchesForNewTemplate() bool {
+	return r.failure.NoRoom != nil || r.mayOverride && len(r.failure.Suspects) > 0
 }
 
 // triesQuarantined reports whether the round has the phase withQuarantined. A round that resumes a canary needs it if
