@@ -47,6 +47,11 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
 				continue
 			}
+			if c.Heading == "Replace a CA" {
+				replaceFleetCA(t, dir, c.Line)
+				examples = exampleReplacer(t)
+				continue
+			}
 			runDocumented(t, dir, examples.Replace(c.Line))
 		}
 	}
@@ -89,6 +94,24 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			t.Errorf("no test runs %s", c)
 		}
 	}
+}
+
+// replaceFleetCA runs the documented command and waits for its effect. The new CA issues a new fallback certificate,
+// so the output changes, and later commands need its checkpoint.
+func replaceFleetCA(t *testing.T, dir, line string) {
+	t.Helper()
+	before := mustNewest(t).Status.Checksum
+	runDocumented(t, dir, line)
+	eventually(t, "the new fallback certificate has a recoverable checkpoint", func(ctx context.Context) error {
+		found, err := newest(ctx)
+		if err != nil {
+			return err
+		}
+		if found.Status.Checksum == before {
+			return fmt.Errorf("the newest checkpoint is still %s", before)
+		}
+		return recoverable(ctx)
+	})
 }
 
 // exampleReplacer replaces the example values in the documentation with values from this cluster.
