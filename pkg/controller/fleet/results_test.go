@@ -74,6 +74,44 @@ func TestStartCanary_IsWithdrawnIfItPredatesTheFirstReceipt(t *testing.T) {
 	}
 }
 
+func TestStartCanary_RunsAfterUnreportedRejection(t *testing.T) {
+	env := newEnvWithPods(t, "a")
+	a := env.agent("a")
+	a.Rejects = fakeagent.RejectAll("cannot bind socket")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "rejected"))
+		synctest.Wait()
+		a.With(func() { a.Rejects = nil })
+		pods, _ := f.deps.Pods()
+		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+		advanceTime(10 * time.Second)
+		if got, _ := f.CanaryResult(); got.Outcome != fencing.CanaryPassed {
+			t.Errorf("the result is %+v, want a canary that passed", got)
+		}
+	})
+}
+
+func TestStartCanary_ContinuesIfTheFirstReceiptArrivesLater(t *testing.T) {
+	env := newEnvWithPods(t, "a", "b")
+	a := env.agent("a")
+	a.Rejects = fakeagent.RejectAll("cannot bind socket")
+	env.agent("b").Delay = time.Second
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "intended"))
+		synctest.Wait()
+		a.With(func() {
+			a.Rejects = nil
+			a.Delay = 2 * time.Second
+		})
+		pods, _ := f.deps.Pods()
+		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+		advanceTime(10 * time.Second)
+		if got, _ := f.CanaryResult(); got.Outcome != fencing.CanaryPassed {
+			t.Errorf("the result is %+v, want a canary that passed", got)
+		}
+	})
+}
+
 // Without this receipt, the rejection would take the fleet back to an output that lacks routes of the pod.
 func TestResults_IncludeOutputLoadedWhileUnreachable(t *testing.T) {
 	for name, delayReceipt := range map[string]func(*fakeAgent){
