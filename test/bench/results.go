@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -86,8 +87,11 @@ var errNoResults = errors.New("no results; run the benchmark first")
 
 func loadResults(dir, name string, results any) error {
 	encoded, err := os.ReadFile(filepath.Join(dir, name))
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", errNoResults, err)
+	}
+	if err != nil {
+		return err
 	}
 	return json.Unmarshal(encoded, results)
 }
