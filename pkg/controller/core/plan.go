@@ -309,7 +309,7 @@ func (m *Machine) acceptRound(r *round) {
 	built := r.candidate.job
 	versioned := r.source.Objects
 	if len(r.overtaken.edited) > 0 && m.hasNewChanges(r) {
-		// An edit that has passed the round may have a higher resourceVersion than changes that are still untried.
+		// An edit that was deployed during the round may have a higher resourceVersion than changes that are still untried.
 		versioned = versioned.With(r.overtaken.edited)
 	}
 	next := deployment{

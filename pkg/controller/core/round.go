@@ -731,7 +731,7 @@ func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *
 	r.source.Objects = withChanges(r.source.Objects, changes)
 }
 
-// noteDeployed notes a deletion or an edit that has passed the round.
+// noteDeployed notes a deletion or an edit that was deployed during the round.
 func (r *round) noteDeployed(change render.Change) {
 	if change.New != nil {
 		r.overtaken.edited[change.Key] = nil

@@ -114,7 +114,7 @@ func (m *Machine) startDeletions() bool {
 // for each invalid object, and one tenant can create any number of those. Edits take turns with the search's attempts.
 func (m *Machine) startEdits() bool {
 	r := m.round
-	if !r.letsEditsPass() || m.now.Sub(r.started) < patience || m.blocked != nil || m.reloads.enforced || m.schedule.editsPaused {
+	if !r.yieldsToEdits() || m.now.Sub(r.started) < patience || m.blocked != nil || m.reloads.enforced || m.schedule.editsPaused {
 		return false
 	}
 	if m.endpoints.job != nil || m.deletions.job != nil {
@@ -128,9 +128,9 @@ func (m *Machine) startEdits() bool {
 	return m.startChanges(&m.edits, m.selectUpkeep(&m.edits, m.waitingEdits(r, source)))
 }
 
-// letsEditsPass reports whether the round is searching among changed objects, has found a fault, and has not yet
-// let edits pass during this attempt. r may be nil.
-func (r *round) letsEditsPass() bool {
+// yieldsToEdits reports whether the round is searching among changed objects, has found a fault, and has not yet
+// yielded to other edits during this attempt. r may be nil.
+func (r *round) yieldsToEdits() bool {
 	return r != nil && r.phase == bisect && len(r.failures) > 0 && len(r.displaced) == 0 && !r.newTemplate && !r.onPod && !r.candidate.yielded
 }
 

@@ -64,7 +64,7 @@ func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
 // TestTenantIsolation_ManyFaultsAtOnce creates about a hundred faults of several kinds at once.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	s := newTenants(t, "many")
-	// A new route passes the search after 10 s, and then shares the CPU with it.
+	// A new route waits 10 s for the search. Its own check then shares the CPU with the search.
 	s.routeLimit = 2 * routeLimit
 	defer s.cleanUp(t)
 	faults := map[string]fault{}
