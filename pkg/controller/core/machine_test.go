@@ -748,3 +748,21 @@ func TestMachine_OverrideForThePreviousTemplateStartsNoSearchForTheNewOne(t *tes
 		t.Errorf("the repair took %d attempts, want at most 50", got)
 	}
 }
+
+// No attempt that omits only one object can be loaded, and the baseline lacks what an unchanged object needs.
+func TestMachine_NewLeaderFindsTwoUnloadableObjectsBesideNeededOnes(t *testing.T) {
+	for _, namespaces := range [][2]string{{"a", "z"}, {"z", "z"}, {"a", "shared"}} {
+		faulty := namespaces[0]
+		needed := namespaces[1]
+		t.Run(faulty+" and "+needed, func(t *testing.T) {
+			route := "z/route:needs=" + needed + "/one needs=" + needed + "/two"
+			h := newHarness(t, faulty+"/r1:1", faulty+"/r2:1", "b/route:1", route, needed+"/one:1", needed+"/two:1")
+			h.settle()
+			h.restart()
+			h.set(faulty+"/r1:unloadable", faulty+"/r2:unloadable", needed+"/one:2", needed+"/two:2", "b/route:2")
+			h.wait(time.Minute)
+			h.wantServed("b/route:2", route, needed+"/one:2", needed+"/two:2")
+			h.wantQuarantined(faulty+"/r1", faulty+"/r2")
+		})
+	}
+}

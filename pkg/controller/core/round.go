@@ -33,7 +33,7 @@ func MaxAttempts(objects, rejected int) int {
 	// Splits at a named object alternate with bisections, and each yields up to three
 	// groups. No tree has more than twice as many nodes as leaves.
 	perPass := min(2*objects, 6*(rejected+1)*(bits.Len(uint(objects))+1))
-	return 8 + 2*maxRemovals + 2*maxNewObjects + maxPasses*perPass + rejected
+	return 9 + 2*maxRemovals + 2*maxNewObjects + maxPasses*perPass + rejected
 }
 
 // phase is the state of a round. It says what the next attempt contains.
@@ -125,6 +125,8 @@ type round struct {
 	// queue has the objects left to try in the phases withoutNewest and withNewObject. The first one is being
 	// tried.
 	queue []revision
+	// needed are the suspects without which the phase withoutNewest could not build an output.
+	needed []Key
 	// brokenNamespaces are the namespaces left to test in the phase undoDeletions. selfInflicted are those whose
 	// own deletions have broken their objects.
 	brokenNamespaces []string
@@ -162,7 +164,7 @@ type overtaken struct {
 	byInputs, byObjects bool
 	// edited are the objects whose edits were deployed. The values are nil, as Snapshot.With needs them to omit objects.
 	edited map[Key]*Object
-	// lostSuspect means that upkeep has deployed or deleted a suspect.
+	// lostSuspect means that a suspect was deployed, deleted, or added to the baseline.
 	lostSuspect bool
 }
 
@@ -380,7 +382,9 @@ func (r *round) observeWithoutNewest(failure *build.Failure, served *routing.Tab
 	output := r.candidate.job.output
 	// All objects together have passed the check, so an attempt that fails it lacks an object that others need.
 	needed := output == nil && r.failure.Reason == ReasonLoadFailed && failure.Outcome() == build.Invalid
-	if !needed && (failure == nil || output == nil || routing.Lost(served, output.Table).IsEmpty()) {
+	if needed {
+		r.needed = append(r.needed, newest.key)
+	} else if failure == nil || output == nil || routing.Lost(served, output.Table).IsEmpty() {
 		r.held[newest.key] = nil
 		r.search.pending = append(r.search.pending, newest)
 	}
@@ -412,6 +416,8 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 		r.continueSearch()
 	case r.onPod && failure.Reason == ReasonWouldRemoveRoutes:
 		r.phase = failed // a smaller base must not be loaded on a pod that serves traffic
+	case r.phase == baseline && len(r.needed) > 0:
+		r.addNeededToBaseline()
 	case r.phase == baseline && !r.anyObject && r.refuseGains(served):
 		r.phase = withoutGains
 	case r.phase <= withoutGains && r.omitNamespaces():
@@ -431,6 +437,14 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 	default:
 		r.searchUnchanged()
 	}
+}
+
+// addNeededToBaseline stops suspecting the objects that others need, because the baseline has failed without them.
+func (r *round) addNeededToBaseline() {
+	for _, key := range r.needed {
+		r.forget(key)
+	}
+	r.needed = nil
 }
 
 // resetBase returns to the baseline.
