@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -24,11 +25,13 @@ const (
 	requestTimeout = 10 * time.Second
 	// verifyInterval is how often Run checks that the Secrets still exist and are intact.
 	verifyInterval = time.Minute
-	// retryInterval is how soon Run tries again after an error.
-	retryInterval = 10 * time.Second
 	// maxWriteAttempts bounds the retries of one Secret after conflicts.
 	maxWriteAttempts = 3
 )
+
+// retryBackoff paces the attempts after an error. It starts short, because a successor would lack the last known
+// good inputs until they are stored and signed.
+var retryBackoff = backoff.Exponential{Initial: 250 * time.Millisecond, Max: 10 * time.Second}
 
 // Run stores, verifies, repairs and deletes Secrets until ctx ends. It starts once Load has
 // succeeded. It maintains the key even if Save is never called, so a leader that cannot render
@@ -39,35 +42,47 @@ func (s *Store) Run(ctx context.Context) {
 		return
 	case <-s.loaded:
 	}
-	var keyDue, inputsDue time.Time
+	key := step{content: "signing key"}
+	inputs := step{content: "last known good inputs"}
 	if s.signedWith != nil {
-		keyDue = time.Now().Add(verifyInterval) // Load has just read the key
+		key.due = time.Now().Add(verifyInterval) // Load has just read the key
 	}
 	for ctx.Err() == nil {
-		if !time.Now().Before(keyDue) {
+		if !time.Now().Before(key.due) {
 			err := s.syncKey(ctx)
 			s.update(func() { s.keyErr = err })
-			keyDue = nextAttempt(ctx, "signing key", err)
+			key.reschedule(ctx, err)
 		}
-		if !time.Now().Before(inputsDue) {
-			inputsDue = nextAttempt(ctx, "last known good inputs", s.syncInputs(ctx))
+		if !time.Now().Before(inputs.due) {
+			inputs.reschedule(ctx, s.syncInputs(ctx))
 		}
 		select {
 		case <-ctx.Done():
 		case <-s.wake:
-			inputsDue = time.Time{}
-		case <-time.After(min(time.Until(keyDue), time.Until(inputsDue))):
+			inputs.due = time.Time{}
+		case <-time.After(min(time.Until(key.due), time.Until(inputs.due))):
 		}
 	}
 }
 
-// nextAttempt logs the error of a step, if there is one, and returns when to repeat the step.
-func nextAttempt(ctx context.Context, content string, err error) time.Time {
+// step is the schedule of one of Run's two steps.
+type step struct {
+	content string
+	due     time.Time
+	// failures counts consecutive errors.
+	failures int
+}
+
+// reschedule logs the error of an attempt, if there is one, and sets the time of the next.
+func (s *step) reschedule(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
-		return time.Now().Add(verifyInterval)
+		s.failures = 0
+		s.due = time.Now().Add(verifyInterval)
+		return
 	}
-	klog.FromContext(ctx).Error(err, "Could not sync Secrets, will retry", "content", content)
-	return time.Now().Add(retryInterval)
+	klog.FromContext(ctx).Error(err, "Could not sync Secrets, will retry", "content", s.content)
+	s.failures++
+	s.due = time.Now().Add(retryBackoff.Delay(s.failures))
 }
 
 // update makes a change under s.mu, and raises Changed if the caller of Save must learn of it.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -186,6 +187,20 @@ func TestStore_SuccessorLearnsThatRetryIsDue(t *testing.T) {
 			if got := f.restore(s, refs).State.Quarantined; !slices.Equal(got, state.Quarantined) {
 				t.Errorf("Load() found %+v, want %+v", got, state.Quarantined)
 			}
+		}
+	})
+}
+
+// Until the store has a key, the intent is unsigned, and a successor would ignore the stored inputs.
+func TestStore_GetsTheKeySoonAfterBriefOutage(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		f.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return errors.New("unavailable") }})
+		s, _ := f.start("leader", fencing.Intent{})
+		synctest.Wait()
+		f.server.Hooks(fakeapi.Hooks{})
+		time.Sleep(time.Second)
+		if s.Key() == nil {
+			t.Error("the store has no key one second after the outage")
 		}
 	})
 }
