@@ -121,6 +121,8 @@ func (c *storedInputsChecker) changedIntent(process string) {
 		}
 		c.complete = c.isStored()
 		c.warmClaim = next.Claim
+	case before.HMAC == "" && next.HMAC != "":
+		c.complete = c.isStored()
 	}
 }
 
@@ -143,9 +145,9 @@ func (c *storedInputsChecker) missing() []string {
 	return slices.DeleteFunc(wanted, func(reference string) bool { return found[reference] })
 }
 
-// isStored reports whether a new leader could restore all last known good inputs.
+// isStored reports whether a new leader could restore all last known good inputs. It ignores unsigned ones.
 func (c *storedInputsChecker) isStored() bool {
-	return c.intent.Inputs.Template != "" && c.intent.Inputs.ResourceVersions != nil && len(c.missing()) == 0
+	return c.intent.HMAC != "" && c.intent.Inputs.Template != "" && c.intent.Inputs.ResourceVersions != nil && len(c.missing()) == 0
 }
 
 // isLost reports whether the current leader may lack the last known good inputs.
