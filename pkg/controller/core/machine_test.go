@@ -766,3 +766,29 @@ func TestMachine_NewLeaderFindsTwoUnloadableObjectsBesideNeededOnes(t *testing.T
 		})
 	}
 }
+
+// The gate keeps every attempt of this search from the pod. That says nothing about the objects that they try.
+func TestMachine_OverrideDuringSearchOnPodRemovesNoValidObject(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1", "c/route:needs=shared/settings", "d/route:1", "shared/settings:1")
+	h.settle()
+	h.restart()
+	h.set("a/route:unloadable", "b/route:2")
+	for !h.machine.podFailure.needsSearch() {
+		if !h.step() {
+			t.Fatal("the pod has not rejected the output")
+		}
+	}
+	h.machine.dropRound()
+	delete(h.objects, "shared/settings")
+	h.observe()
+	h.wait(time.Minute)
+	h.override()
+	h.wait(time.Minute)
+	if h.served["b/route"] == "" {
+		t.Errorf("the valid object b/route is not served: %v", h.served)
+	}
+
+	h.set("a/route:fixed")
+	h.wait(2 * time.Minute)
+	h.wantServed("a/route:fixed", "b/route:2", "d/route:1")
+}

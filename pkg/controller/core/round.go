@@ -499,6 +499,9 @@ func (r *round) observeNewObject(failure *build.Failure) {
 // observeGroup adds a Valid group to the base, and splits any other.
 func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 	group := r.search.next()
+	if r.isRefusedForBase(failure) {
+		failure = nil // the phase confirm still needs the gate's consent, and loads the group on a pod
+	}
 	if failure == nil {
 		apply(r.held, group)
 	}
@@ -511,6 +514,12 @@ func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 		return
 	}
 	r.continueSearch()
+}
+
+// isRefusedForBase reports whether the gate has kept a group from the pod of a new leader's search while the base lacks
+// accepted objects. Rejecting that group would omit valid objects, because their earlier revisions are unknown.
+func (r *round) isRefusedForBase(failure *build.Failure) bool {
+	return r.cold && failure != nil && failure.Reason == ReasonWouldRemoveRoutes && len(r.broken()) > 0
 }
 
 // reduceEndpoints tries parts of an EndpointSlice whose newest revision has failed, until one is Valid.
