@@ -231,8 +231,8 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 }
 
 // runCanary applies a canary and stores its result. Only the pod's worker calls it, so the pod has no
-// other apply of this term in flight.
-func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun) {
+// other apply of this term in flight. rejected is the deployed output if the pod has just rejected it, and otherwise nil.
+func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun, rejected *Prepared) {
 	m.lastState = nil
 	result := f.applyCanary(ctx, m, pod, run)
 	f.mu.Lock()
@@ -243,6 +243,9 @@ func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRu
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
 	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
 		m.inconclusiveCanaries++
+	}
+	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryRejected {
+		m.output = rejected // the pod has not changed, so a rejected output still waits for its retry
 	}
 	f.finishCanary(run, result)
 }

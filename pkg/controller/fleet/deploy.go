@@ -82,13 +82,17 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	o := f.deployed
 	wait := time.Until(m.nextSync)
 	outdated := changed || m.output != o
+	var rejected *Prepared
+	if !outdated && m.hasRejectedOutput() {
+		rejected = o
+	}
 	run := f.takeCanary(m)
 	held := f.holdsCanary(pod)
 	settled := m.confirmed && !changed && !m.needsApply
 	f.mu.Unlock()
 	if run != nil {
 		m.cancelDriftCheck()
-		f.runCanary(ctx, m, pod, run)
+		f.runCanary(ctx, m, pod, run, rejected)
 		return delay
 	}
 	if o == nil || held {

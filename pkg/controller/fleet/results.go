@@ -73,6 +73,11 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	}
 }
 
+// hasRejectedOutput reports whether the pod has rejected the output of its last attempt. The caller must hold Fleet.mu.
+func (m *member) hasRejectedOutput() bool {
+	return m.output != nil && !m.confirmed && !m.scheduled && m.result.Rejected == m.output.Sequence
+}
+
 // maxUnconfirmed bounds member.unconfirmed. A few are enough, because the pod's state is read before each is added.
 const maxUnconfirmed = 3
 

@@ -91,6 +91,29 @@ func TestStartCanary_RunsAfterUnreportedRejection(t *testing.T) {
 	})
 }
 
+// The controller may be recording a return to the proven output, which would undo a retry that succeeds.
+func TestStartCanary_FailureDoesNotHastenRetryOfRejectedOutput(t *testing.T) {
+	env := newEnvWithPods(t, "a")
+	a := env.agent("a")
+	a.Rejects = fakeagent.RejectAll("cannot bind socket")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "rejected"))
+		synctest.Wait()
+		pods, _ := f.deps.Pods()
+		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+		advanceTime(time.Second)
+		if got := a.applyCount(); got != 2 {
+			t.Errorf("got %d applies, want one for the output and one for the trial", got)
+		}
+
+		a.With(func() { a.Rejects = nil })
+		advanceTime(f.settings.DriftInterval)
+		if got := f.Results()[0].Loaded; got != 1 {
+			t.Errorf("got a receipt for output %d after the drift interval, want 1", got)
+		}
+	})
+}
+
 func TestStartCanary_ContinuesIfTheFirstReceiptArrivesLater(t *testing.T) {
 	env := newEnvWithPods(t, "a", "b")
 	a := env.agent("a")
