@@ -39,6 +39,8 @@ type canaryRun struct {
 	Canary
 	// afterReceipt means that the caller knew of a receipt of this term when it started the canary.
 	afterReceipt bool
+	// reverted means that the pod has rejected the output and is intact. Only the pod's worker accesses it.
+	reverted bool
 	// result is nil until the canary has ended.
 	result *fencing.CanaryResult
 }
@@ -244,7 +246,7 @@ func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRu
 	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
 		m.inconclusiveCanaries++
 	}
-	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryRejected {
+	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
 		m.output = rejected // the pod has not changed, so a rejected output still waits for its retry
 	}
 	f.finishCanary(run, result)
@@ -272,6 +274,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	m.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)
 	if err == nil {
+		run.reverted = !response.OK && response.InvariantViolation == ""
 		return o.canaryResult(pod, response)
 	}
 	if !mayHaveBegun(err) {
