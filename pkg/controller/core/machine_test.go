@@ -784,11 +784,22 @@ func TestMachine_OverrideDuringSearchOnPodRemovesNoValidObject(t *testing.T) {
 	h.wait(time.Minute)
 	h.override()
 	h.wait(time.Minute)
-	if h.served["b/route"] == "" {
-		t.Errorf("the valid object b/route is not served: %v", h.served)
-	}
+	h.wantServed("a/route:1", "b/route:1", "c/route:needs=shared/settings", "d/route:1", "shared/settings:1")
+	h.wantBlocked(true) // see docs/reference/limits.md
 
 	h.set("a/route:fixed")
 	h.wait(2 * time.Minute)
 	h.wantServed("a/route:fixed", "b/route:2", "d/route:1")
+}
+
+func TestMachine_NewLeaderFindsUnloadableObjectThatAnotherNeeds(t *testing.T) {
+	h := newHarness(t, "b/route:1", "z/owner:1", "z/route:dormant=z/owner")
+	h.settle()
+	h.restart()
+	h.set("z/owner:unloadable", "b/ep:2")
+	h.wait(time.Minute)
+	h.override()
+	h.wait(time.Minute)
+	h.wantServed("b/route:1", "b/ep:2")
+	h.wantQuarantined("z/owner", "z/route")
 }

@@ -58,6 +58,8 @@ const (
 	// withoutGains: the baseline, with each Ingress reduced to what it already serves. A deletion can hand a
 	// host to a dormant Ingress of another namespace.
 	withoutGains
+	// withNeeded: the baseline plus the changed objects that others need.
+	withNeeded
 	// withoutNamespaces: the baseline without the namespaces in which objects were deleted, or without any
 	// objects if anyObject is set.
 	withoutNamespaces
@@ -164,7 +166,7 @@ type overtaken struct {
 	byInputs, byObjects bool
 	// edited are the objects whose edits were deployed. The values are nil, as Snapshot.With needs them to omit objects.
 	edited map[Key]*Object
-	// lostSuspect means that a suspect was deployed, deleted, or added to the baseline.
+	// lostSuspect means that upkeep has deployed or deleted a suspect.
 	lostSuspect bool
 }
 
@@ -283,7 +285,7 @@ func (r *round) observe(failure *build.Failure, served *routing.Table) {
 		r.observeAllChanges(failure, served)
 	case withoutNewest:
 		r.observeWithoutNewest(failure, served)
-	case baseline, withoutGains, withoutNamespaces, withoutSuspects:
+	case baseline, withoutGains, withNeeded, withoutNamespaces, withoutSuspects:
 		r.observeBase(failure, served)
 	case withNewObject:
 		r.observeNewObject(failure)
@@ -416,11 +418,12 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 		r.continueSearch()
 	case r.onPod && failure.Reason == ReasonWouldRemoveRoutes:
 		r.phase = failed // a smaller base must not be loaded on a pod that serves traffic
-	case r.phase == baseline && len(r.needed) > 0:
-		r.addNeededToBaseline()
 	case r.phase == baseline && !r.anyObject && r.refuseGains(served):
 		r.phase = withoutGains
-	case r.phase <= withoutGains && r.omitNamespaces():
+	case r.phase <= withoutGains && len(r.needed) > 0:
+		r.addNeeded()
+		r.phase = withNeeded
+	case r.phase <= withNeeded && r.omitNamespaces():
 		r.phase = withoutNamespaces
 	case r.phase != withoutSuspects:
 		// Start again from all changes and remove only what the errors name.
@@ -439,12 +442,16 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 	}
 }
 
-// addNeededToBaseline stops suspecting the objects that others need, because the baseline has failed without them.
-func (r *round) addNeededToBaseline() {
-	for _, key := range r.needed {
-		r.forget(key)
+// addNeeded returns to the baseline and adds the needed suspects to it. It leaves the others to the search.
+func (r *round) addNeeded() {
+	r.resetBase()
+	for _, c := range r.suspectRevisions() {
+		if slices.Contains(r.needed, c.key) {
+			delete(r.held, c.key)
+		} else {
+			r.search.pending = append(r.search.pending, c)
+		}
 	}
-	r.needed = nil
 }
 
 // resetBase returns to the baseline.
@@ -499,8 +506,10 @@ func (r *round) observeNewObject(failure *build.Failure) {
 // observeGroup adds a Valid group to the base, and splits any other.
 func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 	group := r.search.next()
-	if r.isRefusedForBase(failure) {
-		failure = nil // the phase confirm still needs the gate's consent, and loads the group on a pod
+	if failure != nil && failure.Reason == ReasonWouldRemoveRoutes && r.bisectsOnIncompleteBase() {
+		// Rejecting the group would omit valid objects, whose earlier revisions are unknown. The phase confirm still
+		// applies the gate, and loads the group on a pod.
+		failure = nil
 	}
 	if failure == nil {
 		apply(r.held, group)
@@ -516,10 +525,10 @@ func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 	r.continueSearch()
 }
 
-// isRefusedForBase reports whether the gate has kept a group from the pod of a new leader's search while the base lacks
-// accepted objects. Rejecting that group would omit valid objects, because their earlier revisions are unknown.
-func (r *round) isRefusedForBase(failure *build.Failure) bool {
-	return r.cold && failure != nil && failure.Reason == ReasonWouldRemoveRoutes && len(r.broken()) > 0
+// bisectsOnIncompleteBase reports whether a new leader is adding groups to a base that lacks accepted objects. The
+// gate may then refuse every attempt, whatever its group contains.
+func (r *round) bisectsOnIncompleteBase() bool {
+	return r.cold && r.phase == bisect && len(r.broken()) > 0
 }
 
 // reduceEndpoints tries parts of an EndpointSlice whose newest revision has failed, until one is Valid.
