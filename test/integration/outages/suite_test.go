@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -43,6 +45,8 @@ type suite struct {
 	results    []result
 	// figures are measurements to print below the table.
 	figures []string
+	// previousSites are the sites that the last scenario sent requests to.
+	previousSites []*site
 }
 
 // result is one row of the printed table.
@@ -170,9 +174,10 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 			row.passed = !t.Failed()
 			row.skipped = t.Skipped()
 			s.results = append(s.results, row)
+			s.previousSites = sc.traffic.watched()
 			s.reset(t)
 		})
-		if !sc.awaitNormal("the scenario can start") {
+		if !sc.await("the previous sites are gone", s.checkPreviousSitesAreGone) || !sc.awaitNormal("the scenario can start") {
 			t.FailNow()
 		}
 		sc.traffic.add(s.background)
@@ -215,6 +220,27 @@ func (s *suite) reset(t *testing.T) {
 		must(t, s.core.Pods(fleetNamespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{LabelSelector: controllerSelector}))
 		must(t, s.scale(ctx, controllerDeployment, controllerReplicas))
 	}
+}
+
+// checkPreviousSitesAreGone returns an error while a proxy has a route that reset has deleted. Scenarios reuse
+// names, and new endpoints do not wait for deletions. A new site could therefore seem to be served through the route
+// of its namesake, just before that route is removed.
+func (s *suite) checkPreviousSitesAreGone(ctx context.Context) error {
+	return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+		for _, previous := range s.previousSites {
+			if previous == s.background {
+				continue
+			}
+			got, err := s.client.get(ctx, proxy, &site{name: previous.name}, "/")
+			if err != nil {
+				return err
+			}
+			if got.status != http.StatusNotFound {
+				return fmt.Errorf("%s through %s: status %d, want 404", previous.host(), proxy.Name, got.status)
+			}
+		}
+		return nil
+	})
 }
 
 // logControllers prints the conditions of the template and its view, and the controllers' recent logs.
