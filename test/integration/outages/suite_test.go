@@ -228,7 +228,7 @@ func (s *suite) reset(t *testing.T) {
 func (s *suite) checkPreviousSitesAreGone(ctx context.Context) error {
 	return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 		for _, previous := range s.previousSites {
-			if previous == s.background {
+			if previous.app.namespace == suiteNamespace { // reset keeps these
 				continue
 			}
 			got, err := s.client.get(ctx, proxy, &site{name: previous.name}, "/")
