@@ -162,6 +162,10 @@ func TestHelperWriteToEtcd(t *testing.T) {
 	for _, item := range list.Items {
 		meta := item["metadata"].(map[string]any)
 		delete(meta, "resourceVersion")
+		// No controller renews the Lease here, so the API would report its expiry if the test is slow.
+		if spec, _ := item["spec"].(map[string]any); spec["holderIdentity"] != nil && spec["holderIdentity"] != "" {
+			spec["leaseDurationSeconds"] = time.Hour.Seconds()
+		}
 		encoded, err := json.Marshal(item)
 		if err != nil {
 			t.Fatal(err)
