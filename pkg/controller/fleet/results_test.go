@@ -60,12 +60,8 @@ func TestStartCanary_IsWithdrawnIfItPredatesTheFirstReceipt(t *testing.T) {
 				if tc.reported {
 					f.Results()
 				}
-				pods, _ := f.deps.Pods()
-				f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
-				advanceTime(10 * time.Second)
-				if got, _ := f.CanaryResult(); got.Outcome != tc.want {
-					t.Errorf("the result is %+v, want %v", got, tc.want)
-				}
+				startTrial(t, f)
+				wantCanaryOutcome(t, f, tc.want)
 				if got := f.Results()[0].Loaded; got != 1 {
 					t.Errorf("got a receipt for output %d, want 1", got)
 				}
@@ -82,16 +78,13 @@ func TestStartCanary_RunsAfterUnreportedRejection(t *testing.T) {
 		f.Deploy(rendered(t, 1, "rejected"))
 		synctest.Wait()
 		a.With(func() { a.Rejects = nil })
-		pods, _ := f.deps.Pods()
-		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
-		advanceTime(10 * time.Second)
-		if got, _ := f.CanaryResult(); got.Outcome != fencing.CanaryPassed {
-			t.Errorf("the result is %+v, want a canary that passed", got)
-		}
+		startTrial(t, f)
+		wantCanaryOutcome(t, f, fencing.CanaryPassed)
 	})
 }
 
-// The controller may be recording a return to the proven output, which would undo a retry that succeeds.
+// A rejection makes the controller roll back. If the pod loaded the rejected output in the meantime, that rollback
+// would take it back to older routes and endpoints.
 func TestStartCanary_FailureDoesNotHastenRetryOfRejectedOutput(t *testing.T) {
 	env := newEnvWithPods(t, "a")
 	a := env.agent("a")
@@ -99,8 +92,7 @@ func TestStartCanary_FailureDoesNotHastenRetryOfRejectedOutput(t *testing.T) {
 	inTerm(t, env, func(t *testing.T, f *Fleet) {
 		f.Deploy(rendered(t, 1, "rejected"))
 		synctest.Wait()
-		pods, _ := f.deps.Pods()
-		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+		startTrial(t, f)
 		advanceTime(time.Second)
 		if got := a.applyCount(); got != 2 {
 			t.Errorf("got %d applies, want one for the output and one for the trial", got)
@@ -126,12 +118,8 @@ func TestStartCanary_ContinuesIfTheFirstReceiptArrivesLater(t *testing.T) {
 			a.Rejects = nil
 			a.Delay = 2 * time.Second
 		})
-		pods, _ := f.deps.Pods()
-		f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
-		advanceTime(10 * time.Second)
-		if got, _ := f.CanaryResult(); got.Outcome != fencing.CanaryPassed {
-			t.Errorf("the result is %+v, want a canary that passed", got)
-		}
+		startTrial(t, f)
+		wantCanaryOutcome(t, f, fencing.CanaryPassed)
 	})
 }
 
@@ -167,5 +155,21 @@ func TestResults_IncludeOutputLoadedWhileUnreachable(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// startTrial starts a canary of output 2 on the first pod.
+func startTrial(t *testing.T, f *Fleet) {
+	t.Helper()
+	pods, _ := f.deps.Pods()
+	f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+}
+
+// wantCanaryOutcome gives the canary time to end, and checks its outcome.
+func wantCanaryOutcome(t *testing.T, f *Fleet, want fencing.CanaryOutcome) {
+	t.Helper()
+	advanceTime(10 * time.Second)
+	if got, _ := f.CanaryResult(); got.Outcome != want {
+		t.Errorf("the result is %+v, want %v", got, want)
 	}
 }
