@@ -506,9 +506,9 @@ func (r *round) observeNewObject(failure *build.Failure) {
 // observeGroup adds a Valid group to the base, and splits any other.
 func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 	group := r.search.next()
-	if failure != nil && failure.Reason == ReasonWouldRemoveRoutes && r.bisectsOnIncompleteBase() {
-		// Rejecting the group would omit valid objects, whose earlier revisions are unknown. The phase confirm still
-		// applies the gate, and loads the group on a pod.
+	if failure != nil && failure.Reason == ReasonWouldRemoveRoutes && r.cold && len(r.broken()) > 0 {
+		// The base already lacks served objects, so the gate may refuse it with any group. Do not blame the group: a new
+		// leader has no earlier revisions of its objects and would drop their routes. The confirm phase checks it again.
 		failure = nil
 	}
 	if failure == nil {
@@ -523,12 +523,6 @@ func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 		return
 	}
 	r.continueSearch()
-}
-
-// bisectsOnIncompleteBase reports whether a new leader is adding groups to a base that lacks accepted objects. The
-// gate may then refuse every attempt, whatever its group contains.
-func (r *round) bisectsOnIncompleteBase() bool {
-	return r.cold && r.phase == bisect && len(r.broken()) > 0
 }
 
 // reduceEndpoints tries parts of an EndpointSlice whose newest revision has failed, until one is Valid.
