@@ -145,7 +145,7 @@ func (c *storedInputsChecker) missing() []string {
 	return slices.DeleteFunc(wanted, func(reference string) bool { return found[reference] })
 }
 
-// isStored reports whether a new leader could restore all last known good inputs. It ignores unsigned ones.
+// isStored reports whether a new leader could restore all last known good inputs. That requires a signed intent.
 func (c *storedInputsChecker) isStored() bool {
 	return c.intent.HMAC != "" && c.intent.Inputs.Template != "" && c.intent.Inputs.ResourceVersions != nil && len(c.missing()) == 0
 }

@@ -749,7 +749,8 @@ func TestMachine_OverrideForThePreviousTemplateStartsNoSearchForTheNewOne(t *tes
 	}
 }
 
-// No attempt that omits only one object can be loaded, and the baseline lacks what an unchanged object needs.
+// Two changed objects cannot be loaded, so leaving out one is not enough. Leaving out all changed objects fails too,
+// because the unchanged z/route depends on two of them.
 func TestMachine_NewLeaderFindsTwoUnloadableObjectsBesideNeededOnes(t *testing.T) {
 	for _, namespaces := range [][2]string{{"a", "z"}, {"z", "z"}, {"a", "shared"}} {
 		faulty := namespaces[0]
@@ -767,7 +768,8 @@ func TestMachine_NewLeaderFindsTwoUnloadableObjectsBesideNeededOnes(t *testing.T
 	}
 }
 
-// The gate keeps every attempt of this search from the pod. That says nothing about the objects that they try.
+// Deleting shared/settings breaks c/route, so the gate refuses every configuration that the search tries. The valid
+// change of b/route must not be blamed for those refusals.
 func TestMachine_OverrideDuringSearchOnPodRemovesNoValidObject(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:1", "c/route:needs=shared/settings", "d/route:1", "shared/settings:1")
 	h.settle()
