@@ -96,6 +96,29 @@ func TestMachine_LateReceiptProvesFirstOutput(t *testing.T) {
 	h.wantServed("a/route:1", "b/route:2")
 }
 
+// A restore of etcd can lower resourceVersions. With the old ones, the next leader would take new edits as validated.
+func TestMachine_StoresLowerVersionsWithoutReceipt(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	backup := h.objects["a/route"]
+	h.version = 1000
+	h.set("a/route:2")
+	h.settle()
+
+	h.version = 2
+	h.objects["a/route"] = backup
+	h.observe()
+	for h.served["a/route"] != "1" {
+		effect := h.blocking
+		h.blocking = nil
+		h.run(effect)
+	}
+	h.restart()
+	h.set("a/route:3", "b/route:unloadable")
+	h.wait(time.Minute)
+	h.wantServed("a/route:3")
+	h.wantQuarantined("b/route")
+}
+
 func TestMachine_QuarantinedObjectThatBecomesUnloadableIsRecordedOnce(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:1", "c/route:1")
 	h.settle()

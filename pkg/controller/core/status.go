@@ -87,8 +87,11 @@ func (m *Machine) Stored() Stored {
 	// A successor must treat unproven objects as changed, or it could not blame them. Endpoints are never blamed,
 	// and waiting for their receipt would cost a second write.
 	for resource, kind := range d.versioned {
-		if stored.ResourceVersions != nil && holdsEndpoints(kind) {
-			stored.ResourceVersions[resource] = d.versions[resource]
+		version, known := d.versions[resource]
+		// A restore of etcd can lower the versions. The proven one would then hide new edits.
+		lowered := known && version < stored.ResourceVersions[resource]
+		if stored.ResourceVersions != nil && (lowered || holdsEndpoints(kind)) {
+			stored.ResourceVersions[resource] = version
 		}
 	}
 	return stored
