@@ -175,6 +175,8 @@ func (l *loop) step(renderCtx context.Context, event core.Event) {
 			l.startCheck(renderCtx, e)
 		case core.CancelCheck:
 			l.cancelCheck(e.Job)
+		case core.Withdraw:
+			l.fleet.Withdraw()
 		case core.Observe:
 			l.timer.waitForQuiet(e.Quiet)
 		case core.Decided:

@@ -147,6 +147,10 @@ type Record struct {
 // Recorded answers Record. After an error, the caller must send Observed to retry.
 type Recorded struct{ Err error }
 
+// Withdraw asks to send the last recorded output to no more pods, because the next Record rolls it back. It needs no
+// answer.
+type Withdraw struct{}
+
 // PodsReported carries the results of the deployments so far, for all pods.
 type PodsReported struct{ Pods []fleet.PodResult }
 
@@ -174,4 +178,5 @@ func (RenderTable) effect() {}
 func (ReadServed) effect()  {}
 func (StartTrial) effect()  {}
 func (Record) effect()      {}
+func (Withdraw) effect()    {}
 func (Decided) effect()     {}

@@ -208,6 +208,8 @@ func (h *harness) send(event Event) {
 		case CancelCheck:
 			h.logf("CancelCheck")
 			h.checks = slices.DeleteFunc(h.checks, func(c runningCheck) bool { return c.Job == e.Job })
+		case Withdraw:
+			h.logf("Withdraw")
 		case Observe, Decided:
 		default:
 			if h.blocking != nil {

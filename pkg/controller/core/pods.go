@@ -145,6 +145,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	m.intended = &proven
 	if !m.isCold() {
 		m.unproven = nil
+		m.emit(Withdraw{})
 	}
 	m.schedule.nothingToTry = false
 	m.recordSoon() // after the endpoints have been brought up to date

@@ -87,7 +87,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 		rejected = o
 	}
 	run := f.takeCanary(m)
-	held := f.holdsCanary(pod)
+	held := f.withdrawn || f.holdsCanary(pod)
 	settled := m.confirmed && !changed && !m.needsApply
 	f.mu.Unlock()
 	if run != nil {

@@ -75,6 +75,8 @@ type Fleet struct {
 	receiptReported bool
 	// deployedAt is the time of the last deployment.
 	deployedAt time.Time
+	// withdrawn means that deployed must no longer be applied.
+	withdrawn bool
 	// canary is the last canary that was started. It is nil after EndCanary.
 	canary *canaryRun
 	// draining makes Deploy ignore further outputs (ADR-0033).
@@ -276,11 +278,21 @@ func (f *Fleet) Deploy(o *Prepared) {
 		return
 	}
 	f.deployed = o
+	f.withdrawn = false
 	f.deployedAt = time.Now()
 	for _, m := range f.members {
 		m.progress.expect(o)
 		m.wake.Raise()
 	}
+}
+
+// Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be rolled
+// back: a pod that loaded it in the meantime would lose routes and endpoints again. Applies resume with Deploy.
+func (f *Fleet) Withdraw() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.withdrawn = true
+	f.endCanary()
 }
 
 // Drain stops recovery and waits until an attempt to apply the deployed output has finished for
@@ -299,7 +311,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 		f.mu.Lock()
 		waiting := 0
 		for _, m := range f.members {
-			if f.deployed != nil && (m.output != f.deployed || m.scheduled) {
+			if f.deployed != nil && !f.withdrawn && (m.output != f.deployed || m.scheduled) {
 				waiting++
 			}
 		}

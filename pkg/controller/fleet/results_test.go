@@ -158,6 +158,28 @@ func TestResults_IncludeOutputLoadedWhileUnreachable(t *testing.T) {
 	}
 }
 
+func TestWithdraw_StopsAppliesUntilTheNextOutput(t *testing.T) {
+	env := newEnvWithPods(t, "a")
+	a := env.agent("a")
+	a.Down = errors.New("connection refused")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "rejected"))
+		synctest.Wait()
+		f.Withdraw()
+		a.With(func() { a.Down = nil })
+		advanceTime(f.settings.DriftInterval)
+		if got := a.applyCount(); got != 0 {
+			t.Errorf("got %d applies of the withdrawn output, want none", got)
+		}
+
+		f.Deploy(rendered(t, 2, "proven"))
+		synctest.Wait()
+		if got := f.Results()[0].Loaded; got != 2 {
+			t.Errorf("got a receipt for output %d, want 2", got)
+		}
+	})
+}
+
 // startTrial starts a canary of output 2 on the first pod.
 func startTrial(t *testing.T, f *Fleet) {
 	t.Helper()
