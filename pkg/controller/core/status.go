@@ -87,9 +87,9 @@ func (m *Machine) Stored() Stored {
 	// A successor must treat unproven objects as changed, or it could not blame them. Endpoints are never blamed,
 	// and waiting for their receipt would cost a second write.
 	for resource, kind := range d.versioned {
-		version, known := d.versions[resource]
+		version := d.versions[resource]
 		// A restore of etcd can lower the versions. The proven one would then hide new edits.
-		lowered := known && version < stored.ResourceVersions[resource]
+		lowered := version < stored.ResourceVersions[resource]
 		if stored.ResourceVersions != nil && (lowered || holdsEndpoints(kind)) {
 			stored.ResourceVersions[resource] = version
 		}

@@ -222,7 +222,7 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 		return nil
 	}
 	m.wake.Raise() // either the canary or the deployed output follows
-	if o := f.deployed; o != nil && !f.withdrawn && o != m.output && o.Sequence < run.Output.Sequence {
+	if o := f.deployed; o != nil && o != m.output && o.Sequence < run.Output.Sequence {
 		return nil
 	}
 	m.pendingCanary = nil

@@ -38,6 +38,9 @@ const (
 // errDrained means that an apply was not sent because the term is stopping.
 var errDrained = errors.New("the term has been drained")
 
+// errWithdrawn means that an apply was not sent because its output is being rolled back.
+var errWithdrawn = errors.New("the output has been withdrawn")
+
 // announcement tracks the delivery of the term's epoch to one pod.
 type announcement struct {
 	acceptedEpoch uint64
@@ -87,7 +90,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 		rejected = o
 	}
 	run := f.takeCanary(m)
-	held := f.withdrawn || f.holdsCanary(pod)
+	held := f.holdsCanary(pod)
 	settled := m.confirmed && !changed && !m.needsApply
 	f.mu.Unlock()
 	if run != nil {
@@ -112,7 +115,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 
 	// 4. Apply the output if the pod does not run it.
 	result, err := f.applyOutput(ctx, m, pod, o, checked)
-	if errors.Is(err, errDrained) {
+	if errors.Is(err, errDrained) || errors.Is(err, errWithdrawn) {
 		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
 	}
 
@@ -214,6 +217,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			if refusal := o.rejectionFromState(state, before); refusal != nil {
 				return applyResult{}, refusal
 			}
+		}
+		if f.isWithdrawn(o) {
+			return applyResult{}, errWithdrawn
 		}
 		m.repairAttempted = m.repairAttempted || violated
 

@@ -75,8 +75,8 @@ type Fleet struct {
 	receiptReported bool
 	// deployedAt is the time of the last deployment.
 	deployedAt time.Time
-	// withdrawn means that deployed must no longer be applied.
-	withdrawn bool
+	// minSequence is the lowest sequence of an output that may still be applied. Withdraw raises it.
+	minSequence uint64
 	// canary is the last canary that was started. It is nil after EndCanary.
 	canary *canaryRun
 	// draining makes Deploy ignore further outputs (ADR-0033).
@@ -278,7 +278,6 @@ func (f *Fleet) Deploy(o *Prepared) {
 		return
 	}
 	f.deployed = o
-	f.withdrawn = false
 	f.deployedAt = time.Now()
 	for _, m := range f.members {
 		m.progress.expect(o)
@@ -287,12 +286,20 @@ func (f *Fleet) Deploy(o *Prepared) {
 }
 
 // Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be rolled
-// back: a pod that loaded it in the meantime would lose routes and endpoints again. Applies resume with Deploy.
+// back: a pod that loaded it in the meantime would lose routes and endpoints again. Deploy must precede the next canary.
 func (f *Fleet) Withdraw() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.withdrawn = true
+	if f.deployed != nil {
+		f.minSequence = f.deployed.Sequence + 1
+	}
 	f.endCanary()
+}
+
+func (f *Fleet) isWithdrawn(o *Prepared) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return o.Sequence < f.minSequence
 }
 
 // Drain stops recovery and waits until an attempt to apply the deployed output has finished for
@@ -311,7 +318,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 		f.mu.Lock()
 		waiting := 0
 		for _, m := range f.members {
-			if f.deployed != nil && !f.withdrawn && (m.output != f.deployed || m.scheduled) {
+			if f.isAwaited(m) {
 				waiting++
 			}
 		}
@@ -326,6 +333,17 @@ func (f *Fleet) Drain(ctx context.Context) error {
 			return fmt.Errorf("waiting for %d pods to load the latest output: %w", waiting, ctx.Err())
 		}
 	}
+}
+
+// isAwaited reports whether a pod has yet to answer for the deployed output. The caller must hold f.mu.
+func (f *Fleet) isAwaited(m *member) bool {
+	if f.deployed == nil {
+		return false
+	}
+	if m.output == f.deployed {
+		return m.scheduled
+	}
+	return f.deployed.Sequence >= f.minSequence
 }
 
 // syncMembers starts and stops workers to match the discovered pods. It returns the pods that
