@@ -116,6 +116,8 @@ type contentRequest struct {
 	// output is the output that needs the content. If it is nil, only content of another shape than knownShape matters.
 	output     *output
 	knownShape string
+	// intended means that the intent matches the checkpoint. After a restore of etcd, that can be an earlier output's.
+	intended bool
 }
 
 // nextRequest returns the next checkpoint to read, or nil. Pass the result of the read to setContent.
@@ -142,19 +144,20 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 	if newest.Status.Position != views.PositionNewest {
 		return nil
 	}
+	intended := newest.Name == o.Status.Checkpoint
 	if last := d.examined; last != nil {
 		// Removing a pointer makes an older checkpoint the newest one, but does not deploy it.
-		exposed := newest.CreationTimestamp.Before(&last.CreationTimestamp) && newest.Name != o.Status.Checkpoint
+		exposed := newest.CreationTimestamp.Before(&last.CreationTimestamp) && !intended
 		if last.Name == newest.Name || exposed {
 			return nil
 		}
 	}
-	return &contentRequest{checkpoint: newest, knownShape: shape}
+	return &contentRequest{checkpoint: newest, knownShape: shape, intended: intended}
 }
 
 // setContent answers a request. content has no files if it has the known shape, or is too large.
 func (d *deployments) setContent(now time.Time, r *contentRequest, content *changelog.Content) {
-	superseded := d.isSuperseded(now, r.checkpoint)
+	superseded := !r.intended && d.isSuperseded(now, r.checkpoint)
 	if r.checkpoint.Status.Position == views.PositionNewest {
 		d.examined = r.checkpoint
 	}

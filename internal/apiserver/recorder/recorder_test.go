@@ -140,6 +140,13 @@ func TestDeployed_MatchesCheckpointsWithChanges(t *testing.T) {
 			w.state.Checkpoints = older
 			w.want("Deployed to-b [b]")
 		},
+		"fleet restored from a recent backup": func(w *world) {
+			backup := w.state
+			w.deploy("b")
+			w.state = backup
+			w.status.Checkpoint = backup.Checkpoints[0].Name
+			w.want("Deployed to-b [b]", "Deployed NotReported [a]")
+		},
 		"history rewritten": func(w *world) {
 			before := w.records()
 			e := &w.state.Changes[0]
