@@ -28,6 +28,8 @@ linters:
           - "**/internal/fencing/*.go"
           - "**/internal/agent/api/*.go"
           - "**/internal/auth/policy/*.go"
+          - "**/internal/endpoints/*.go"
+          - "**/internal/endpoints/addresses/*.go"
           - "**/internal/redact/*.go"
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
@@ -74,6 +76,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/plan
           - github.com/holdfast-project/holdfast/internal/checkpoint
+          - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/fencing
           - github.com/holdfast-project/holdfast/internal/convert
           - github.com/holdfast-project/holdfast/internal/util/

@@ -22,6 +22,8 @@ const (
 	RouteApply  = "/v1/apply"
 	RouteEpoch  = "/v1/epoch"
 	RouteDrain  = "/drain"
+	// RouteEndpoints is a WebSocket that carries the messages of package stream. It needs HeaderPodUID, but no term.
+	RouteEndpoints = "/v1/endpoints"
 )
 
 // Query parameters of RouteState.

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+)
 
 // Phase is the lifecycle state of a proxy pod, as reported by its agent.
 type Phase string
@@ -137,6 +141,9 @@ type State struct {
 	AppliedPlanStored bool                 `json:"applied_plan_stored"`
 	Files             map[string]FileState `json:"files"`
 
+	// Endpoints is nil if the agent does not accept endpoint streams.
+	Endpoints *endpoints.Status `json:"endpoints,omitempty"`
+
 	// Verified is true if the request had verify=1.
 	Verified           bool    `json:"verified"`
 	LastApply          *Result `json:"last_apply,omitempty"`
@@ -205,6 +212,10 @@ const (
 	// StageFenced means that a later term started before the scheduled reload was due.
 	StageFenced = "fenced"
 )
+
+// StageEndpoints is the ErrorDetail.Stage of a 503 response to an apply whose endpoints are not available: no sender has
+// answered, or all answers for a bootstrap pod are unknown. It says nothing about the output, and the apply is retried.
+const StageEndpoints = "endpoints"
 
 // ErrorDetail describes why an apply or another request failed, and at which stage.
 type ErrorDetail struct {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/mtls"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 )
 
 const (
@@ -143,4 +144,10 @@ func (c *Client) Announce(ctx context.Context, target Target, epoch uint64) (api
 	call := call{target: target, method: http.MethodPut, route: api.RouteEpoch, body: net.Buffers{announced}, contentType: "application/json"}
 	err := c.do(ctx, call, &floor)
 	return floor, err
+}
+
+// Stream opens an endpoint stream to the pod. It uses only the target's PodUID and Address.
+func (c *Client) Stream(ctx context.Context, target Target) (stream.SenderEnd, error) {
+	address := url.URL{Scheme: "https", Host: target.Address, Path: api.RouteEndpoints}
+	return stream.Dial(ctx, c.http, address.String(), http.Header{api.HeaderPodUID: {target.PodUID}})
 }

@@ -1,0 +1,97 @@
+package follower
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+)
+
+// maxLag is how long the followed sender may lack a change that another sender has.
+const maxLag = 10 * time.Second
+
+// sender is one connected sender.
+type sender struct {
+	name     string
+	progress stream.Progress
+	// relist is the value for Subscription.Relist. It is zero if the sender must list again before it is followed.
+	relist uint64
+	// lead is the earliest progress of this sender that the followed one has not reached, and leadSince is its time.
+	lead      stream.Progress
+	leadSince time.Time
+	// outdated has a value if the sender needs a new subscription.
+	outdated chan struct{}
+}
+
+func (s *sender) resubscribe() { raise(s.outdated) }
+
+func raise(signal chan<- struct{}) {
+	select {
+	case signal <- struct{}{}:
+	default:
+	}
+}
+
+// senders decides which of the connected senders to follow.
+type senders struct {
+	// all is ordered by the time of the connection or of the last choice, so that senders take turns.
+	all      []*sender
+	followed *sender
+	// serial counts the changes of followed.
+	serial uint64
+}
+
+// choose returns the sender to follow. It is nil only if none is connected.
+func (c *senders) choose(now time.Time) *sender {
+	if c.followed == nil || len(c.followed.progress) == 0 {
+		best := c.followed
+		for _, s := range c.all {
+			if best == nil || best.progress.Behind(s.progress) {
+				best = s
+			}
+		}
+		return best
+	}
+	for _, s := range c.all {
+		if !c.followed.progress.Behind(s.lead) || !c.followed.progress.Behind(s.progress) {
+			s.lead = s.progress
+			s.leadSince = now
+		} else if now.Sub(s.leadSince) >= maxLag {
+			return s
+		}
+	}
+	return c.followed
+}
+
+func (c *senders) follow(next *sender) {
+	if c.followed != nil {
+		c.followed.resubscribe()
+	}
+	c.remove(next)
+	c.all = append(c.all, next)
+	c.followed = next
+	c.serial++
+	for _, s := range c.all {
+		s.lead = nil
+	}
+	if next.relist == 0 {
+		next.relist = c.serial
+	}
+	next.resubscribe()
+}
+
+// requireRelistOfOthers records that the agent has accepted an answer which the other senders may not have seen yet.
+func (c *senders) requireRelistOfOthers() {
+	for _, s := range c.all {
+		if s != c.followed {
+			s.relist = 0
+		}
+	}
+}
+
+func (c *senders) remove(gone *sender) {
+	c.all = slices.DeleteFunc(c.all, func(s *sender) bool { return s == gone })
+	if c.followed == gone {
+		c.followed = nil
+	}
+}

@@ -1,0 +1,162 @@
+package follower
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+)
+
+// gracePeriod is how long a deleted Service keeps its servers. One sync often points a route at a new Service and
+// deletes the old one, and the deletion reaches the pod before the new route does.
+const gracePeriod = 5 * time.Second
+
+// entry is the state of one subscribed key.
+type entry struct {
+	answer endpoints.Answer
+	// answered is true if any sender has answered, and current if the followed sender has.
+	answered, current bool
+	// unknown is true if the last answer was Unknown, so that answer is an earlier one.
+	unknown bool
+}
+
+// table holds the answers for the subscribed keys.
+type table struct {
+	entries map[endpoints.Key]entry
+	// limits is keyed by namespace.
+	limits map[string]int
+	// graceEnds has the absent keys that still have addresses.
+	graceEnds map[endpoints.Key]time.Time
+	changed   map[endpoints.Key]bool
+	signal    chan struct{}
+}
+
+func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
+	t := &table{
+		entries: map[endpoints.Key]entry{}, graceEnds: map[endpoints.Key]time.Time{},
+		changed: map[endpoints.Key]bool{}, signal: make(chan struct{}, 1),
+	}
+	for key, answer := range stored {
+		t.entries[key] = entry{answer: answer, answered: true, unknown: answer.State == endpoints.Unknown}
+		if answer.State == endpoints.Absent {
+			t.graceEnds[key] = now
+		}
+	}
+	return t
+}
+
+// subscribe reports whether the keys or the limits have changed.
+func (t *table) subscribe(references []endpoints.Reference) bool {
+	entries := make(map[endpoints.Key]entry, len(references))
+	limits := map[string]int{}
+	for _, r := range references {
+		entries[r.Key] = t.entries[r.Key]
+		limit, seen := limits[r.Namespace]
+		if !seen || r.Limit == 0 || limit != 0 && r.Limit > limit {
+			limits[r.Namespace] = r.Limit
+		}
+	}
+	same := maps.Equal(limits, t.limits) && maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
+	t.entries = entries
+	t.limits = limits
+	maps.DeleteFunc(t.graceEnds, func(key endpoints.Key, _ time.Time) bool { return !entries[key].answered })
+	return !same
+}
+
+// topics omits stored keys until subscribe has provided their limits.
+func (t *table) topics() stream.Topics {
+	topics := make(stream.Topics, 0, len(t.entries))
+	for key, e := range t.entries {
+		if limit, subscribed := t.limits[key.Namespace]; subscribed {
+			topics = append(topics, stream.Topic{Key: key, Limit: limit, Resend: !e.current})
+		}
+	}
+	return topics
+}
+
+// requestAll makes the next subscription ask for every answer.
+func (t *table) requestAll() {
+	for key, e := range t.entries {
+		e.current = false
+		t.entries[key] = e
+	}
+}
+
+// set records an answer of the followed sender. An Unknown answer never removes an address.
+func (t *table) set(key endpoints.Key, answer endpoints.Answer, now time.Time) {
+	before, subscribed := t.entries[key]
+	if !subscribed {
+		return
+	}
+	after := entry{answer: before.answer, answered: true, current: true}
+	switch answer.State {
+	case endpoints.Known:
+		after.answer = answer
+		delete(t.graceEnds, key)
+	case endpoints.Absent:
+		after.answer.State = endpoints.Absent
+		if before.answer.State == endpoints.Known {
+			t.graceEnds[key] = now.Add(gracePeriod)
+		}
+	default:
+		after.unknown = true
+	}
+	t.store(key, after)
+}
+
+// expire removes the addresses of the keys whose grace period has ended.
+func (t *table) expire(now time.Time) {
+	for key, end := range t.graceEnds {
+		if now.Before(end) {
+			continue
+		}
+		delete(t.graceEnds, key)
+		e := t.entries[key]
+		e.answer = endpoints.Answer{State: endpoints.Absent}
+		t.store(key, e)
+	}
+}
+
+func (t *table) store(key endpoints.Key, e entry) {
+	if !e.answer.Equal(t.entries[key].answer) {
+		t.changed[key] = true
+		raise(t.signal)
+	}
+	t.entries[key] = e
+}
+
+// hasConfirmedAnswer reports whether the followed sender knows any of the keys.
+func (t *table) hasConfirmedAnswer() bool {
+	for _, e := range t.entries {
+		if e.current && !e.unknown {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *table) status() endpoints.Status {
+	status := endpoints.Status{Subscribed: len(t.entries)}
+	unknown := map[string]bool{}
+	limited := map[string]bool{}
+	for key, e := range t.entries {
+		if e.answer.Len() == 0 {
+			status.Empty++
+		}
+		if e.unknown {
+			unknown[key.Namespace] = true
+		}
+		if e.answer.Omitted > 0 {
+			limited[key.Namespace] = true
+		}
+	}
+	status.UnknownNamespaces = firstNames(unknown)
+	status.LimitedNamespaces = firstNames(limited)
+	return status
+}
+
+func firstNames(set map[string]bool) []string {
+	return slices.Sorted(maps.Keys(set))[:min(len(set), endpoints.MaxListedNamespaces)]
+}
