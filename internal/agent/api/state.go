@@ -229,7 +229,7 @@ type Reload struct {
 	PreviousPID int64 `json:"previous_pid"`
 	// WorkerPID is the current worker's PID when the result was determined.
 	WorkerPID int64 `json:"worker_pid"`
-	// Log is HAProxy's startup log. It is empty before HAProxy 2.7.
+	// Log is HAProxy's startup log.
 	Log string `json:"log,omitempty"`
 }
 

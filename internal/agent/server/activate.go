@@ -11,6 +11,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // isStopping reports whether HAProxy is in a soft stop: it serves open connections but accepts no
@@ -20,7 +22,7 @@ func (a *agent) isStopping() bool { return a.observed.Info.Stopping != 0 }
 // activation is a staged file set that is about to become current, and the apply that delivered
 // it.
 type activation struct {
-	staged  *fileSet
+	staged  *filestore.Set
 	pending pendingApply
 	due     time.Time      // earliest time for a reload
 	ops     []api.OpResult // results of the runtime operations that were attempted
@@ -65,27 +67,27 @@ func (a *agent) prepareSpareSlots(ctx context.Context) {
 	if a.phase() != api.PhaseConfigured {
 		return
 	}
-	if err := a.slots.prepareSpares(a.current); err != nil {
+	if err := a.slots.PrepareSpares(a.current); err != nil {
 		klog.FromContext(ctx).V(2).Info("Could not prepare directories for the next updates", "err", err)
 	}
 }
 
 // load reloads HAProxy with the staged set, unless one of the set's addresses cannot be bound.
-func (a *agent) load(ctx context.Context, staged *fileSet) reloadResult {
+func (a *agent) load(ctx context.Context, staged *filestore.Set) haproxy.ReloadResult {
 	if err := a.checkNewListeners(staged); err != nil {
-		return reloadResult{Result: api.OutcomeRejected, Before: a.observed, After: a.observed, Log: err.Error()}
+		return haproxy.ReloadResult{Result: api.OutcomeRejected, Before: a.observed, After: a.observed, Log: err.Error()}
 	}
-	return a.reload(ctx, staged.nonce())
+	return a.reload(ctx, staged.Nonce())
 }
 
 // reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload
 // interval.
-func (a *agent) reload(ctx context.Context, nonce string) reloadResult {
+func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 	began := time.Now()
-	a.haproxy.setReplaced(ctx, true)
-	outcome := a.haproxy.reload(ctx, nonce)
+	a.haproxy.SetReplaced(ctx, true)
+	outcome := a.haproxy.Reload(ctx, nonce)
 	if outcome.Result != api.OutcomeReload {
-		a.haproxy.setReplaced(ctx, false)
+		a.haproxy.SetReplaced(ctx, false)
 	}
 	a.lastReload = time.Now()
 	a.metrics.reloads.WithLabelValues(string(outcome.Result)).Inc()
@@ -114,7 +116,7 @@ func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 // removeUnusedSets deletes the sets that the journal no longer references. Failures are only
 // logged, because a leftover set merely wastes disk space.
 func (a *agent) removeUnusedSets(ctx context.Context) {
-	if err := a.slots.reconcile(a.journal); err != nil {
+	if err := a.slots.Reconcile(a.journal.slots(), a.journal.Current); err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to remove unused file sets")
 	}
 }
@@ -125,8 +127,8 @@ func (a *agent) removeTempFiles(ctx context.Context) {
 		return
 	}
 	l := a.layout
-	for _, leftover := range []string{l.journal() + ".tmp", l.nonce() + ".tmp", l.forwardLink(), l.rollbackLink(), l.opsMarker()} {
-		if err := a.disk.remove(leftover); err != nil {
+	for _, leftover := range []string{l.Journal() + ".tmp", l.Nonce() + ".tmp", l.ForwardLink(), l.RollbackLink(), l.OpsMarker()} {
+		if err := a.disk.Remove(leftover); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to remove a temporary file")
 		}
 	}
@@ -146,7 +148,7 @@ func (a *agent) switchToSet(ctx context.Context, act *activation) error {
 // workerModified means that runtime operations have changed the worker. Such a worker may hold a
 // mix of both sets, so a rollback must replace it.
 func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModified bool) error {
-	previous, err := os.Readlink(a.layout.current())
+	previous, err := os.Readlink(a.layout.Current())
 	if err != nil {
 		return fmt.Errorf("reading the current symlink: %w", err)
 	}
@@ -154,12 +156,12 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	p.Set = act.staged.ID
 	p.Previous = previous
 	if !workerModified {
-		p.Worker = a.observed.worker()
+		p.Worker = a.observed.WorkerID()
 	}
-	if err := a.disk.symlink(previous, a.layout.rollbackLink()); err != nil {
+	if err := a.disk.Symlink(previous, a.layout.RollbackLink()); err != nil {
 		return fmt.Errorf("preparing the rollback: %w", err)
 	}
-	if err := a.disk.symlink(currentTarget(p.Set), a.layout.forwardLink()); err != nil {
+	if err := a.disk.Symlink(filestore.CurrentTarget(p.Set), a.layout.ForwardLink()); err != nil {
 		return fmt.Errorf("preparing the switch: %w", err)
 	}
 	a.journal.Pending = &p
@@ -173,7 +175,7 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 
 // executeSwitch performs the switch that prepareSwitch recorded.
 func (a *agent) executeSwitch() error {
-	if err := a.disk.rename(a.layout.forwardLink(), a.layout.current()); err != nil {
+	if err := a.disk.Rename(a.layout.ForwardLink(), a.layout.Current()); err != nil {
 		// The rename may have succeeded and only the fsync failed.
 		return errors.Join(fmt.Errorf("switching to the new set: %w", err), a.revertSwitch())
 	}
@@ -184,7 +186,7 @@ func (a *agent) executeSwitch() error {
 // known to run that set; repairWorker replaces any other worker.
 func (a *agent) revertSwitch() error {
 	p := a.journal.Pending
-	if err := a.disk.relink(p.Previous, a.layout.rollbackLink(), a.layout.current()); err != nil {
+	if err := a.disk.Relink(p.Previous, a.layout.RollbackLink(), a.layout.Current()); err != nil {
 		return fmt.Errorf("restoring the previous set: %w", err)
 	}
 	a.metrics.rollbacks.Inc()
@@ -194,7 +196,7 @@ func (a *agent) revertSwitch() error {
 }
 
 // commit records that the worker is verified to run the given set.
-func (a *agent) commit(verified *fileSet, p *pendingApply) {
+func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
 	j := a.journal
 	j.Current = verified.ID
 	j.Pending = nil
@@ -214,16 +216,16 @@ func (a *agent) commit(verified *fileSet, p *pendingApply) {
 
 // rollback restores the previous set and returns a result that explains why the new set was
 // rejected.
-func (a *agent) rollback(ctx context.Context, staged *fileSet, outcome reloadResult) *api.Result {
+func (a *agent) rollback(ctx context.Context, staged *filestore.Set, outcome haproxy.ReloadResult) *api.Result {
 	detail := &api.ErrorDetail{Stage: api.StageReload}
 	switch {
 	case outcome.Result == api.StageUnresolved:
 		detail.Stage = api.StageUnresolved
-		detail.Message = sanitizeMessage(fmt.Sprintf("could not determine within %s whether HAProxy loaded or rejected the output: %v", a.haproxy.reloadTimeout, outcome.Err))
+		detail.Message = sanitizeMessage(fmt.Sprintf("could not determine within %s whether HAProxy loaded or rejected the output: %v", a.haproxy.ReloadTimeout, outcome.Err))
 	case outcome.Log != "":
 		detail.Message = extractAlerts(outcome.Log)
 	default:
-		detail.Message = a.explainRejection(ctx, staged.ID)
+		detail.Message = "HAProxy rejected the reload without giving a reason; see the log of its container"
 	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil // The scheduled set was this one or an older one.

@@ -18,12 +18,12 @@ func TestVerify_WaitsForReloadAdoption(t *testing.T) {
 	p.mustLoad(p.output("one"))
 	request := p.request(p.output("two"))
 	reads := 0
-	p.agent.disk.intercept(func(string) error {
+	p.agent.disk.Intercept(func(string) error {
 		// The agent writes its journal after the reload, to adopt the new worker.
 		if reads > 0 {
 			return nil
 		}
-		if seen, err := p.agent.haproxy.observe(t.Context()); err != nil || seen.Info.PID == p.agent.published.Load().state.HAProxy.WorkerPID {
+		if seen, err := p.agent.haproxy.Observe(t.Context()); err != nil || seen.Info.PID == p.agent.published.Load().state.HAProxy.WorkerPID {
 			return nil
 		}
 		reads++

@@ -12,6 +12,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // Names of invariants, as reported in the state and in metrics.
@@ -30,10 +32,10 @@ const watchInterval = time.Second
 // is held. Readers without the lock use the published snapshot.
 type agent struct {
 	config  Config
-	layout  layout
-	disk    *disk
-	slots   *slotPool
-	haproxy *haproxy
+	layout  filestore.Layout
+	disk    *filestore.Disk
+	slots   *filestore.SlotPool
+	haproxy *haproxy.Client
 	metrics *metrics
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
@@ -46,19 +48,19 @@ type agent struct {
 	lock *semaphore.Weighted
 
 	journal    *journal
-	lastRepair time.Time // time of repairWorker's last attempt; zero after it succeeds
-	dirty      bool      // the journal has changes that are not on disk yet
-	current    *fileSet  // the committed set; nil if its metadata is unreadable
+	lastRepair time.Time      // time of repairWorker's last attempt; zero after it succeeds
+	dirty      bool           // the journal has changes that are not on disk yet
+	current    *filestore.Set // the committed set; nil if its metadata is unreadable
 	filesErr   error
-	observed   observation
+	observed   haproxy.Observation
 	observeErr error
 	master     masterState // the last master that responded
 	// lastReload is the time of the last reload attempt, successful or not.
 	lastReload      time.Time
-	scheduled       *fileSet      // the set named by journal.Scheduled
-	opsAppliedEarly bool          // the worker already has parts of the scheduled set
-	wake            chan struct{} // tells the watch loop that a reload was scheduled
-	lastStoppedPID  int64         // the last old worker whose sessions were closed
+	scheduled       *filestore.Set // the set named by journal.Scheduled
+	opsAppliedEarly bool           // the worker already has parts of the scheduled set
+	wake            chan struct{}  // tells the watch loop that a reload was scheduled
+	lastStoppedPID  int64          // the last old worker whose sessions were closed
 	lastStoppedAt   time.Time
 	lastEviction    *api.Eviction
 	lastSweep       time.Time   // start of the last sweepDraining
@@ -71,10 +73,10 @@ type agent struct {
 	published atomic.Pointer[snapshot]
 }
 
-func newAgent(config Config, l layout, d *disk) *agent {
+func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 	return &agent{
-		config: config, layout: l, disk: d, slots: newSlots(d, l),
-		haproxy: &haproxy{master: l.masterSocket(), worker: l.workerSocket(), reloadTimeout: reloadTimeout},
+		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
+		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
 		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: routingWait,
 		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
 	}
@@ -131,7 +133,7 @@ func (a *agent) refresh(ctx context.Context) {
 // observe records the state of the master and the worker, and reloads a worker that may hold parts
 // of a rolled-back set.
 func (a *agent) observe(ctx context.Context) {
-	seen, err := a.haproxy.observe(ctx)
+	seen, err := a.haproxy.Observe(ctx)
 	a.recordObservation(ctx, seen, err)
 	a.repairWorker(ctx)
 }
@@ -148,7 +150,7 @@ func (l masterState) restarted(before masterState) bool {
 		(l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || l.Reloads == before.Reloads && l != before)
 }
 
-func (a *agent) recordObservation(ctx context.Context, seen observation, err error) {
+func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation, err error) {
 	before := a.workerStatus()
 	pid := a.observed.Info.PID
 	a.observed = seen
@@ -163,7 +165,7 @@ func (a *agent) recordObservation(ctx context.Context, seen observation, err err
 		}
 		if next != a.master {
 			a.drift = nil // The drift belonged to the previous worker.
-			a.masterFlags = startFlags(a.haproxy.masterPeerPID(ctx))
+			a.masterFlags = haproxy.StartFlags(a.haproxy.MasterPeerPID(ctx))
 		}
 		a.master = next
 	}
@@ -186,16 +188,16 @@ func (a *agent) recordObservation(ctx context.Context, seen observation, err err
 // nonce returns the nonce that a worker running the committed set reports.
 func (a *agent) nonce() string {
 	if a.current == nil {
-		return nonceOf(a.journal.Current)
+		return filestore.NonceOf(a.journal.Current)
 	}
-	return a.current.nonce()
+	return a.current.Nonce()
 }
 
 func (a *agent) workerStatus() api.WorkerStatus {
 	switch {
 	case a.observeErr != nil || a.observed.Info.PID == 0:
 		return api.WorkerAbsent
-	case a.observed.Info.Description != a.nonce(), a.journal.RollbackWorker != nil && a.observed.worker() != *a.journal.RollbackWorker:
+	case a.observed.Info.Description != a.nonce(), a.journal.RollbackWorker != nil && a.observed.WorkerID() != *a.journal.RollbackWorker:
 		return api.WorkerForeign
 	}
 	return api.WorkerOwned
@@ -205,24 +207,24 @@ func (a *agent) phase() api.Phase {
 	switch {
 	case a.journal.Disowned || a.current == nil || a.filesErr != nil || a.workerStatus() == api.WorkerForeign:
 		return api.PhaseDisowned
-	case a.current.isOutput() || a.journal.Scheduled != nil:
+	case a.current.IsOutput() || a.journal.Scheduled != nil:
 		return api.PhaseConfigured
 	}
 	return api.PhaseBootstrap
 }
 
 // committedPlan returns the plan of the current set. It is empty unless the pod is configured.
-func (a *agent) committedPlan() planRef {
+func (a *agent) committedPlan() filestore.PlanRef {
 	if a.phase() != api.PhaseConfigured {
-		return planRef{}
+		return filestore.PlanRef{}
 	}
-	return a.current.ref()
+	return a.current.Ref()
 }
 
 // appliedPlan returns the last accepted plan, or an empty reference if that is unknown. A
 // scheduled plan counts as applied even if the pod is otherwise disowned, because its reload
 // replaces whatever is running.
-func (a *agent) appliedPlan() planRef {
+func (a *agent) appliedPlan() filestore.PlanRef {
 	if a.journal.Scheduled != nil {
 		return a.journal.Scheduled.Plan
 	}
@@ -250,7 +252,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 		return nil
 	}
 	a.noteDrift(&driftError{violationFiles, "the files on disk do not match their digests"})
-	a.slots.distrust()
+	a.slots.Distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()
 	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)
 	a.journal.Disowned = true
@@ -261,16 +263,16 @@ func (a *agent) checkFiles() error {
 	if err := a.checkCurrentLink(); err != nil {
 		return err
 	}
-	return verifySetFiles(a.layout, a.current)
+	return filestore.VerifySetFiles(a.layout, a.current)
 }
 
 func (a *agent) checkCurrentLink() error {
-	target, err := os.Readlink(a.layout.current())
+	target, err := os.Readlink(a.layout.Current())
 	if err != nil {
 		return err
 	}
-	if target != currentTarget(a.journal.Current) {
-		return fmt.Errorf("current symlink points to %q, want %q", target, currentTarget(a.journal.Current))
+	if target != filestore.CurrentTarget(a.journal.Current) {
+		return fmt.Errorf("current symlink points to %q, want %q", target, filestore.CurrentTarget(a.journal.Current))
 	}
 	if a.current == nil {
 		return errors.New("metadata of the committed set is unreadable")

@@ -13,6 +13,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // upload is a fully read apply request. Its files have been validated against the manifest and
@@ -25,12 +27,12 @@ type upload struct {
 	// term is the claim of the sender's leadership term.
 	term    string
 	plan    []byte
-	staging *staging
+	staging *filestore.Staging
 	// reloadInterval is the minimum time between the previous reload and a reload for this apply.
 	reloadInterval time.Duration
 	// base is the output that the pod had accepted when the request arrived, or an empty set. It is read without
 	// the lock, so its files may disappear. Everything that is derived from it is verified against the manifest.
-	base *fileSet
+	base *filestore.Set
 	// patched means that the request is encoded relative to base.
 	patched bool
 	// declared holds the manifest's files by path.
@@ -43,17 +45,17 @@ type upload struct {
 }
 
 // newSet describes the set that the upload is staged as.
-func (up *upload) newSet() *fileSet {
+func (up *upload) newSet() *filestore.Set {
 	m := &up.manifest
-	return &fileSet{ID: up.staging.id, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, plan: up.plan, index: up.declared}
+	return &filestore.Set{ID: up.staging.ID, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, Plan: up.plan, Index: up.declared}
 }
 
 // apply validates an upload against the pod's state and applies it. When it returns, the staging
 // directory has been either recorded in the journal or discarded.
 func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
-	defer up.staging.root.Close()
+	defer up.staging.Root.Close()
 	if err := a.lock.Acquire(ctx, 1); err != nil {
-		return nil, errors.Join(err, up.staging.discard())
+		return nil, errors.Join(err, up.staging.Discard())
 	}
 	defer a.lock.Release(1)
 	defer a.publishState()
@@ -66,7 +68,7 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 		// A rejected apply can still raise the fence. Persist that before responding.
 		err = cmp.Or(a.persistJournal(), err)
 	}
-	return nil, errors.Join(err, up.staging.discard())
+	return nil, errors.Join(err, up.staging.Discard())
 }
 
 func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
@@ -83,7 +85,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 		return nil, c
 	}
 	if a.isRetry(m, up.manifestHash) {
-		return a.journal.LastApply, up.staging.discard()
+		return a.journal.LastApply, up.staging.Discard()
 	}
 	// Raise the fence before acting on the request. It is persisted together with the result.
 	j := a.journal
@@ -131,11 +133,11 @@ func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
 func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
 	m := &up.manifest
 	// Comparing the worker is expensive, so do it only if that can avoid a reload.
-	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.sameFiles(m.Files)
+	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
 	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
 	inSync := (same || fileOnly) && a.isInSync(ctx)
 	if same && inSync {
-		if err := up.staging.discard(); err != nil {
+		if err := up.staging.Discard(); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to remove an unneeded upload")
 		}
 		return a.noop(ctx, up, p)
@@ -149,7 +151,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	staged := up.newSet()
 	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
 	if fileOnly {
-		staged.inherit(a.current, a.observed)
+		staged.Inherit(a.current, a.observed)
 	} else if !outOfSync && a.canUpdateInPlace(m) {
 		result, err := a.updateInPlace(ctx, act, up)
 		if result != nil || err != nil {
@@ -160,7 +162,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	}
 	if err := a.completeSet(up, staged); err != nil {
 		if len(act.ops) > 0 {
-			a.journal.RollbackWorker = &workerID{}
+			a.journal.RollbackWorker = &haproxy.WorkerID{}
 			a.dirty = true
 		}
 		return nil, err
@@ -185,39 +187,39 @@ func (a *agent) isInSync(ctx context.Context) bool {
 
 // completeSet adds the files that the request omitted to a set that HAProxy may have to load. When it succeeds, every
 // file of the set has been hashed during this apply.
-func (a *agent) completeSet(up *upload, staged *fileSet) error {
-	if err := up.staging.verifyLeftovers(); err != nil {
+func (a *agent) completeSet(up *upload, staged *filestore.Set) error {
+	if err := up.staging.VerifyLeftovers(); err != nil {
 		return err
 	}
 	if err := a.reuseUnsentFiles(up); err != nil {
 		return err
 	}
-	return up.staging.finish(staged)
+	return up.staging.Finish(staged)
 }
 
 // reuseUnsentFiles takes the files that the request omitted from existing sets. If any are
 // unavailable, it returns an api.Missing error. That error also lists the files that were sent,
 // because this upload is discarded and the next request has to include them again.
 func (a *agent) reuseUnsentFiles(up *upload) error {
-	sent := slices.Collect(maps.Keys(up.staging.have))
+	sent := slices.Collect(maps.Keys(up.staging.Have))
 	var missing []string
 	for _, f := range up.manifest.Files {
-		if _, ok := up.staging.leftovers[f.Path]; ok {
+		if _, ok := up.staging.Leftovers[f.Path]; ok {
 			continue
 		}
 		for _, source := range a.journal.reusableSets() {
-			if err := up.staging.reuse(f, source); err != nil {
+			if err := up.staging.Reuse(f, source); err != nil {
 				return err
 			}
 		}
-		if !up.staging.have[f.Path] {
+		if !up.staging.Have[f.Path] {
 			missing = append(missing, f.Path)
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	a.slots.distrust() // A file may be missing because it was modified.
+	a.slots.Distrust() // A file may be missing because it was modified.
 	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
 }
 
@@ -253,7 +255,7 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 	}
 	if epoch > a.journal.Fence.LeaderEpoch {
 		a.journal.Fence = api.Token{LeaderEpoch: epoch}
-		a.journal.FencePlan = planRef{}
+		a.journal.FencePlan = filestore.PlanRef{}
 		a.journal.FenceTerm = term
 		a.dirty = true
 		a.cancelFencedReload(ctx)

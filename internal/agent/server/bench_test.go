@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // envBench enables the latency measurements, which need an otherwise idle machine.
@@ -40,8 +41,8 @@ func TestReloadLatency(t *testing.T) {
 		p := newPod(t)
 		other := newStoppedPod(t)
 		other.startHAProxy()
-		s := &haproxy{master: other.layout.masterSocket(), worker: other.layout.workerSocket(), reloadTimeout: waitLimit}
-		eventually(t, "HAProxy startup", func() bool { _, err := s.observe(t.Context()); return err == nil })
+		s := &haproxy.Client{MasterSocket: other.layout.MasterSocket(), WorkerSocket: other.layout.WorkerSocket(), ReloadTimeout: waitLimit}
+		eventually(t, "HAProxy startup", func() bool { _, err := s.Observe(t.Context()); return err == nil })
 		var byAgent, byHand []time.Duration
 		for round := range 9 {
 			body := fmt.Sprint("round ", round)
@@ -55,10 +56,10 @@ func TestReloadLatency(t *testing.T) {
 
 			content := other.largeOutput(body, count)
 			began = time.Now()
-			must(t, os.WriteFile(filepath.Join(other.layout.current(), api.ConfigPath), []byte(content[api.ConfigPath]), 0o600))
-			must(t, os.WriteFile(other.layout.nonce(), []byte("global\n    description "+fmt.Sprint("n", round)+"\n    stats socket "+
-				other.layout.workerSocket()+" mode 600 level admin expose-fd listeners\n"), 0o600))
-			if outcome := s.reload(t.Context(), fmt.Sprint("n", round)); outcome.Result != api.OutcomeReload {
+			must(t, os.WriteFile(filepath.Join(other.layout.Current(), api.ConfigPath), []byte(content[api.ConfigPath]), 0o600))
+			must(t, os.WriteFile(other.layout.Nonce(), []byte("global\n    description "+fmt.Sprint("n", round)+"\n    stats socket "+
+				other.layout.WorkerSocket()+" mode 600 level admin expose-fd listeners\n"), 0o600))
+			if outcome := s.Reload(t.Context(), fmt.Sprint("n", round)); outcome.Result != api.OutcomeReload {
 				t.Fatalf("direct reload: %+v", outcome)
 			}
 			byHand = append(byHand, time.Since(began))

@@ -13,6 +13,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // errCanaryNotStarted returns the error for a canary apply that is rejected before its output is loaded.
@@ -56,7 +58,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 
 	// 1. Reject probes of the agent itself. They would pass with any output.
 	if i := slices.IndexFunc(m.Canary.Probes, func(probe api.Probe) bool { return a.isOwnPort(up, probe.Port) }); i >= 0 {
-		if err := up.staging.discard(); err != nil {
+		if err := up.staging.Discard(); err != nil {
 			return nil, err
 		}
 		probe := m.Canary.Probes[i]
@@ -110,7 +112,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
 	}
-	if u := a.journal.RollbackWorker; u != nil && a.observed.worker() != *u {
+	if u := a.journal.RollbackWorker; u != nil && a.observed.WorkerID() != *u {
 		// The current worker may still run the output of a rejected canary. Probes that this output breaks would fail
 		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the previous configuration after a rollback yet")
@@ -120,14 +122,14 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	if n := len(before.Old); n > 0 {
 		// If HAProxy has just reloaded, let the previous worker close its listeners first. Continue after the timeout,
 		// so that a hung old worker does not block every canary.
-		a.haproxy.awaitHandover(ctx, before.Old[n-1].PID, p.timeout/2)
+		a.haproxy.AwaitHandover(ctx, before.Old[n-1].PID, p.timeout/2)
 	}
 	errs := p.run(ctx, probes)
-	seen, err := a.haproxy.observe(ctx)
+	seen, err := a.haproxy.Observe(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case err != nil || seen.worker() != before.worker() || seen.Info.Stopping != 0:
+	case err != nil || seen.WorkerID() != before.WorkerID() || seen.Info.Stopping != 0:
 		return nil, errCanaryNotStarted("the HAProxy worker stopped while it was probed")
 	}
 	// Give the handover the time that the baseline did not use, so that one canary waits for at most five probe
@@ -145,24 +147,24 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 
 // probeCanary probes the worker that a successful reload started. It returns nil if the output may
 // be committed, which is always the case for an apply without a canary.
-func (a *agent) probeCanary(ctx context.Context, c *canary, loaded reloadResult) *canaryFailure {
+func (a *agent) probeCanary(ctx context.Context, c *canary, loaded haproxy.ReloadResult) *canaryFailure {
 	if c == nil {
 		return nil
 	}
 	// Wait until the previous worker has closed its listeners. Otherwise it could respond to a probe of a port or path
 	// that the new configuration no longer serves, and the probe would pass by mistake.
-	if previous := loaded.Before.Info.PID; len(c.probes) > 0 && !a.haproxy.awaitHandover(ctx, previous, c.handoverTimeout) {
+	if previous := loaded.Before.Info.PID; len(c.probes) > 0 && !a.haproxy.AwaitHandover(ctx, previous, c.handoverTimeout) {
 		return &canaryFailure{err: fmt.Errorf("previous worker %d did not stop accepting connections", previous)}
 	}
 	errs := c.client.run(ctx, c.probes)
-	seen, err := a.haproxy.observe(ctx)
+	seen, err := a.haproxy.Observe(ctx)
 	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil })
 	switch {
 	case seen.Info.Stopping != 0:
 		return &canaryFailure{err: errors.New("HAProxy is shutting down")}
 	case failed >= 0:
 		return &canaryFailure{c.probes[failed].Name, errs[failed]}
-	case err != nil || seen.worker() != loaded.After.worker():
+	case err != nil || seen.WorkerID() != loaded.After.WorkerID():
 		return &canaryFailure{err: errors.New("the new worker stopped while it was probed")}
 	}
 	return nil
@@ -170,10 +172,10 @@ func (a *agent) probeCanary(ctx context.Context, c *canary, loaded reloadResult)
 
 // rollbackCanary restores the previous set and replaces the canary's worker immediately, even at
 // the limit on old workers. If that reload fails, the watch loop retries it.
-func (a *agent) rollbackCanary(ctx context.Context, staged *fileSet, failure *canaryFailure) *api.Result {
+func (a *agent) rollbackCanary(ctx context.Context, staged *filestore.Set, failure *canaryFailure) *api.Result {
 	a.restorePreviousSet(ctx)
 	// Bypass recordObservation, which would count the canary's worker as an invariant violation.
-	a.observed, a.observeErr = a.haproxy.observe(ctx)
+	a.observed, a.observeErr = a.haproxy.Observe(ctx)
 	a.lastRepair = time.Time{}
 	a.repairWorker(ctx)
 	if a.workerStatus() != api.WorkerOwned {

@@ -218,7 +218,7 @@ func TestAwaitHandover_DoesNotWaitForConnections(t *testing.T) {
 	must(t, err)
 	<-arrived
 	p.mustLoad(p.site("after"))
-	if began := time.Now(); !p.agent.haproxy.awaitHandover(t.Context(), previous, waitLimit/2) || time.Since(began) >= waitLimit/2 {
+	if began := time.Now(); !p.agent.haproxy.AwaitHandover(t.Context(), previous, waitLimit/2) || time.Since(began) >= waitLimit/2 {
 		t.Error("awaitHandover() timed out, although the previous worker only has a connection left")
 	}
 }
@@ -230,7 +230,7 @@ func TestAwaitHandover_FailsWhilePreviousWorkerHangs(t *testing.T) {
 	t.Cleanup(func() { _ = syscall.Kill(int(previous), syscall.SIGKILL) })
 	p.mustLoad(p.site("after"))
 	must(t, syscall.Kill(int(previous), syscall.SIGSTOP))
-	if p.agent.haproxy.awaitHandover(t.Context(), previous, 200*time.Millisecond) {
+	if p.agent.haproxy.AwaitHandover(t.Context(), previous, 200*time.Millisecond) {
 		t.Error("awaitHandover() = true, although the previous worker still has its listeners")
 	}
 }
@@ -279,11 +279,11 @@ func TestCanary_IsNotAdoptedAfterCrashDuringProbes(t *testing.T) {
 	before := p.state(true)
 	o, arrived, release := p.heldSite()
 	done := p.startCanary(t.Context(), o, arrived)
-	p.disk.intercept(func(string) error { return errors.New("crashed") })
+	p.disk.Intercept(func(string) error { return errors.New("crashed") })
 	release()
 	must(t, <-done)
 	p.stop()
-	p.disk.intercept(nil)
+	p.disk.Intercept(nil)
 	if got := p.served(); got != "after" {
 		t.Fatalf("pod serves %q before the restart, want the canary's output", got)
 	}

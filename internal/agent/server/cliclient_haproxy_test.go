@@ -29,7 +29,7 @@ func TestCLIClient_WorkerSurvivesAbandonedServerDump(t *testing.T) {
 		{"on a timeout", func(ctx context.Context, c *runtimeClient) error {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
-			err := c.cli.stream(ctx, c.socket, c.prefix+"show servers state", func(response io.Reader) error {
+			err := c.cli.Stream(ctx, c.socket, c.prefix+"show servers state", func(response io.Reader) error {
 				for {
 					if _, err := response.Read(make([]byte, 1)); err != nil {
 						return err
@@ -51,7 +51,7 @@ func TestCLIClient_WorkerSurvivesAbandonedServerDump(t *testing.T) {
 			var c *runtimeClient
 			p.locked(func(a *agent) {
 				var err error
-				c, err = a.newRuntimeClient(a.current, a.haproxy.master, fmt.Sprintf("@!%d ", a.observed.Info.PID))
+				c, err = a.newRuntimeClient(a.current, a.haproxy.MasterSocket, fmt.Sprintf("@!%d ", a.observed.Info.PID))
 				must(t, err)
 			})
 			defer c.close()
@@ -60,7 +60,7 @@ func TestCLIClient_WorkerSurvivesAbandonedServerDump(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 				err := tc.abandon(ctx, c)
 				if err == nil {
-					_, err = c.cli.query(ctx, c.socket, c.prefix+"show servers state")
+					_, err = c.cli.Query(ctx, c.socket, c.prefix+"show servers state")
 				}
 				cancel()
 				if err != nil {

@@ -28,7 +28,7 @@ const (
 // compareTimeout limits one complete comparison of a worker with a set.
 const compareTimeout = 8 * time.Second
 
-// compare compares the worker's runtime state with the set, as far as the HAProxy version exposes
+// compare compares the worker's runtime state with the set, as far as HAProxy exposes
 // it. This detects manual changes and verifies in-place updates.
 //
 // If justLoaded is true, only maps and ACLs are compared, because they are the only files that
@@ -100,7 +100,7 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 		return nil
 	}
 	// Query through the master, which can address the current worker by PID.
-	c, err := a.newRuntimeClient(a.current, a.haproxy.master, fmt.Sprintf("@!%d ", a.observed.Info.PID))
+	c, err := a.newRuntimeClient(a.current, a.haproxy.MasterSocket, fmt.Sprintf("@!%d ", a.observed.Info.PID))
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (c *runtimeClient) comparePatterns(ctx context.Context, kind string) error 
 		if err != nil {
 			return err
 		}
-		err = c.cli.stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error { return compareRows(file, worker) })
+		err = c.cli.Stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error { return compareRows(file, worker) })
 		file.Close()
 		if drift, ok := errors.AsType[*driftError](err); ok {
 			drift.detail = path + ": " + drift.detail
@@ -171,7 +171,7 @@ func (c *runtimeClient) compareServers(ctx context.Context) error {
 	}
 	want.draining = c.draining
 	check := func(command string, want *backendConfig) error {
-		return c.cli.stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
+		return c.cli.Stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
 	}
 	backends := sets.List(c.changedBackends)
 	if c.changedBackends == nil || len(want.list)+want.skipped <= (len(backends)+1)*serversPerQuery ||

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 func TestCompareRows(t *testing.T) {
@@ -130,7 +131,7 @@ func FuzzWorkerResponses(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, file, rows, config, servers string) {
 		_ = compareRows(strings.NewReader(file), strings.NewReader(rows))
 		patternFiles(rows)
-		_, _ = parseSessions(strings.NewReader(rows))
+		_, _ = haproxy.ParseSessions(strings.NewReader(rows))
 		if want := parseServers(config); want != nil {
 			_ = checkServers(strings.NewReader(servers), want)
 		}
@@ -182,7 +183,7 @@ func TestCompareCertificates_RetriesWhileLocked(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	c := runtimeClient{cli: &cliClient{}, socket: socket, files: map[string]api.File{"x.pem": {Path: "x.pem"}}}
+	c := runtimeClient{cli: &haproxy.CLI{}, socket: socket, files: map[string]api.File{"x.pem": {Path: "x.pem"}}}
 	var drift *driftError
 	if err := c.compareCertificates(t.Context()); !errors.As(err, &drift) {
 		t.Errorf("compareCertificates() = %v, want drift for the open transaction", err)
@@ -193,7 +194,7 @@ func TestCompareCertificates_RetriesWhileLocked(t *testing.T) {
 func (p *pod) runCLI(commands ...string) {
 	p.t.Helper()
 	for _, command := range commands {
-		response, err := queryCLI(p.t.Context(), p.layout.workerSocket(), command)
+		response, err := queryCLI(p.t.Context(), p.layout.WorkerSocket(), command)
 		must(p.t, err)
 		if strings.Contains(response, "nknown") || strings.Contains(response, "an't") {
 			p.t.Fatalf("%s: %s", command, response)
@@ -280,13 +281,13 @@ func TestVerify_ComparesAllCertificateBatches(t *testing.T) {
 	}
 }
 
-// A map larger than maxResponseBytes must be compared completely.
+// A map larger than haproxy.MaxResponseBytes must be compared completely.
 func TestVerify_ComparesLargeMap(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	rows := strings.Builder{}
 	for i := range 20_000 {
-		fmt.Fprintf(&rows, "host-%06d.example %s-%d\n", i, strings.Repeat("v", maxResponseBytes/15_000), i)
+		fmt.Fprintf(&rows, "host-%06d.example %s-%d\n", i, strings.Repeat("v", haproxy.MaxResponseBytes/15_000), i)
 	}
 	o := p.richOutput("large").with("maps/hosts.map", rows.String())
 	p.mustLoad(o)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 var errCrash = errors.New("simulated crash")
@@ -49,7 +50,7 @@ func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 	next := fmt.Sprintf("round %d", step)
 	var count atomic.Int64
 	var at atomic.Value
-	p.agent.disk.intercept(func(what string) error {
+	p.agent.disk.Intercept(func(what string) error {
 		if count.Add(1) < step {
 			return nil
 		}
@@ -60,7 +61,7 @@ func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 	_, err := p.client.Apply(t.Context(), p.target, p.request(o))
 	crashed := count.Load() >= step
 	p.stop()
-	p.agent.disk.intercept(nil)
+	p.agent.disk.Intercept(nil)
 	if restartHAProxy {
 		p.killHAProxy()
 		p.startHAProxy()
@@ -75,7 +76,7 @@ func (p *pod) crashAt(step int64, restartHAProxy bool) bool {
 	if state.Phase != api.PhaseConfigured || state.InvariantViolation != "" || state.WorkerStatus != api.WorkerOwned {
 		t.Fatalf("%s: phase %s, worker %s, violation %q", what, state.Phase, state.WorkerStatus, state.InvariantViolation)
 	}
-	hosts, _ := os.ReadFile(filepath.Join(p.layout.current(), "a.map"))
+	hosts, _ := os.ReadFile(filepath.Join(p.layout.Current(), "a.map"))
 	if strings.TrimSpace(string(hosts)) != got {
 		t.Fatalf("%s: serves %q, but the map file contains %q", what, got, hosts)
 	}
@@ -94,7 +95,7 @@ func (p *pod) checkNoLeftovers(what string) {
 	p.t.Helper()
 	var entries []os.DirEntry
 	var err error
-	p.locked(func(*agent) { entries, err = os.ReadDir(p.layout.dir) }) // The watch loop may be writing the journal.
+	p.locked(func(*agent) { entries, err = os.ReadDir(p.layout.Dir) }) // The watch loop may be writing the journal.
 	must(p.t, err)
 	for _, entry := range entries {
 		switch entry.Name() {
@@ -104,13 +105,13 @@ func (p *pod) checkNoLeftovers(what string) {
 		}
 	}
 	filled := 0
-	for i := range maxSlots {
-		if _, err := os.Stat(filepath.Join(p.layout.slot(fmt.Sprintf("s%d", i)), setMeta)); err == nil {
+	for i := range filestore.MaxSlots {
+		if _, err := os.Stat(filepath.Join(p.layout.Slot(fmt.Sprintf("s%d", i)), filestore.MetadataFile)); err == nil {
 			filled++
 		}
 	}
-	if filled > maxGoodSets {
-		p.t.Errorf("%s: %d sets are kept, want at most %d", what, filled, maxGoodSets)
+	if filled > filestore.MaxGoodSets {
+		p.t.Errorf("%s: %d sets are kept, want at most %d", what, filled, filestore.MaxGoodSets)
 	}
 }
 
@@ -121,7 +122,7 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 	p.mustLoad(p.output("before"))
 	for step := int64(1); ; step++ {
 		var count atomic.Int64
-		p.agent.disk.intercept(func(string) error {
+		p.agent.disk.Intercept(func(string) error {
 			if count.Add(1) == step {
 				return syscall.ENOSPC
 			}
@@ -130,7 +131,7 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 		next := fmt.Sprintf("round %d", step)
 		result, err := p.client.Apply(t.Context(), p.target, p.request(p.output(next)))
 		failed := count.Load() >= step
-		p.agent.disk.intercept(nil)
+		p.agent.disk.Intercept(nil)
 		state := p.state(true)
 		got := p.served()
 		if state.Phase != api.PhaseConfigured || state.InvariantViolation != "" {
@@ -152,13 +153,13 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 func TestInitialize_SurvivesCrashAtEveryStep(t *testing.T) {
 	t.Parallel()
 	for step := int64(1); ; step++ {
-		l, err := newLayout(filepath.Join(t.TempDir(), "d"))
+		l, err := filestore.NewLayout(filepath.Join(t.TempDir(), "d"))
 		if err != nil {
 			t.Skip("temporary directory path is too long")
 		}
 		var count atomic.Int64
-		d := &disk{}
-		d.intercept(func(string) error {
+		d := &filestore.Disk{}
+		d.Intercept(func(string) error {
 			if count.Add(1) >= step {
 				return errCrash
 			}
@@ -168,12 +169,12 @@ func TestInitialize_SurvivesCrashAtEveryStep(t *testing.T) {
 		if (err == nil) != (count.Load() < step) {
 			t.Fatalf("step %d: %v", step, err)
 		}
-		must(t, initializeDir(t.Context(), &disk{}, l, nil))
+		must(t, initializeDir(t.Context(), &filestore.Disk{}, l, nil))
 		j, loadErr := loadJournal(l)
 		must(t, loadErr)
-		bootstrap, loadErr := loadSet(l, j.Current)
+		bootstrap, loadErr := filestore.LoadSet(l, j.Current)
 		must(t, loadErr)
-		a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &disk{})
+		a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &filestore.Disk{})
 		a.journal = j
 		a.current = bootstrap
 		must(t, a.checkFiles())

@@ -9,12 +9,13 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // maxCRTListBytes limits the crt-lists that are updated and compared at runtime. The worker's
-// listing adds line numbers and must fit in maxResponseBytes.
-const maxCRTListBytes = maxResponseBytes / 2
+// listing adds line numbers and must fit in haproxy.MaxResponseBytes.
+const maxCRTListBytes = haproxy.MaxResponseBytes / 2
 
 // crtListLine is a certificate's path, optionally clientOptions, and its SNI filters, separated by single spaces.
 type crtListLine string

@@ -27,7 +27,7 @@
 //   - A foreign worker, modified files and a lost journal are reported as such.
 //     The agent does not guess what is running.
 //   - Private keys never appear in logs, errors, metrics or the reported state.
-//   - Every CLI response is read to its end; see cliClient.
+//   - Every CLI response is read to its end; see haproxy.CLI.
 //
 // # Reloads
 //
@@ -40,7 +40,7 @@
 //
 // A verified read is a state request with verify=1. It hashes the files and
 // compares the worker's maps, ACLs, certificates, crt-lists and servers with them,
-// as far as the HAProxy version exposes these. A difference is called drift.
+// as far as HAProxy exposes these. A difference is called drift.
 // Verified reads wait for applies, because the new worker would appear foreign
 // during one.
 //

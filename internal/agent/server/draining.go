@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 const (
@@ -27,7 +29,7 @@ const (
 // cannot delete until their requests end. They get no new requests. The journal stores the set, so
 // that a restarted agent can tell them from servers that someone else added.
 type drainingSet struct {
-	Worker workerID `json:"worker"`
+	Worker haproxy.WorkerID `json:"worker"`
 	// Objects is keyed by "backend/server" or "backend".
 	Objects map[string]drainingObject `json:"objects"`
 }
@@ -45,7 +47,7 @@ type drainingObject struct {
 // drainingObjects returns a copy of the current worker's draining objects.
 func (a *agent) drainingObjects() map[string]drainingObject {
 	objects := map[string]drainingObject{}
-	if a.journal.Draining.Worker == a.observed.worker() {
+	if a.journal.Draining.Worker == a.observed.WorkerID() {
 		maps.Copy(objects, a.journal.Draining.Objects)
 	}
 	return objects
@@ -55,7 +57,7 @@ func (a *agent) drainingObjects() map[string]drainingObject {
 func (a *agent) recordDraining(objects map[string]drainingObject) {
 	a.journal.Draining = drainingSet{}
 	if len(objects) > 0 {
-		a.journal.Draining = drainingSet{Worker: a.observed.worker(), Objects: objects}
+		a.journal.Draining = drainingSet{Worker: a.observed.WorkerID(), Objects: objects}
 	}
 	a.metrics.draining.Set(float64(len(objects)))
 }
@@ -67,7 +69,7 @@ func (a *agent) sweepDraining(ctx context.Context) {
 		return
 	}
 	a.lastSweep = began
-	c := &runtimeClient{cli: &a.haproxy.cli, socket: a.haproxy.worker, draining: a.drainingObjects()}
+	c := &runtimeClient{cli: &a.haproxy.CLI, socket: a.haproxy.WorkerSocket, draining: a.drainingObjects()}
 	defer a.recordDraining(c.draining)
 	excess := excessDraining(c.draining, a.maxDraining)
 	for i, name := range slices.Concat(excess, dueDraining(c.draining, began)) {

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 )
@@ -137,9 +138,6 @@ func TestDraining_BackendOutlivesItsRemoval(t *testing.T) {
 	app := startEchoApp(t, "app")
 	add := []plan.Operation{{Kind: plan.OpBackendAdd, Backend: "b", Profile: "sticky"}, app.add()}
 	remove := []plan.Operation{app.delete(), {Kind: plan.OpBackendDelete, Backend: "b"}}
-	if !p.state(false).SupportsOps(add) {
-		t.Skip("this HAProxy version cannot add backends")
-	}
 	p.mustLoad(p.stickyOutput(app))
 	// The first round starts with a loaded backend, and the second with one that was added.
 	var cookies []string
@@ -212,7 +210,7 @@ func TestInPlace_WaitsForRequestsThatAreBeingRouted(t *testing.T) {
 	p.mustLoad(routed(p.stickyOutput(app), "/ b\n"))
 	p.waitForHandover()
 	shows := func(command, text string) bool {
-		response, _ := queryCLI(t.Context(), p.layout.workerSocket(), command)
+		response, _ := queryCLI(t.Context(), p.layout.WorkerSocket(), command)
 		return strings.Contains(response, text)
 	}
 	conn, err := net.Dial("tcp", p.frontend())
@@ -224,7 +222,7 @@ func TestInPlace_WaitsForRequestsThatAreBeingRouted(t *testing.T) {
 	t.Cleanup(client.Wait)
 	client.Go(func() {
 		for shows("show map exact.map", "/ b") {
-			time.Sleep(pollStart)
+			time.Sleep(haproxy.PollStart)
 		}
 		time.Sleep(100 * time.Millisecond) // Without the wait, the server is gone by now.
 		fmt.Fprint(conn, "x")

@@ -11,6 +11,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // fileGroups is the number of steps among which a drift check divides the files. A file's group depends only on its
@@ -66,7 +68,7 @@ func (d *driftCheck) steps() []driftStep {
 	a := d.agent
 	steps := []driftStep{
 		func(context.Context, *runtimeClient) error {
-			return errors.Join(a.checkCurrentLink(), verifySetLayout(a.layout, a.current))
+			return errors.Join(a.checkCurrentLink(), filestore.VerifySetLayout(a.layout, a.current))
 		},
 		d.listLoadedFiles,
 		func(ctx context.Context, c *runtimeClient) error { return c.compareServers(ctx) },
@@ -88,12 +90,12 @@ func (d *driftCheck) runStep(ctx context.Context, step driftStep) error {
 		return errNotIntact
 	}
 	// Use the worker's own socket, which is faster than going through the master.
-	c, err := a.newRuntimeClient(a.current, a.haproxy.worker, "")
+	c, err := a.newRuntimeClient(a.current, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
 	return step(ctx, c)
 }
@@ -124,7 +126,7 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeClient, group ui
 			files = append(files, file)
 		}
 	}
-	if err := verifyContent(c.root, files); err != nil {
+	if err := filestore.VerifyContent(c.root, files); err != nil {
 		return err
 	}
 	isNew := func(file api.File) bool { return d.listedFor[file.Path].Path == "" }

@@ -37,7 +37,7 @@ func TestDriftCheck_FindsEveryKindOfDrift(t *testing.T) {
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(3)
 	o = o.with("a.acl", "/a\n").with("notes.txt", "a").edit(t, api.ConfigPath, "backend b\n", "    http-request deny if { path -f a.acl }\nbackend b\n")
-	file := func(path string) string { return filepath.Join(p.layout.current(), path) }
+	file := func(path string) string { return filepath.Join(p.layout.Current(), path) }
 	for _, tc := range []struct {
 		name, want string
 		modify     func()

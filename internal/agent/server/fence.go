@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // newConflict returns a conflict without the pod's state, which addPodState fills in later.
@@ -65,11 +66,13 @@ func checkFence(j *journal, m *api.Manifest, term string) *api.Conflict {
 	return nil
 }
 
-func planOf(m *api.Manifest) planRef { return planRef{ID: m.PlanID, Proof: m.PlanProof} }
+func planOf(m *api.Manifest) filestore.PlanRef {
+	return filestore.PlanRef{ID: m.PlanID, Proof: m.PlanProof}
+}
 
 // checkBaseline makes every apply a compare-and-swap on the pod's phase, plan and token.
-func checkBaseline(m *api.Manifest, phase api.Phase, applied planRef, token api.Token) *api.Conflict {
-	expected := planRef{ID: m.ExpectedPrevPlanID, Proof: m.ExpectedPrevPlanProof}
+func checkBaseline(m *api.Manifest, phase api.Phase, applied filestore.PlanRef, token api.Token) *api.Conflict {
+	expected := filestore.PlanRef{ID: m.ExpectedPrevPlanID, Proof: m.ExpectedPrevPlanProof}
 	switch {
 	case m.ExpectedPhase != "" && m.ExpectedPhase != phase:
 		return newConflict(api.ReasonPhaseMismatch, "pod phase is %s, but the request expects %s", phase, m.ExpectedPhase)

@@ -48,10 +48,10 @@ func TestFileOnly_ReplacesFilesWithoutReload(t *testing.T) {
 	p.mustLoad(p.output("one").with("a.map", "a b\n"))
 	p.mustLoad(p.output("two").with("notes.txt", "b").with("a.map", "a b\n"))
 	// So does a pod whose files were modified.
-	if _, err := queryCLI(t.Context(), p.layout.workerSocket(), "set server x/y weight 1"); err != nil {
+	if _, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "set server x/y weight 1"); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, filepath.Join(p.layout.current(), "notes.txt"), "changed")
+	writeFile(t, filepath.Join(p.layout.Current(), "notes.txt"), "changed")
 	p.mustLoad(p.output("two").with("notes.txt", "d").with("a.map", "a b\n"))
 }
 
@@ -63,7 +63,7 @@ func TestFileOnly_SurvivesCrashAtEveryWrite(t *testing.T) {
 	worker := p.state(true).HAProxy
 	for step := int64(1); ; step++ {
 		var count atomic.Int64
-		p.agent.disk.intercept(func(string) error {
+		p.agent.disk.Intercept(func(string) error {
 			if count.Add(1) < step {
 				return nil
 			}
@@ -75,11 +75,11 @@ func TestFileOnly_SurvivesCrashAtEveryWrite(t *testing.T) {
 		_, err := p.client.Apply(t.Context(), p.target, request)
 		crashed := count.Load() >= step
 		p.stop()
-		p.agent.disk.intercept(nil)
+		p.agent.disk.Intercept(nil)
 		p.startAgent()
 		state := p.state(true)
 		what := fmt.Sprintf("step %d (apply: %v)", step, err)
-		notes, _ := os.ReadFile(filepath.Join(p.layout.current(), "notes.txt"))
+		notes, _ := os.ReadFile(filepath.Join(p.layout.Current(), "notes.txt"))
 		if isNext := string(notes) == next; state.AppliedPlanID != before && !isNext || state.AppliedPlanID != request.Manifest.PlanID && isNext {
 			t.Fatalf("%s: notes.txt contains %q, applied plan is %s, previous plan was %s", what, notes, state.AppliedPlanID, before)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // mount mounts a file system until the test ends. It skips the test without the permission to
@@ -69,7 +70,7 @@ func TestApply_FullFileSystem(t *testing.T) {
 	t.Parallel()
 	p := newPodOnTmpfs(t, 512<<10)
 	p.mustLoad(p.output("round 0"))
-	filler := filepath.Join(p.layout.dir, "filler")
+	filler := filepath.Join(p.layout.Dir, "filler")
 	serves := "round 0"
 	failed := 0
 	for room := 0; ; room += 4 << 10 {
@@ -130,7 +131,7 @@ func TestApply_ReadOnlyFileSystem(t *testing.T) {
 	before := p.state(true)
 	request := p.request(p.output("two"))
 	remount := func(flags uintptr) {
-		must(t, syscall.Mount("tmpfs", p.layout.dir, "tmpfs", syscall.MS_REMOUNT|flags, "size=1m"))
+		must(t, syscall.Mount("tmpfs", p.layout.Dir, "tmpfs", syscall.MS_REMOUNT|flags, "size=1m"))
 	}
 	remount(syscall.MS_RDONLY)
 	_, err := p.client.Apply(t.Context(), p.target, request)
@@ -171,9 +172,9 @@ func TestApply_BindMountedFile(t *testing.T) {
 	p.mustLoad(p.output("one"))
 	over := filepath.Join(t.TempDir(), "over")
 	writeFile(t, over, "foreign\n")
-	for i := range maxSlots {
+	for i := range filestore.MaxSlots {
 		if slot := fmt.Sprintf("s%d", i); !p.agent.journal.slots()[slot] {
-			target := filepath.Join(p.layout.slot(slot), setFiles)
+			target := filepath.Join(p.layout.Slot(slot), filestore.FilesDir)
 			must(t, os.MkdirAll(target, 0o700))
 			writeFile(t, filepath.Join(target, api.ConfigPath), "")
 			mount(t, over, filepath.Join(target, api.ConfigPath), "", syscall.MS_BIND, "")
@@ -185,13 +186,13 @@ func TestApply_BindMountedFile(t *testing.T) {
 	}
 	before := p.state(true)
 	request := p.request(p.output("two"))
-	mount(t, over, p.layout.journal(), "", syscall.MS_BIND, "")
+	mount(t, over, p.layout.Journal(), "", syscall.MS_BIND, "")
 	_, err := p.client.Apply(t.Context(), p.target, request)
 	wantStage(t, "apply", err, http.StatusInternalServerError, api.StageFiles)
 	if !strings.Contains(err.Error(), "busy") {
 		t.Errorf("apply over a mounted journal: %v", err)
 	}
-	must(t, syscall.Unmount(p.layout.journal(), syscall.MNT_DETACH))
+	must(t, syscall.Unmount(p.layout.Journal(), syscall.MNT_DETACH))
 	p.checkUnchanged("with a mounted journal", before, "round 4")
 	p.mustLoad(p.output("two"))
 }
@@ -204,27 +205,27 @@ func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
 	p.mustLoad(p.output("one"))
 	elsewhere := t.TempDir()
 	writeFile(t, filepath.Join(elsewhere, "precious"), "x")
-	must(t, os.Mkdir(filepath.Join(elsewhere, setFiles), 0o700))
-	for i := range maxSlots {
+	must(t, os.Mkdir(filepath.Join(elsewhere, filestore.FilesDir), 0o700))
+	for i := range filestore.MaxSlots {
 		slot := fmt.Sprintf("s%d", i)
 		if p.agent.journal.slots()[slot] {
 			continue
 		}
-		must(t, os.RemoveAll(p.layout.slot(slot)))
+		must(t, os.RemoveAll(p.layout.Slot(slot)))
 		if i%2 == 0 {
-			must(t, os.Symlink(elsewhere, p.layout.slot(slot)))
+			must(t, os.Symlink(elsewhere, p.layout.Slot(slot)))
 		} else {
-			must(t, os.Mkdir(p.layout.slot(slot), 0o700))
-			must(t, os.Symlink(elsewhere, filepath.Join(p.layout.slot(slot), setFiles)))
+			must(t, os.Mkdir(p.layout.Slot(slot), 0o700))
+			must(t, os.Symlink(elsewhere, filepath.Join(p.layout.Slot(slot), filestore.FilesDir)))
 		}
 	}
-	for i := range 2 * maxSlots {
+	for i := range 2 * filestore.MaxSlots {
 		p.mustLoad(p.output(fmt.Sprintf("round %d", i)))
 	}
 	if content, err := os.ReadFile(filepath.Join(elsewhere, "precious")); err != nil || string(content) != "x" {
 		t.Errorf("file behind the symlink was modified: %q, %v", content, err)
 	}
-	for _, dir := range []string{elsewhere, filepath.Join(elsewhere, setFiles)} {
+	for _, dir := range []string{elsewhere, filepath.Join(elsewhere, filestore.FilesDir)} {
 		entries, err := os.ReadDir(dir)
 		if want := map[bool]int{true: 2, false: 0}[dir == elsewhere]; err != nil || len(entries) != want {
 			t.Errorf("unexpected entries in %s: %v, %v", dir, entries, err)
@@ -232,7 +233,7 @@ func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
 	}
 	// A symlink in place of the committed set's directory is a violation, even if the files are
 	// identical.
-	files := filepath.Join(p.layout.set(p.agent.journal.Current), setFiles)
+	files := filepath.Join(p.layout.Set(p.agent.journal.Current), filestore.FilesDir)
 	must(t, os.Rename(files, filepath.Join(p.dir, "moved")))
 	must(t, os.Symlink(filepath.Join(p.dir, "moved"), files))
 	if state := p.state(true); state.InvariantViolation != violationFiles || state.Phase != api.PhaseDisowned {
@@ -246,7 +247,7 @@ func TestRestart_OnFullDisk(t *testing.T) {
 	p := newPodOnTmpfs(t, 1<<20)
 	p.mustLoad(p.output("one"))
 	p.stop()
-	fillDisk(t, filepath.Join(p.layout.dir, "filler"), 0)
+	fillDisk(t, filepath.Join(p.layout.Dir, "filler"), 0)
 	p.startAgent()
 	if state := p.state(true); state.Phase != api.PhaseConfigured || p.served() != "one" {
 		t.Errorf("phase %s, serves %q", state.Phase, p.served())

@@ -15,11 +15,9 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
-
-// maxUploads limits concurrent uploads, each of which can use api.MaxApplyBytes of disk space. A
-// controller sends one at a time.
-const maxUploads = 2
 
 // maxDrain is the longest wait that a drain request can ask for.
 const maxDrain = 5 * time.Minute
@@ -108,7 +106,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	state := published.state
-	state.Files = published.accepted.fileStates()
+	state.Files = published.accepted.FileStates()
 	state.Verified = verify
 	if !withPlan {
 		state.AppliedPlan = nil
@@ -135,7 +133,7 @@ func (s *Server) verify(r *http.Request) (*snapshot, error) {
 
 func (s *Server) epoch(w http.ResponseWriter, r *http.Request) (any, error) {
 	var announced api.Announcement
-	raw, err := readLimited(http.MaxBytesReader(w, r.Body, api.MaxEpochBytes+1), api.MaxEpochBytes)
+	raw, err := bounded.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxEpochBytes+1), api.MaxEpochBytes)
 	if err == nil {
 		err = decodeStrict(raw, &announced)
 	}
@@ -176,14 +174,14 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil || bound <= 0 || bound > maxDrain {
 		return nil, badRequest(api.StageRequest, "bound %q must be a positive duration of at most %s", r.URL.Query().Get("bound"), maxDrain)
 	}
-	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + commandTimeout)); err != nil {
+	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + haproxy.CommandTimeout)); err != nil {
 		return nil, err
 	}
-	report := s.agent.haproxy.drain(r.Context(), bound)
+	report := s.agent.haproxy.Drain(r.Context(), bound)
 	if !report.Ended {
 		return report, nil
 	}
-	return report, s.agent.disk.write(s.agent.layout.drained(), nil)
+	return report, s.agent.disk.Write(s.agent.layout.Drained(), nil)
 }
 
 // writeError maps an error to an HTTP response.

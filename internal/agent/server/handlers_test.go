@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // Invalid headers, query parameters and epoch announcements must be rejected without changing the
@@ -72,7 +74,7 @@ func TestAPI_RejectsInvalidHeadersAndParameters(t *testing.T) {
 type slowReader struct{ sent []byte }
 
 func (s *slowReader) Read(b []byte) (int, error) {
-	if err := sleep(context.Background(), 10*time.Millisecond); err != nil {
+	if err := backoff.Sleep(context.Background(), 10*time.Millisecond); err != nil {
 		return 0, err
 	}
 	b[0] = ' '
@@ -106,7 +108,7 @@ func TestRestart_ReportsCorruptPlan(t *testing.T) {
 	p := newPod(t)
 	loaded := p.mustLoad(p.output("one"))
 	p.stop()
-	writeFile(t, p.layout.set(p.agent.journal.Current)+"/"+setPlan, "damaged")
+	writeFile(t, p.layout.Set(p.agent.journal.Current)+"/"+filestore.PlanFile, "damaged")
 	p.startAgent()
 	lost := p.state(true)
 	if lost.AppliedPlanStored || lost.AppliedPlan != nil || lost.Phase != api.PhaseConfigured || lost.RunningPlanID != loaded.RunningPlanID {

@@ -9,14 +9,15 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 func TestReload_TellsOnlyReplacedWorkerOfSuccessor(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	config := strings.NewReplacer(
-		"global\n", "global\n    set-var "+replacedVariable+" bool(false)\n", "mode http\n", "mode http\n    option idle-close-on-response\n",
-		`string "x"`, `lf-string "%[var(`+replacedVariable+`)]"`,
+		"global\n", "global\n    set-var "+haproxy.ReplacedVariable+" bool(false)\n", "mode http\n", "mode http\n    option idle-close-on-response\n",
+		`string "x"`, `lf-string "%[var(`+haproxy.ReplacedVariable+`)]"`,
 	).Replace(p.config("x"))
 	p.mustLoad(output{api.ConfigPath: config})
 	p.waitForHandover()
@@ -31,7 +32,7 @@ func TestReload_TellsOnlyReplacedWorkerOfSuccessor(t *testing.T) {
 		must(t, err)
 		defer response.Body.Close()
 		if got, err := io.ReadAll(response.Body); string(got) != want {
-			t.Fatalf("%s: %s = %q, %v; want %s", when, replacedVariable, got, err, want)
+			t.Fatalf("%s: %s = %q, %v; want %s", when, haproxy.ReplacedVariable, got, err, want)
 		}
 	}
 	expect("0", "before a reload")

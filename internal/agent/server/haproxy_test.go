@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -30,8 +31,8 @@ func (p *pod) startHAProxy() {
 func (p *pod) startHAProxyWith(flags ...string) {
 	p.t.Helper()
 	arguments := append([]string{"-W"}, flags...)
-	command := exec.Command(requires.HAProxy(p.t), append(arguments, "-S", p.layout.masterSocket()+",level,admin",
-		"-f", filepath.Join(p.layout.current(), "haproxy.cfg"), "-f", p.layout.nonce())...)
+	command := exec.Command(requires.HAProxy(p.t), append(arguments, "-S", p.layout.MasterSocket()+",level,admin",
+		"-f", filepath.Join(p.layout.Current(), "haproxy.cfg"), "-f", p.layout.Nonce())...)
 	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
 	command.Stdout = p.log
 	command.Stderr = p.log
@@ -47,7 +48,7 @@ func (p *pod) killHAProxy() {
 	if p.haproxy == nil {
 		return
 	}
-	seen, _ := (&haproxy{master: p.layout.masterSocket()}).observe(context.Background())
+	seen, _ := (&haproxy.Client{MasterSocket: p.layout.MasterSocket()}).Observe(context.Background())
 	_ = p.haproxy.Process.Kill()
 	_ = p.haproxy.Wait()
 	if seen.Worker > 0 {
@@ -76,4 +77,9 @@ func (p *pod) restartHAProxy() {
 		now := p.state(true)
 		return now.WorkerStatus == api.WorkerOwned && now.HAProxy != before
 	})
+}
+
+// queryCLI sends one CLI command on behalf of a test, independently of any agent.
+func queryCLI(ctx context.Context, socket, command string) (string, error) {
+	return new(haproxy.CLI).Query(ctx, socket, command)
 }

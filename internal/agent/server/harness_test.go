@@ -24,6 +24,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -38,14 +41,14 @@ const (
 type pod struct {
 	t              *testing.T
 	dir            string
-	layout         layout
+	layout         filestore.Layout
 	port           int // frontend port
 	agentAddr      string
 	healthAddr     string
 	haproxy        *exec.Cmd
 	log            *lockedBuffer
 	certs          *testCA
-	disk           *disk
+	disk           *filestore.Disk
 	reloadTimeout  time.Duration
 	reloadInterval time.Duration
 	// templateUID is the value of --template-uid.
@@ -61,15 +64,6 @@ type pod struct {
 	seq           uint64
 	// sent holds the api.Content of earlier requests by plan proof.
 	sent sync.Map
-}
-
-// intercept sets the hook that runs before each disk step. nil removes it.
-func (d *disk) intercept(before func(step string) error) {
-	if before == nil {
-		d.before.Store(nil)
-		return
-	}
-	d.before.Store(&before)
 }
 
 // newPod initializes a directory and starts HAProxy and an agent.
@@ -101,13 +95,13 @@ func newStoppedPodWith(t *testing.T, prepare func(shared string)) *pod {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	l, err := newLayout(filepath.Join(dir, "d"))
+	l, err := filestore.NewLayout(filepath.Join(dir, "d"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, os.Mkdir(l.dir, 0o700))
-	prepare(l.dir)
-	p := &pod{t: t, dir: dir, layout: l, port: freePort(t), certs: newTestCA(t), disk: &disk{},
+	must(t, os.Mkdir(l.Dir, 0o700))
+	prepare(l.Dir)
+	p := &pod{t: t, dir: dir, layout: l, port: freePort(t), certs: newTestCA(t), disk: &filestore.Disk{},
 		reloadTimeout: waitLimit, uploadTimeout: uploadTimeout, log: &lockedBuffer{}, logs: t.Context()}
 	p.certs.issue(t, filepath.Join(dir, "agent-tls"), api.AgentName)
 	p.certs.issue(t, filepath.Join(dir, "controller-tls"), api.ControllerName)
@@ -158,7 +152,7 @@ func (p *pod) startAgent() {
 	p.stop = stopped
 	for late := time.After(waitLimit); !server.agent.ready(); {
 		select {
-		case <-time.After(pollStart):
+		case <-time.After(haproxy.PollStart):
 		case <-done:
 			p.t.Fatalf("agent exited during startup: %v", ended)
 		case <-late:
@@ -174,8 +168,8 @@ func (p *pod) newServer() *Server {
 		p.t.Fatal(err)
 	}
 	server.agent.disk = p.disk
-	server.agent.slots.disk = p.disk
-	server.agent.haproxy.reloadTimeout = p.reloadTimeout
+	server.agent.slots = filestore.NewSlotPool(p.disk, server.agent.layout)
+	server.agent.haproxy.ReloadTimeout = p.reloadTimeout
 	return server
 }
 
@@ -193,9 +187,9 @@ func (p *pod) newConfig() Config {
 	p.target = client.Target{PodName: "edge-0", PodUID: testPodUID, TemplateUID: testTemplateUID, Address: p.agentAddr}
 	return Config{
 		TemplateUID: p.templateUID,
-		Dir:         p.layout.dir, PodName: "edge-0", PodUID: testPodUID,
+		Dir:         p.layout.Dir, PodName: "edge-0", PodUID: testPodUID,
 		ListenAddress: p.agentAddr, HealthAddress: p.healthAddr, CertDir: filepath.Join(p.dir, "agent-tls"),
-		HAProxyBinary: requires.HAProxy(p.t), Version: "test", MinReloadInterval: p.reloadInterval, MaxOldWorkers: cmp.Or(p.maxOld, defaultMaxOldWorkers), Registry: prometheus.NewRegistry(),
+		Version: "test", MinReloadInterval: p.reloadInterval, MaxOldWorkers: cmp.Or(p.maxOld, defaultMaxOldWorkers), Registry: prometheus.NewRegistry(),
 	}
 }
 
@@ -273,13 +267,13 @@ func (p *pod) mustLoad(o output) *api.Result {
 // also does until it has handled its stop signal.
 func (p *pod) waitForHandover() {
 	p.t.Helper()
-	master := p.layout.masterSocket()
+	master := p.layout.MasterSocket()
 	eventually(p.t, "soft stop of all old workers", func() bool {
-		seen, _ := (&haproxy{master: master}).observe(p.t.Context())
-		return !slices.ContainsFunc(seen.Old, func(old oldWorker) bool {
-			ctx, cancel := context.WithTimeout(p.t.Context(), commandTimeout)
+		seen, _ := (&haproxy.Client{MasterSocket: master}).Observe(p.t.Context())
+		return !slices.ContainsFunc(seen.Old, func(old haproxy.OldWorker) bool {
+			ctx, cancel := context.WithTimeout(p.t.Context(), haproxy.CommandTimeout)
 			defer cancel()
-			info, _ := new(haproxy).queryWorker(ctx, master, fmt.Sprintf("@!%d ", old.PID), old.PID)
+			info, _ := new(haproxy.Client).QueryWorker(ctx, master, fmt.Sprintf("@!%d ", old.PID), old.PID)
 			return info.Stopping == 0
 		})
 	})
@@ -323,7 +317,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s after %s", what, waitLimit)
 		}
-		if err := sleep(t.Context(), 10*time.Millisecond); err != nil {
+		if err := backoff.Sleep(t.Context(), 10*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
 	}

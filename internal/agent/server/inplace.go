@@ -14,6 +14,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
@@ -30,34 +32,18 @@ const (
 // change.
 const addressSettleTimeout = time.Second
 
-// updatedWorker identifies a worker that was updated to a set by runtime operations, and the plan
-// that it originally loaded. Any other worker with the same nonce loaded the set itself.
-type updatedWorker struct {
-	workerID
-	Loaded planRef `json:"loaded"`
-}
-
-// is reports whether the observed worker is this worker. It is false for a nil receiver.
-func (m *updatedWorker) is(seen observation) bool {
-	return m != nil && m.workerID == seen.worker()
-}
-
-// canUpdateInPlace reports whether the worker is known to run the plan that the operations start from, and whether its
-// HAProxy version supports all of them. The caller has already checked that the committed plan is the one the sender
+// canUpdateInPlace reports whether the worker is known to run the plan that the operations start from.
+// The caller has already checked that the committed plan is the one the sender
 // expects, and manifest validation ensures that a manifest with operations names such a plan.
 func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
-	if !m.InPlaceOps || a.scheduled != nil || a.drift != nil || a.workerStatus() != api.WorkerOwned || !a.opsCoverChanges(m) {
-		return false
-	}
-	known := api.SupportedOps(a.workerIdentity().Version)
-	return !slices.ContainsFunc(m.Ops, func(op plan.Operation) bool { return !slices.Contains(known, string(op.Kind)) })
+	return m.InPlaceOps && a.scheduled == nil && a.drift == nil && a.workerStatus() == api.WorkerOwned && a.opsCoverChanges(m)
 }
 
 // loadedPlan returns the plan that the current worker loaded at its start. The worker must be
 // owned.
-func (a *agent) loadedPlan() planRef {
+func (a *agent) loadedPlan() filestore.PlanRef {
 	committed := a.committedPlan()
-	if committed != (planRef{}) && a.current.UpdatedWorker.is(a.observed) {
+	if committed != (filestore.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
 		return a.current.UpdatedWorker.Loaded
 	}
 	return committed
@@ -78,17 +64,17 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		return nil, err
 	}
 	// Write the metadata first, to detect a full disk before the worker is changed.
-	staged.inherit(a.current, a.observed)
-	staged.UpdatedWorker = &updatedWorker{workerID: a.observed.worker(), Loaded: a.loadedPlan()}
-	if err := up.staging.writeMetadata(staged); err != nil {
+	staged.Inherit(a.current, a.observed)
+	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.loadedPlan()}
+	if err := up.staging.WriteMetadata(staged); err != nil {
 		return nil, err
 	}
-	if err := a.disk.symlink(staged.ID, a.layout.opsMarker()); err != nil {
+	if err := a.disk.Symlink(staged.ID, a.layout.OpsMarker()); err != nil {
 		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
 	}
 	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
 	// Use the worker's own socket, which is faster than going through the master.
-	worker, err := a.newRuntimeClient(staged, a.haproxy.worker, "")
+	worker, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +89,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	a.recordDraining(worker.draining)
 	var saving errgroup.Group
 	saving.Go(func() error {
-		if err := up.staging.sync(staged); err != nil {
+		if err := up.staging.Sync(staged); err != nil {
 			return err
 		}
 		return a.prepareSwitch(ctx, act, true)
@@ -112,7 +98,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		updateErr = worker.verifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
-		a.journal.RollbackWorker = &workerID{}
+		a.journal.RollbackWorker = &haproxy.WorkerID{}
 		a.dirty = true
 		return nil, err
 	}
@@ -125,7 +111,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		// journal.
 		a.journal.Pending = nil
 		a.dirty = true
-		a.slots.markStaged(staged.ID)
+		a.slots.MarkStaged(staged.ID)
 		return nil, nil
 	}
 	if err := a.executeSwitch(); err != nil {
@@ -136,7 +122,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	// same one, no other worker was changed or compared.
 	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
 		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
-		a.slots.markStaged(staged.ID)
+		a.slots.MarkStaged(staged.ID)
 		return nil, a.revertSwitch()
 	}
 	return a.commitWithoutReload(ctx, act, api.OutcomeRuntime), nil
@@ -144,16 +130,16 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 
 // verifySameWorker checks that both the master socket and the worker socket still lead to the
 // given worker.
-func (a *agent) verifySameWorker(ctx context.Context, worker *updatedWorker) error {
-	seen, err := a.haproxy.observeBoth(ctx)
+func (a *agent) verifySameWorker(ctx context.Context, worker *filestore.UpdatedWorker) error {
+	seen, err := a.haproxy.ObserveBoth(ctx)
 	a.recordObservation(ctx, seen, err)
-	if err == nil && !worker.is(seen) {
+	if err == nil && !worker.Is(seen) {
 		err = fmt.Errorf("current worker %d is not the worker that was updated", seen.Info.PID)
 	}
 	return err
 }
 
-// verifyUpdate compares the updated worker with the set. HAProxy 3.0 applies an address change
+// verifyUpdate compares the updated worker with the set. HAProxy may apply an address change
 // shortly after acknowledging it, so server differences are retried for up to addressSettleTimeout
 // after such a change.
 func (c *runtimeClient) verifyUpdate(ctx context.Context) error {
@@ -161,14 +147,14 @@ func (c *runtimeClient) verifyUpdate(ctx context.Context) error {
 	if c.addressChanged {
 		deadline = time.Now().Add(addressSettleTimeout)
 	}
-	retry := backoff.Exponential{Initial: pollStart, Max: addressSettleTimeout}
+	retry := backoff.Exponential{Initial: haproxy.PollStart, Max: addressSettleTimeout}
 	for failures := 1; ; failures++ {
 		err := c.compare(ctx, false)
 		var drift *driftError
 		if !errors.As(err, &drift) || drift.invariant != violationServers || time.Now().After(deadline) {
 			return err
 		}
-		if err := sleep(ctx, retry.Delay(failures)); err != nil {
+		if err := backoff.Sleep(ctx, retry.Delay(failures)); err != nil {
 			return err
 		}
 	}
@@ -178,7 +164,7 @@ func (c *runtimeClient) verifyUpdate(ctx context.Context) error {
 // workers do not load: general files without ReloadOnChange.
 func (a *agent) isFileOnlyChange(files []api.File) bool {
 	return a.current != nil && a.allChangesMatch(files, func(was, now api.File) bool { return !isLoadedByWorker(was) && !isLoadedByWorker(now) }) &&
-		!a.current.sameFiles(files)
+		!a.current.SameFiles(files)
 }
 
 // opsCoverChanges reports whether the runtime operations can cover every changed file. The agent
@@ -209,7 +195,7 @@ func (a *agent) opsCoverChanges(m *api.Manifest) bool {
 // the files that an operation names.
 func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 	changed := map[string]bool{}
-	for was, now := range a.current.changes(m.Files) {
+	for was, now := range a.current.Changes(m.Files) {
 		changed[cmp.Or(now.Path, was.Path)] = true
 	}
 	for _, op := range m.Ops {
@@ -240,7 +226,7 @@ func (a *agent) changedBackends(staged *runtimeClient, ops []plan.Operation) set
 
 // committedConfig reads the configuration of the committed set, which must exist.
 func (a *agent) committedConfig() (string, error) {
-	text, err := readBounded(filepath.Join(a.layout.set(a.current.ID), setFiles, api.ConfigPath), api.MaxApplyBytes)
+	text, err := filestore.ReadBounded(filepath.Join(a.layout.Set(a.current.ID), filestore.FilesDir, api.ConfigPath), api.MaxApplyBytes)
 	return string(text), err
 }
 
@@ -253,7 +239,7 @@ func isLoadedByWorker(file api.File) bool {
 // allChangesMatch reports whether allowed is true for every file that differs from the committed
 // set.
 func (a *agent) allChangesMatch(files []api.File, allowed func(was, now api.File) bool) bool {
-	for was, now := range a.current.changes(files) {
+	for was, now := range a.current.Changes(files) {
 		if !allowed(was, now) {
 			return false
 		}

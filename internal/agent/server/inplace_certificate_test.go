@@ -15,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -82,10 +83,10 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 			if state := p.state(true); state.InvariantViolation != "" {
 				t.Errorf("unexpected invariant violation %s", state.InvariantViolation)
 			}
-			if open, err := queryCLI(t.Context(), p.layout.workerSocket(), "show ssl cert"); err != nil || strings.Contains(open, "*") {
+			if open, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "show ssl cert"); err != nil || strings.Contains(open, "*") {
 				t.Errorf("a transaction is open: %q, %v", open, err)
 			}
-			if file, err := os.ReadFile(filepath.Join(p.layout.current(), "certs/www.pem")); err != nil || string(file) != current["certs/www.pem"] {
+			if file, err := os.ReadFile(filepath.Join(p.layout.Current(), "certs/www.pem")); err != nil || string(file) != current["certs/www.pem"] {
 				t.Errorf("certificate file on disk has unexpected content (read error: %v)", err)
 			}
 			if !result.OK {
@@ -103,7 +104,7 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	must(t, err)
 	responses, err := json.Marshal(results)
 	must(t, err)
-	journal, err := os.ReadFile(p.layout.journal())
+	journal, err := os.ReadFile(p.layout.Journal())
 	must(t, err)
 	for where, text := range map[string]string{"logs": logs.String(), "state": string(state), "results": string(responses), "journal": string(journal), "haproxy": p.log.String()} {
 		for _, secret := range secrets {
@@ -134,7 +135,7 @@ func TestCLIClient_ErrorOmitsPayload(t *testing.T) {
 	if err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("got nil or an error that quotes the payload (%d bytes)", len(fmt.Sprint(err)))
 	}
-	if _, err := (&runtimeClient{cli: &cliClient{}, socket: filepath.Join(dir, "s")}).query(t.Context(), "set map #1 k secret"); err == nil || strings.Contains(err.Error(), "secret") {
+	if _, err := (&runtimeClient{cli: &haproxy.CLI{}, socket: filepath.Join(dir, "s")}).query(t.Context(), "set map #1 k secret"); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("query() = %v, want an error that does not quote the command", err)
 	}
 }

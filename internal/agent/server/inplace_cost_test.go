@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -44,8 +45,8 @@ func (c *workCounter) take() map[string]int {
 // maps. The watch loop causes neither.
 func (p *pod) countWork() *workCounter {
 	c := &workCounter{counts: map[string]int{}}
-	p.disk.intercept(func(step string) error {
-		if verb, path, _ := strings.Cut(step, " "); !filepath.IsAbs(path) || strings.Contains(path, "/"+setFiles+"/") {
+	p.disk.Intercept(func(step string) error {
+		if verb, path, _ := strings.Cut(step, " "); !filepath.IsAbs(path) || strings.Contains(path, "/"+filestore.FilesDir+"/") {
 			c.add(verb)
 		}
 		return nil
@@ -61,10 +62,10 @@ func (p *pod) countWork() *workCounter {
 			if err != nil {
 				return
 			}
-			relays.Go(func() { c.relay(conn, p.layout.workerSocket()) })
+			relays.Go(func() { c.relay(conn, p.layout.WorkerSocket()) })
 		}
 	})
-	p.locked(func(a *agent) { a.haproxy.worker = socket })
+	p.locked(func(a *agent) { a.haproxy.WorkerSocket = socket })
 	return c
 }
 
@@ -113,10 +114,10 @@ func (p *pod) changeWeight(o output, weight int64) (output, *api.Result) {
 func (p *pod) fillSlots(o output) (output, int64) {
 	p.t.Helper()
 	p.mustLoad(o)
-	for weight := range int64(maxGoodSets) {
+	for weight := range int64(filestore.MaxGoodSets) {
 		o, _ = p.changeWeight(o, weight+1)
 	}
-	return o, maxGoodSets
+	return o, filestore.MaxGoodSets
 }
 
 // The numbers of disk operations and commands must not depend on the number of unchanged files.
@@ -165,7 +166,7 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 	request := p.request(next)
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(0))}}
-	writeFile(t, filepath.Join(p.layout.current(), "ssl/h1.pem"), p.newPEM())
+	writeFile(t, filepath.Join(p.layout.Current(), "ssl/h1.pem"), p.newPEM())
 	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}
@@ -173,7 +174,7 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 		t.Fatalf("violation = %q, want %q", got, violationFiles)
 	}
 	p.mustLoad(next)
-	for weight := range int64(maxGoodSets + 1) {
+	for weight := range int64(filestore.MaxGoodSets + 1) {
 		next, _ = p.changeWeight(next, weight+1)
 		if got := p.state(true).InvariantViolation; got != "" {
 			t.Fatalf("violation %q after change %d following the repair", got, weight+1)
@@ -187,7 +188,7 @@ func TestFileOnly_DoesNotReuseModifiedFile(t *testing.T) {
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(2)
 	o, _ = p.fillSlots(o)
-	modify := func() { writeFile(t, filepath.Join(p.layout.current(), "ssl/h1.pem"), p.newPEM()) }
+	modify := func() { writeFile(t, filepath.Join(p.layout.Current(), "ssl/h1.pem"), p.newPEM()) }
 	if result := p.applyOpsAfter(modify, o.with("notes.txt", "a")); result.Mode != api.OutcomeReload {
 		t.Errorf("outcome %s, want a reload", result.Mode)
 	}
@@ -204,12 +205,12 @@ func TestReload_VerifiesReusedSlot(t *testing.T) {
 	o, lines := p.manyHostsOutput(3)
 	o, _ = p.fillSlots(o)
 	copies := func(path string) []string {
-		found, err := filepath.Glob(filepath.Join(p.layout.sets(), "*", setFiles, path))
+		found, err := filepath.Glob(filepath.Join(p.layout.Sets(), "*", filestore.FilesDir, path))
 		must(t, err)
 		return found
 	}
 	o = p.withLines(o, lines[:2]...)
-	for i := range maxGoodSets {
+	for i := range filestore.MaxGoodSets {
 		p.mustLoad(o.with("m.map", fmt.Sprintf("k %d\n", i)))
 	}
 	if left := copies("ssl/h2.pem"); len(left) > 0 {
@@ -218,7 +219,7 @@ func TestReload_VerifiesReusedSlot(t *testing.T) {
 	damaged := 0
 	for _, file := range copies("ssl/h1.pem") {
 		dir := filepath.Dir(file)
-		if _, err := os.Stat(filepath.Join(dir, "../..", setMeta)); err != nil {
+		if _, err := os.Stat(filepath.Join(dir, "../..", filestore.MetadataFile)); err != nil {
 			damaged++
 			must(t, os.Remove(file))
 			writeFile(t, file, p.newPEM())
@@ -276,10 +277,10 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	o, _ := p.manyHostsOutput(2 * maxLinksPerUpdate)
+	o, _ := p.manyHostsOutput(2 * filestore.MaxLinksPerUpdate)
 	p.mustLoad(o)
 	var links atomic.Int64
-	p.disk.intercept(func(step string) error {
+	p.disk.Intercept(func(step string) error {
 		if strings.HasPrefix(step, "link ") {
 			links.Add(1)
 		}
@@ -288,7 +289,7 @@ func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
 	var weight int64
 	update := func(when string) {
 		links.Store(0)
-		for range maxSlots {
+		for range filestore.MaxSlots {
 			weight++
 			o, _ = p.changeWeight(o, weight)
 		}

@@ -11,7 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // A worker that starts after an in-place update loads the updated files. The agent must not
@@ -76,7 +78,7 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 		_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 		killed := doomed.wasKilled(t, err)
 		rows := func() string {
-			rows, err := queryCLI(t.Context(), p.layout.workerSocket(), "show map maps/hosts.map")
+			rows, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "show map maps/hosts.map")
 			must(t, err)
 			return rows
 		}
@@ -84,7 +86,7 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 		p.startAgent()
 		state := p.state(true)
 		what := fmt.Sprintf("step %d (%s, apply: %v)", step, doomed.where(), err)
-		file, _ := os.ReadFile(filepath.Join(p.layout.current(), "maps/hosts.map"))
+		file, _ := os.ReadFile(filepath.Join(p.layout.Current(), "maps/hosts.map"))
 		applied := state.AppliedPlanID == request.Manifest.PlanID
 		if applied != (string(file) == "k "+value+"\n") || state.Phase != api.PhaseConfigured {
 			t.Fatalf("%s: file is %q, %+v", what, file, state)
@@ -124,8 +126,8 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
 	worker := p.state(true).HAProxy
 	restarted := false
-	p.agent.disk.intercept(func(step string) error {
-		if restarted || step != "rename "+p.layout.current() {
+	p.agent.disk.Intercept(func(step string) error {
+		if restarted || step != "rename "+p.layout.Current() {
 			return nil
 		}
 		restarted = true // HAProxy restarts from the old set, which is still current.
@@ -133,12 +135,12 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 		_ = p.haproxy.Wait()
 		p.haproxy = nil
 		p.startHAProxy()
-		s := &haproxy{master: p.layout.masterSocket(), worker: p.layout.workerSocket()}
+		s := &haproxy.Client{MasterSocket: p.layout.MasterSocket(), WorkerSocket: p.layout.WorkerSocket()}
 		for {
-			if seen, err := s.observeBoth(t.Context()); err == nil && seen.Info.PID != worker.WorkerPID {
+			if seen, err := s.ObserveBoth(t.Context()); err == nil && seen.Info.PID != worker.WorkerPID {
 				return nil
 			}
-			if err := sleep(t.Context(), pollStart); err != nil {
+			if err := backoff.Sleep(t.Context(), haproxy.PollStart); err != nil {
 				return err
 			}
 		}
@@ -148,7 +150,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	if !restarted || result.Mode != api.OutcomeReload || len(result.OpResults) != 1 {
 		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
 	}
-	p.agent.disk.intercept(nil)
+	p.agent.disk.Intercept(nil)
 	p.mustRun(next, "after the worker was lost")
 	p.mustApplyInPlace(start, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
 	p.checkNoLeftovers("afterwards")
@@ -164,7 +166,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 	request := p.request(next)
 	request.Manifest.InPlaceOps = true
 	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
-	must(t, os.Remove(filepath.Join(p.layout.current(), "paths.lst")))
+	must(t, os.Remove(filepath.Join(p.layout.Current(), "paths.lst")))
 	if result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request)); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
 	}

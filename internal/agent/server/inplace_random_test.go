@@ -108,7 +108,7 @@ func (s routingModel) change(random *rand.Rand) routingModel {
 // workerRows returns the worker's rows of m.map.
 func (p *pod) workerRows() (rows []plan.MapEntry) {
 	p.t.Helper()
-	response, err := queryCLI(p.t.Context(), p.layout.workerSocket(), "show map m.map")
+	response, err := queryCLI(p.t.Context(), p.layout.WorkerSocket(), "show map m.map")
 	must(p.t, err)
 	for line := range strings.SplitSeq(strings.TrimSpace(response), "\n") {
 		if _, line, ok := strings.Cut(line, " "); ok {

@@ -72,7 +72,7 @@ func (p *pod) mustRun(o output, what string) {
 	if s := p.state(true); s.RunningPlanID != id || s.AppliedPlanID != id || s.WorkerOpsPlanID != "" || s.InvariantViolation != "" {
 		p.t.Fatalf("%s: %+v", what, s)
 	}
-	if open, err := queryCLI(p.t.Context(), p.layout.workerSocket(), "show ssl cert"); err != nil || strings.Contains(open, "\n*") {
+	if open, err := queryCLI(p.t.Context(), p.layout.WorkerSocket(), "show ssl cert"); err != nil || strings.Contains(open, "\n*") {
 		p.t.Fatalf("%s: a transaction is open: %q, %v", what, open, err)
 	}
 }
@@ -157,8 +157,7 @@ func TestInPlace_Operations(t *testing.T) {
 	}
 }
 
-// If HAProxy supports dynamic backends, a backend is added, used and deleted without a reload.
-// Older versions fall back to a reload.
+// A backend is added, used and deleted without a reload.
 func TestInPlace_AddsAndDeletesBackend(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
@@ -176,10 +175,6 @@ func TestInPlace_AddsAndDeletesBackend(t *testing.T) {
 		{Kind: plan.OpBackendAdd, Backend: "app", Profile: "services"},
 		{Kind: plan.OpServerAdd, Backend: "app", Server: "s", Address: address.Addr().String(), Port: int64(address.Port())},
 		row,
-	}
-	if !p.state(false).SupportsOps(add) {
-		p.mustFallBack(func() {}, next, add...)
-		return
 	}
 	row.Kind = plan.OpMapDelete
 	row.Value = ""

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 const journalVersion = 1
@@ -13,10 +15,6 @@ const journalVersion = 1
 // maxJournalBytes limits the size of the journal when it is read. The largest field is Draining,
 // to which each operation of an apply can add an object.
 const maxJournalBytes = api.MaxManifestBytes
-
-// maxGoodSets is the number of verified sets that are kept on disk. Keeping two lets an HAProxy
-// that was starting during a switch still find its files.
-const maxGoodSets = 2
 
 // journal is the state that the agent persists across its own restarts.
 type journal struct {
@@ -29,11 +27,11 @@ type journal struct {
 	// epoch announcements. FencePlan and FenceTerm are the plan and term that came with it. The
 	// fence is separate from AppliedToken so that a pod that never accepted an output remains a
 	// bootstrap pod.
-	Fence        api.Token `json:"fence"`
-	FencePlan    planRef   `json:"fence_plan"`
-	FenceTerm    string    `json:"fence_term,omitempty"`
-	AppliedToken api.Token `json:"applied_token"`
-	Generation   uint64    `json:"generation"`
+	Fence        api.Token         `json:"fence"`
+	FencePlan    filestore.PlanRef `json:"fence_plan"`
+	FenceTerm    string            `json:"fence_term,omitempty"`
+	AppliedToken api.Token         `json:"applied_token"`
+	Generation   uint64            `json:"generation"`
 
 	// Current is the ID of the committed set. Good lists the sets that a worker was verified to
 	// run, newest first.
@@ -48,7 +46,7 @@ type journal struct {
 	// RollbackWorker is set from a rollback until repairWorker has checked HAProxy. It identifies
 	// the worker from before the switch, the only one known to run the committed set. It points to
 	// a zero ID if runtime operations had modified that worker.
-	RollbackWorker *workerID `json:"undone,omitempty"`
+	RollbackWorker *haproxy.WorkerID `json:"undone,omitempty"`
 	// Draining is replaced and never modified, because published snapshots share it.
 	Draining drainingSet `json:"draining,omitzero"`
 	// Disowned means that the pod's files may not match the set named in Current.
@@ -71,23 +69,17 @@ type pendingApply struct {
 	Previous string `json:"previous"`
 	// Worker is the last worker observed before the switch. It is zero if runtime operations
 	// modified that worker.
-	Worker workerID `json:"worker"`
+	Worker haproxy.WorkerID `json:"worker"`
 	// Canary means that the commit depends on probes, so a restarted agent must not adopt the set.
 	Canary bool `json:"canary,omitempty"`
 }
 
-// workerID identifies a worker process by its PID and its start time in Unix seconds.
-type workerID struct {
-	PID   int64 `json:"pid"`
-	Start int64 `json:"start"`
-}
-
 // scheduledApply is an accepted apply whose reload is deferred.
 type scheduledApply struct {
-	Set      string    `json:"set"`
-	Plan     planRef   `json:"plan"`
-	Token    api.Token `json:"token"`
-	Manifest string    `json:"manifest"`
+	Set      string            `json:"set"`
+	Plan     filestore.PlanRef `json:"plan"`
+	Token    api.Token         `json:"token"`
+	Manifest string            `json:"manifest"`
 	// NewTemplateUID is the same as in pendingApply.
 	NewTemplateUID string `json:"new_template_uid,omitempty"`
 	// Due is the time of the reload. A newer apply replaces the set but keeps this time.
@@ -96,8 +88,8 @@ type scheduledApply struct {
 
 // goodSet is a set that a worker was verified to run.
 type goodSet struct {
-	Set  string  `json:"set"`
-	Plan planRef `json:"plan"`
+	Set  string            `json:"set"`
+	Plan filestore.PlanRef `json:"plan"`
 }
 
 func decodeJournal(raw []byte) (*journal, error) {
@@ -118,15 +110,15 @@ func decodeJournal(raw []byte) (*journal, error) {
 		return nil, fmt.Errorf("journal version %d, want %d", j.Version, journalVersion)
 	}
 	for _, id := range j.sets() {
-		if !isSetID(id) {
+		if !filestore.IsSetID(id) {
 			return nil, fmt.Errorf("invalid set ID %q", id)
 		}
 	}
 	return &j, nil
 }
 
-func loadJournal(l layout) (*journal, error) {
-	raw, err := readBounded(l.journal(), maxJournalBytes)
+func loadJournal(l filestore.Layout) (*journal, error) {
+	raw, err := filestore.ReadBounded(l.Journal(), maxJournalBytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading journal: %w", err)
 	}
@@ -137,23 +129,23 @@ func loadJournal(l layout) (*journal, error) {
 	return j, nil
 }
 
-func saveJournal(d *disk, l layout, j *journal) error {
+func saveJournal(d *filestore.Disk, l filestore.Layout, j *journal) error {
 	j.Version = journalVersion
 	raw, err := json.MarshalIndent(j, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encoding journal: %w", err)
 	}
-	if err := d.replace(l.journal(), append(raw, '\n')); err != nil {
+	if err := d.Replace(l.Journal(), append(raw, '\n')); err != nil {
 		return fmt.Errorf("writing journal: %w", err)
 	}
 	return nil
 }
 
-// addGood puts a verified set at the front of Good and drops the oldest beyond maxGoodSets.
-func (j *journal) addGood(s *fileSet) {
-	good := []goodSet{{Set: s.ID, Plan: s.ref()}}
+// addGood puts a verified set at the front of Good and drops the oldest beyond filestore.MaxGoodSets.
+func (j *journal) addGood(s *filestore.Set) {
+	good := []goodSet{{Set: s.ID, Plan: s.Ref()}}
 	for _, other := range j.Good {
-		if other.Set != s.ID && len(good) < maxGoodSets {
+		if other.Set != s.ID && len(good) < filestore.MaxGoodSets {
 			good = append(good, other)
 		}
 	}
@@ -179,7 +171,7 @@ func (j *journal) sets() []string {
 func (j *journal) slots() map[string]bool {
 	named := make(map[string]bool)
 	for _, id := range j.sets() {
-		named[slotOf(id)] = true
+		named[filestore.SlotOf(id)] = true
 	}
 	return named
 }

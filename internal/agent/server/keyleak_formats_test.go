@@ -28,6 +28,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -129,7 +130,7 @@ func (s *keyFragments) checkNotLeaked(t *testing.T, p *pod, texts map[string]str
 	recorder := httptest.NewRecorder()
 	promhttp.HandlerFor(p.agent.config.Registry, promhttp.HandlerOpts{}).ServeHTTP(recorder, httptest.NewRequest("GET", "/metrics", nil))
 	texts["metrics"] = recorder.Body.String()
-	for _, pattern := range []string{p.layout.journal(), filepath.Join(p.layout.sets(), "*", setMeta), filepath.Join(p.layout.sets(), "*", setPlan), filepath.Join(p.layout.sets(), "*", setNonce)} {
+	for _, pattern := range []string{p.layout.Journal(), filepath.Join(p.layout.Sets(), "*", filestore.MetadataFile), filepath.Join(p.layout.Sets(), "*", filestore.PlanFile), filepath.Join(p.layout.Sets(), "*", filestore.NonceFile)} {
 		files, err := filepath.Glob(pattern)
 		must(t, err)
 		for _, file := range files {

@@ -25,7 +25,7 @@ import (
 func (p *pod) listFiles() map[string]string {
 	p.t.Helper()
 	found := make(map[string]string)
-	err := filepath.WalkDir(p.layout.sets(), func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(p.layout.Sets(), func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -36,7 +36,7 @@ func (p *pod) listFiles() map[string]string {
 		return err
 	})
 	must(p.t, err)
-	journal, err := os.ReadFile(p.layout.journal())
+	journal, err := os.ReadFile(p.layout.Journal())
 	must(p.t, err)
 	j, err := decodeJournal(journal)
 	must(p.t, err)
@@ -68,12 +68,12 @@ func TestPrivateKeys_DoNotLeak(t *testing.T) {
 	if results[1].OK || results[2].OK {
 		t.Errorf("broken certificates were loaded: %+v", results)
 	}
-	info, err := os.Stat(filepath.Join(p.layout.current(), "certs/www.pem"))
+	info, err := os.Stat(filepath.Join(p.layout.Current(), "certs/www.pem"))
 	must(t, err)
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("key file has mode %s", info.Mode())
 	}
-	for dir, want := range map[string]os.FileMode{p.layout.dir: 0o700, p.layout.sets(): 0o710, p.layout.run(): 0o700, filepath.Join(p.layout.current(), "certs"): 0o710} {
+	for dir, want := range map[string]os.FileMode{p.layout.Dir: 0o700, p.layout.Sets(): 0o710, p.layout.Run(): 0o700, filepath.Join(p.layout.Current(), "certs"): 0o710} {
 		info, err := os.Stat(dir)
 		must(t, err)
 		if info.Mode().Perm() != want {
@@ -86,7 +86,7 @@ func TestPrivateKeys_DoNotLeak(t *testing.T) {
 	must(t, err)
 	recorder := httptest.NewRecorder()
 	promhttp.HandlerFor(p.agent.config.Registry, promhttp.HandlerOpts{}).ServeHTTP(recorder, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-	journal, err := os.ReadFile(p.layout.journal())
+	journal, err := os.ReadFile(p.layout.Journal())
 	must(t, err)
 	searched := map[string]string{"logs": logs.String(), "state": string(state), "results": string(responses),
 		"metrics": recorder.Body.String(), "journal": string(journal), "haproxy": p.log.String()}

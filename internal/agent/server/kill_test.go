@@ -56,7 +56,7 @@ func runAgentProcess(raw string) error {
 		return err
 	}
 	var count atomic.Int64
-	server.agent.disk.intercept(func(what string) error {
+	server.agent.disk.Intercept(func(what string) error {
 		if _, err := os.Stat(os.Getenv(envArmed)); err != nil || count.Add(1) != step {
 			return nil
 		}
@@ -191,7 +191,7 @@ func (p *pod) killAt(step int64) bool {
 	if isNext := state.RunningPlanID == request.Manifest.PlanID; isNext != (got == next) || state.AppliedPlanID != state.RunningPlanID {
 		t.Fatalf("%s: serves %q, applied %s, running %s", what, got, state.AppliedPlanID, state.RunningPlanID)
 	}
-	if content, _ := os.ReadFile(filepath.Join(p.layout.current(), "a.map")); strings.TrimSpace(string(content)) != got {
+	if content, _ := os.ReadFile(filepath.Join(p.layout.Current(), "a.map")); strings.TrimSpace(string(content)) != got {
 		t.Fatalf("%s: serves %q, but the map file contains %q", what, got, content)
 	}
 	p.checkNoLeftovers(what)
@@ -203,7 +203,7 @@ func (p *pod) killAt(step int64) bool {
 // private keys.
 func (p *pod) checkPermissions(what string) {
 	p.t.Helper()
-	err := filepath.WalkDir(p.layout.dir, func(name string, entry os.DirEntry, err error) error {
+	err := filepath.WalkDir(p.layout.Dir, func(name string, entry os.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() && !entry.IsDir() {
 			return err // Skips HAProxy's sockets, which come and go.
 		}
@@ -213,7 +213,7 @@ func (p *pod) checkPermissions(what string) {
 		}
 		limit := os.FileMode(0o640)
 		switch {
-		case name == p.layout.run():
+		case name == p.layout.Run():
 			limit = 0o700
 		case entry.IsDir():
 			limit = 0o710

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // If a new worker cannot bind an address, HAProxy pauses all listeners of the old worker and retries for about two
@@ -29,7 +30,7 @@ type listener struct {
 
 // checkNewListeners returns an error if HAProxy would certainly fail to bind an address of the staged set. It skips
 // the ports of the current set, because the worker holds them and hands them over.
-func (a *agent) checkNewListeners(staged *fileSet) error {
+func (a *agent) checkNewListeners(staged *filestore.Set) error {
 	held := map[uint16]bool{}
 	for _, l := range a.listenersOf(a.current) {
 		held[l.Address.Port()] = true
@@ -47,11 +48,11 @@ func (a *agent) checkNewListeners(staged *fileSet) error {
 }
 
 // listenersOf returns the listeners of a set. It returns none if the set is nil or cannot be read.
-func (a *agent) listenersOf(set *fileSet) []listener {
+func (a *agent) listenersOf(set *filestore.Set) []listener {
 	if set == nil {
 		return nil
 	}
-	config, err := os.ReadFile(filepath.Join(a.layout.set(set.ID), setFiles, api.ConfigPath))
+	config, err := os.ReadFile(filepath.Join(a.layout.Set(set.ID), filestore.FilesDir, api.ConfigPath))
 	if err != nil {
 		return nil
 	}

@@ -61,7 +61,7 @@ func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
 	must(t, err)
 	defer held.Close()
 	reloads := func() int64 {
-		seen, err := p.agent.haproxy.observe(t.Context())
+		seen, err := p.agent.haproxy.Observe(t.Context())
 		must(t, err)
 		return int64(seen.Reloads)
 	}

@@ -206,7 +206,7 @@ func (c *runtimeClient) mergeRows(ctx context.Context, id string, content []byte
 		}
 	}
 	var unplaced []byte
-	err := c.cli.stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
+	err := c.cli.Stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
 		worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
 		for {
 			row, more, err := worker.next()

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // The master is killed while the agent keeps running. HAProxy restarts with the same set, and the
@@ -49,7 +50,7 @@ func TestMaster_RestartWithModifiedFilesDisownsPod(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
 	p.killHAProxy()
-	writeFile(t, filepath.Join(p.layout.current(), api.ConfigPath), p.config("changed"))
+	writeFile(t, filepath.Join(p.layout.Current(), api.ConfigPath), p.config("changed"))
 	p.startHAProxy()
 	// The agent must notice without a verified read.
 	var state *api.State
@@ -102,11 +103,11 @@ func TestRestart_PhaseAfterDataLoss(t *testing.T) {
 	}{
 		{"new pod", false, func(*testing.T, *pod) {}, api.PhaseBootstrap},
 		{"new pod without its journal", false,
-			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.journal())) }, api.PhaseDisowned},
+			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.Journal())) }, api.PhaseDisowned},
 		{"configured pod without the current symlink", true,
-			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.current())) }, api.PhaseDisowned},
+			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.Current())) }, api.PhaseDisowned},
 		{"configured pod without set.json", true,
-			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.current()+"/../"+setMeta)) }, api.PhaseDisowned},
+			func(t *testing.T, p *pod) { must(t, os.Remove(p.layout.Current()+"/../"+filestore.MetadataFile)) }, api.PhaseDisowned},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -12,21 +11,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
-
-func TestParseSessions(t *testing.T) {
-	response := "0x556295734e60: proto=tcpv4 src=127.0.0.1:38276 fe=main be=main srv=s ts=00 age=2s\n" +
-		"0x7ff8e8039b60: proto=sockpair src=unix:2 fe=GLOBAL be=<NONE> srv=<none> ts=00\n" +
-		"0x1; quit: proto=tcpv4 fe=main be=main\n" +
-		"no session: fe=main\n" +
-		"0x99: proto=tcpv4 src=[::1]:38276 fe=other be=<NONE> srv=<none> epoch=0x2\n" +
-		"0x98: proto=? ts=00 epoch=0\n\n"
-	got, err := parseSessions(strings.NewReader(response))
-	must(t, err)
-	want := []clientSession{{id: "0x556295734e60", backend: "main"}, {id: "0x99", epoch: "0x2", backend: "<NONE>", routing: true}}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(clientSession{})); diff != "" {
-		t.Errorf("sessions (-want +got):\n%s", diff)
-	}
-}
 
 // tunnels provides long-lived TCP connections through HAProxy to a test backend.
 type tunnels struct {

@@ -34,7 +34,7 @@ func TestPatch_FallsBackUnlessTheResultIsVerified(t *testing.T) {
 		{"wrong file", func(r *client.ApplyRequest) { r.Patch.Parts[api.ConfigPath] = []byte("\x00\x01\x01x") }, 1},
 		{"wrong list of files", func(r *client.ApplyRequest) { r.Patch.Files.Edits = nil }, 1},
 		{"modified base", func(*client.ApplyRequest) {
-			writeFile(t, filepath.Join(p.layout.current(), api.ConfigPath), strings.Replace(o[api.ConfigPath], "maxconn 500", "maxconn 501", 1))
+			writeFile(t, filepath.Join(p.layout.Current(), api.ConfigPath), strings.Replace(o[api.ConfigPath], "maxconn 500", "maxconn 501", 1))
 		}, 1},
 	} {
 		next := o.with(api.ConfigPath, fmt.Sprintln(o[api.ConfigPath], "#", i))

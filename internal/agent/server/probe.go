@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 const (
@@ -51,7 +52,7 @@ func (p probeClient) run(ctx context.Context, probes []api.Probe) []error {
 		wg.Go(func() {
 			for attempt := 1; ; attempt++ {
 				errs[i] = p.attempt(ctx, probe)
-				if errs[i] == nil || attempt == probeAttempts || sleep(ctx, probeRetryDelay) != nil {
+				if errs[i] == nil || attempt == probeAttempts || backoff.Sleep(ctx, probeRetryDelay) != nil {
 					return
 				}
 			}

@@ -25,7 +25,7 @@ func TestReload_LateSuccessOfRejectedOutputIsReverted(t *testing.T) {
 	second[api.ConfigPath] = strings.NewReplacer("global\n", "global\n    server-state-file "+pipe+"\n",
 		"defaults\n", "defaults\n    load-server-state-from-file global\n").Replace(second[api.ConfigPath]) + "backend b\n    server s 127.0.0.1:1\n"
 	request := p.request(second)
-	p.locked(func(a *agent) { a.haproxy.reloadTimeout = 3 * time.Second })
+	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = 3 * time.Second })
 	ended := make(chan *api.Result, 1)
 	go func() {
 		result, err := p.client.Apply(p.t.Context(), p.target, request)
@@ -43,7 +43,7 @@ func TestReload_LateSuccessOfRejectedOutputIsReverted(t *testing.T) {
 	if result := <-ended; result == nil || result.OK || result.Error.Stage != api.StageUnresolved {
 		t.Fatalf("apply: %+v", result)
 	}
-	p.locked(func(a *agent) { a.haproxy.reloadTimeout = waitLimit })
+	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = waitLimit })
 	before := metricValue(t, p.agent.metrics.reloads.WithLabelValues(string(api.OutcomeReload)))
 	must(t, held.Close())
 	eventually(t, "another reload", func() bool {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -59,7 +60,7 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 			before := p.state(true)
 			began := time.Now()
 			result := p.apply(tc.output)
-			if took := time.Since(began); took > reloadTimeout/2 {
+			if took := time.Since(began); took > haproxy.ReloadTimeout/2 {
 				t.Errorf("apply took %s, so a command probably timed out", took)
 			}
 			after := p.state(true)
@@ -147,7 +148,7 @@ func TestReload_SucceedsOncePortIsFree(t *testing.T) {
 	if got := p.served(); got != "before" {
 		t.Errorf("frontend serves %q", got)
 	}
-	config, err := os.ReadFile(p.layout.current() + "/haproxy.cfg")
+	config, err := os.ReadFile(p.layout.Current() + "/haproxy.cfg")
 	if err != nil || string(config) != p.config("before") {
 		t.Errorf("previous configuration is not on disk (read error: %v)", err)
 	}
@@ -222,12 +223,12 @@ func TestReload_UnresolvedIsRolledBack(t *testing.T) {
 	first := p.mustLoad(p.output("one"))
 	request := p.request(p.output("two"))
 	p.killHAProxy()
-	p.locked(func(a *agent) { a.haproxy.reloadTimeout = time.Millisecond })
+	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = time.Millisecond })
 	result, err := p.client.Apply(t.Context(), p.target, request)
 	if err != nil || result.OK || result.Error.Stage != api.StageUnresolved || !result.Rollback {
 		t.Fatalf("apply without HAProxy: %+v, %v", result, err)
 	}
-	p.locked(func(a *agent) { a.haproxy.reloadTimeout = waitLimit }) // repairWorker needs time to reload the restarted HAProxy.
+	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = waitLimit }) // repairWorker needs time to reload the restarted HAProxy.
 	p.startHAProxy()
 	eventually(t, "the agent to recognize the restarted worker", func() bool { return p.state(false).WorkerStatus == api.WorkerOwned })
 	if state := p.state(true); state.RunningPlanID != first.PlanID {

@@ -39,7 +39,7 @@ func TestReloadInterval_DoesNotDelayRuntimeOperations(t *testing.T) {
 		t.Errorf("address change while a reload is scheduled: %+v", result)
 	}
 	eventually(t, "the server's new address", func() bool { // HAProxy 3.0 applies it asynchronously.
-		response, err := queryCLI(t.Context(), p.layout.workerSocket(), "show servers state b")
+		response, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "show servers state b")
 		return err == nil && strings.Contains(response, " s1 127.0.0.9 ")
 	})
 	if p.served() != "start" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -37,7 +38,7 @@ func (p *pod) post(contentType string, body io.Reader) (int, string) {
 // that.
 func (p *pod) send(method, route string, header http.Header, body io.Reader) (int, string) {
 	p.t.Helper()
-	s := &Server{agent: p.agent, uploads: semaphore.NewWeighted(maxUploads), uploadTimeout: p.uploadTimeout}
+	s := &Server{agent: p.agent, uploads: semaphore.NewWeighted(filestore.MaxUploads), uploadTimeout: p.uploadTimeout}
 	server := httptest.NewServer(s.apiHandler(func(next http.HandlerFunc) http.HandlerFunc { return next }))
 	defer server.Close()
 	request, err := http.NewRequestWithContext(p.t.Context(), method, server.URL+route, body)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // ignoreWorkerIdentity ignores the fields that change when HAProxy restarts.
@@ -58,7 +59,7 @@ func TestApply_SucceedsAcrossHAProxyRestart(t *testing.T) {
 	}()
 	// Let the apply switch sets while HAProxy is down, then restart HAProxy.
 	eventually(t, "the switch", func() bool {
-		content, _ := os.ReadFile(filepath.Join(p.layout.current(), api.ConfigPath))
+		content, _ := os.ReadFile(filepath.Join(p.layout.Current(), api.ConfigPath))
 		return string(content) == p.config("two")
 	})
 	p.startHAProxy()
@@ -75,18 +76,18 @@ func TestVerify_ReportsForeignWorker(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
-	nonce := filepath.Join(p.layout.current(), "..", setNonce)
+	nonce := filepath.Join(p.layout.Current(), "..", filestore.NonceFile)
 	ours, err := os.ReadFile(nonce)
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, nonce, "global\n    description foreign\n    stats socket "+p.layout.workerSocket()+" mode 600 level admin expose-fd listeners\n")
-	if _, err := queryCLI(t.Context(), p.layout.masterSocket(), "reload"); err != nil {
+	writeFile(t, nonce, "global\n    description foreign\n    stats socket "+p.layout.WorkerSocket()+" mode 600 level admin expose-fd listeners\n")
+	if _, err := queryCLI(t.Context(), p.layout.MasterSocket(), "reload"); err != nil {
 		t.Fatal(err)
 	}
 	// HAProxy 2.6 returns from "reload" before it has read the file.
 	eventually(t, "the foreign worker", func() bool {
-		seen, err := p.agent.haproxy.observe(t.Context())
+		seen, err := p.agent.haproxy.Observe(t.Context())
 		return err == nil && seen.Info.Description == "foreign"
 	})
 	writeFile(t, nonce, string(ours))
@@ -127,7 +128,7 @@ func TestVerify_ModifiedFilesDisownPod(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			o := p.output(tc.name).with("a.map", "a b\n").with("same.map", "a b\n")
 			p.mustLoad(o)
-			tc.damage(t, p.layout.current())
+			tc.damage(t, p.layout.Current())
 			state := p.state(true)
 			if state.Phase != api.PhaseDisowned || state.InvariantViolation != violationFiles || state.AppliedPlanID != "" {
 				t.Errorf("state after the damage: phase %s, violation %q, plan %q", state.Phase, state.InvariantViolation, state.AppliedPlanID)
@@ -148,7 +149,7 @@ func TestApply_ModifiedFilesPreventNoop(t *testing.T) {
 	o := p.output("one").with("a.map", "a b\n")
 	p.mustLoad(o)
 	request := p.request(o)
-	writeFile(t, filepath.Join(p.layout.current(), "a.map"), "a c\n")
+	writeFile(t, filepath.Join(p.layout.Current(), "a.map"), "a c\n")
 	result, err := p.client.Apply(t.Context(), p.target, request)
 	if err != nil || result.Mode != api.OutcomeReload {
 		t.Errorf("apply over damaged files: %+v, %v", result, err)
@@ -167,9 +168,9 @@ func TestRestart_LostJournalDisownsPod(t *testing.T) {
 		p.mustLoad(p.output("one"))
 		p.stop()
 		if damage == "" {
-			must(t, os.Remove(p.layout.journal()))
+			must(t, os.Remove(p.layout.Journal()))
 		} else {
-			writeFile(t, p.layout.journal(), damage)
+			writeFile(t, p.layout.Journal(), damage)
 		}
 		p.startAgent()
 		state := p.state(true)
@@ -186,9 +187,9 @@ func TestRestart_LostJournalDisownsPod(t *testing.T) {
 
 // After the "current" symlink is lost, the pod must still accept the term that it last saw.
 func TestInitialize_KeepsFence(t *testing.T) {
-	l := layout{dir: t.TempDir()}
-	d := &disk{}
-	must(t, saveJournal(d, l, &journal{Current: newSetID("s0"), Fence: api.Token{LeaderEpoch: 3}, FenceTerm: "leader"}))
+	l := filestore.Layout{Dir: t.TempDir()}
+	d := &filestore.Disk{}
+	must(t, saveJournal(d, l, &journal{Current: filestore.NewSetID("s0"), Fence: api.Token{LeaderEpoch: 3}, FenceTerm: "leader"}))
 	must(t, initializeDir(t.Context(), d, l, nil))
 	j, err := loadJournal(l)
 	must(t, err)

@@ -52,7 +52,7 @@ func TestRollback_UndoesOperationsOfCanceledReload(t *testing.T) {
 		return o.with(api.ConfigPath, o[api.ConfigPath]+"backend b\n    server s 127.0.0.1:1 weight "+weight+"\n")
 	}
 	hasWeight := func(weight string) bool {
-		response, _ := queryCLI(t.Context(), p.layout.workerSocket(), "get weight b/s")
+		response, _ := queryCLI(t.Context(), p.layout.WorkerSocket(), "get weight b/s")
 		return strings.HasPrefix(response, weight+" ")
 	}
 	const rule = "    http-request set-header a b\n"

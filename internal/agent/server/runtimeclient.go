@@ -16,12 +16,23 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // retryBackoff spaces the retries of a command that HAProxy cannot execute yet.
-var retryBackoff = backoff.Exponential{Initial: pollStart, Max: pollMax}
+var retryBackoff = backoff.Exponential{Initial: haproxy.PollStart, Max: haproxy.PollMax}
+
+// Limits on how long an update waits for requests that were routed before a map changed.
+const (
+	// lookupWait applies between two route maps, which a request reads in quick succession.
+	lookupWait = 20 * time.Millisecond
+	// routingWait applies before settings and backends are removed. A request may still need them
+	// after it has waited for authentication.
+	routingWait = 500 * time.Millisecond
+)
 
 // runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
@@ -45,9 +56,8 @@ type runtimeClient struct {
 	routingWait  time.Duration
 	// addressChanged is true after an operation has set the address of an existing server.
 	addressChanged bool
-	version        string // HAProxy's version
 
-	cli    *cliClient
+	cli    *haproxy.CLI
 	socket string
 	prefix string   // "@!PID " when socket is the master's
 	root   *os.Root // the set's files
@@ -56,8 +66,8 @@ type runtimeClient struct {
 	mapIDs map[string]string // cached map IDs by path
 }
 
-func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeClient, error) {
-	root, err := os.OpenRoot(filepath.Join(a.layout.set(s.ID), setFiles))
+func (a *agent) newRuntimeClient(s *filestore.Set, socket, prefix string) (*runtimeClient, error) {
+	root, err := os.OpenRoot(filepath.Join(a.layout.Set(s.ID), filestore.FilesDir))
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +75,7 @@ func (a *agent) newRuntimeClient(s *fileSet, socket, prefix string) (*runtimeCli
 		content, err := root.ReadFile(api.ConfigPath)
 		return string(content), err
 	})
-	c := &runtimeClient{cli: &a.haproxy.cli, socket: socket, prefix: prefix, root: root, files: s.index, config: config}
-	c.version = a.workerIdentity().Version
+	c := &runtimeClient{cli: &a.haproxy.CLI, socket: socket, prefix: prefix, root: root, files: s.Index, config: config}
 	c.servers = c.parseServersOnce(config)
 	c.committedServers = c.parseServersOnce(a.committedConfig)
 	c.routingWait = a.routingWait
@@ -196,11 +205,11 @@ const maxLockedResponseBytes = 256
 // locked.
 func (c *runtimeClient) queryWithRetry(ctx context.Context, command string) (string, error) {
 	for failures := 1; ; failures++ {
-		response, err := c.cli.query(ctx, c.socket, c.prefix+command)
+		response, err := c.cli.Query(ctx, c.socket, c.prefix+command)
 		if err != nil || len(response) > maxLockedResponseBytes || !strings.Contains(response, lockedResponse) {
 			return response, err
 		}
-		if err := sleep(ctx, retryBackoff.Delay(failures)); err != nil {
+		if err := backoff.Sleep(ctx, retryBackoff.Delay(failures)); err != nil {
 			return "", fmt.Errorf("waiting for the certificate lock: %w", err)
 		}
 	}
@@ -213,7 +222,7 @@ func (c *runtimeClient) query(ctx context.Context, command string) (string, erro
 	if len(line) > api.MaxLineBytes || len(payload) > api.MaxLineBytes {
 		return "", errCommandTooLarge
 	}
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
 	response, err := c.queryWithRetry(ctx, command)
 	if err != nil {
@@ -264,13 +273,6 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 	if err := c.exec(ctx, command, "New server registered."); err != nil {
 		return err
 	}
-	if strings.HasPrefix(c.version, "2.") && c.servers().hasDynamicCookies(op.Backend) {
-		// HAProxy 2.6 gives a new server no cookie. This command computes all cookies again.
-		// Later versions are spared it, because it compares every server with every other.
-		if err := c.exec(ctx, "enable dynamic-cookie backend "+op.Backend); err != nil {
-			return err
-		}
-	}
 	if op.Disabled {
 		return nil
 	}
@@ -315,4 +317,24 @@ func checkLoadedOnce(loaded []string, file string) error {
 		return opError("worker has not loaded the file")
 	}
 	return nil
+}
+
+// awaitRouting waits until the requests that are being routed now have a server or have ended. It
+// gives up after limit or an error, because a stuck request must not block an update.
+func (c *runtimeClient) awaitRouting(ctx context.Context, limit time.Duration) {
+	deadline := time.Now().Add(limit)
+	var waiting sets.Set[string]
+	for attempt := 1; ; attempt++ {
+		sessions, err := haproxy.ListSessions(ctx, c.cli, c.socket, c.prefix)
+		left := sets.New[string]()
+		for _, s := range sessions {
+			if s.Routing && (waiting == nil || waiting.Has(s.ID+s.Epoch)) {
+				left.Insert(s.ID + s.Epoch)
+			}
+		}
+		waiting = left
+		if err != nil || len(waiting) == 0 || backoff.Sleep(ctx, min(retryBackoff.Delay(attempt), time.Until(deadline))) != nil || time.Now().After(deadline) {
+			return
+		}
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -57,7 +59,7 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 	before := *a.journal
 	due := act.due.UTC().Truncate(time.Millisecond)
 	j.Scheduled = &scheduledApply{
-		Set: staged.ID, Plan: staged.ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, NewTemplateUID: act.pending.NewTemplateUID, Due: due,
+		Set: staged.ID, Plan: staged.Ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, NewTemplateUID: act.pending.NewTemplateUID, Due: due,
 	}
 	result := a.recordResult(staged.PlanID, api.OutcomeScheduled)
 	result.OpResults = act.ops
@@ -104,7 +106,7 @@ func removedBackends(ops []plan.Operation) map[string]bool {
 // applyOpsEarly runs the earlyOps of an output that replaced a scheduled one, without waiting for
 // the reload. Failures are harmless because the reload loads the whole output. Until then, the
 // worker matches neither set and is not compared.
-func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.Operation) {
+func (a *agent) applyOpsEarly(ctx context.Context, staged *filestore.Set, ops []plan.Operation) {
 	ops = earlyOps(ops)
 	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {
 		return
@@ -112,7 +114,7 @@ func (a *agent) applyOpsEarly(ctx context.Context, staged *fileSet, ops []plan.O
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), inPlaceTimeout)
 	defer cancel()
 	logger := klog.FromContext(ctx)
-	c, err := a.newRuntimeClient(staged, a.haproxy.worker, "")
+	c, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		logger.Error(err, "Failed to open the scheduled file set", "plan", staged.PlanID)
 		return
@@ -136,12 +138,12 @@ func (a *agent) runScheduledReload(ctx context.Context, s *scheduledApply) {
 	if a.cancelFencedReload(ctx) {
 		return
 	}
-	if err := verifySetFiles(a.layout, a.scheduled); err != nil {
+	if err := filestore.VerifySetFiles(a.layout, a.scheduled); err != nil {
 		a.metrics.violations.WithLabelValues(violationScheduled).Inc()
 		a.cancelScheduledReload(ctx, &api.ErrorDetail{Stage: api.StageFiles, Message: sanitizeMessage(err.Error())})
 		return
 	}
-	seen, _ := a.haproxy.observe(ctx) // The reload can proceed without a current worker.
+	seen, _ := a.haproxy.Observe(ctx) // The reload can proceed without a current worker.
 	if seen.Info.Stopping != 0 || !a.makeRoomForReload(ctx, seen) {
 		return
 	}
@@ -171,7 +173,7 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
 	if a.hasEarlyOps() {
-		a.journal.RollbackWorker = &workerID{}
+		a.journal.RollbackWorker = &haproxy.WorkerID{}
 	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil
@@ -185,7 +187,7 @@ func (a *agent) loadScheduled(ctx context.Context) {
 		return
 	}
 	var err error
-	a.scheduled, err = loadSet(a.layout, s.Set)
+	a.scheduled, err = filestore.LoadSet(a.layout, s.Set)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the scheduled file set, dropping its reload", "set", s.Set)
 		a.metrics.violations.WithLabelValues(violationScheduled).Inc()

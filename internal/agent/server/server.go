@@ -21,6 +21,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/agent/mtls"
 	"github.com/holdfast-project/holdfast/internal/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
@@ -47,7 +49,6 @@ type Config struct {
 	CertDir       string
 	PreviousTrust time.Duration
 
-	HAProxyBinary     string
 	MinReloadInterval time.Duration
 	MaxOldWorkers     int
 
@@ -70,7 +71,6 @@ func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&c.CertDir, "tls-dir", defaultCertDir, "directory with tls.crt, tls.key and ca.crt; changes are picked up without a restart")
 	flags.DurationVar(&c.PreviousTrust, "previous-trust", mtls.MaxPreviousTrust,
 		"how long the previous CA remains trusted after ca.crt changes, at most 24h; 0 revokes it immediately")
-	flags.StringVar(&c.HAProxyBinary, "haproxy", "haproxy", "HAProxy binary used to explain a failed reload if the running HAProxy gives no reason")
 	flags.DurationVar(&c.MinReloadInterval, "min-reload-interval", defaultInterval, "minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
 	flags.IntVar(&c.MaxOldWorkers, "max-old-workers", defaultMaxOldWorkers,
 		"maximum number of old HAProxy workers; at the limit, one old worker's connections are closed before the next reload")
@@ -102,7 +102,7 @@ const (
 	// bodyTimeout applies to requests without an upload. An apply sets its own deadline.
 	bodyTimeout = 15 * time.Second
 	// responseTimeout is long enough for a verified state request that waits for a reload.
-	responseTimeout = reloadTimeout + 30*time.Second
+	responseTimeout = haproxy.ReloadTimeout + 30*time.Second
 	idleTimeout     = 2 * time.Minute
 	maxHeader       = 16 << 10
 	// shutdownTimeout gives an apply in progress time to finish. If it is interrupted anyway, the
@@ -126,7 +126,7 @@ func New(config Config) (*Server, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("agent configuration: %w", err)
 	}
-	l, err := newLayout(config.Dir)
+	l, err := filestore.NewLayout(config.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +136,8 @@ func New(config Config) (*Server, error) {
 	}
 	certs.RegisterExpiryMetric(config.Registry, "agent")
 	return &Server{
-		agent: newAgent(config, l, &disk{}), certs: certs, traffic: traffic.NewMetrics(config.Registry),
-		uploads: semaphore.NewWeighted(maxUploads), uploadTimeout: uploadTimeout,
+		agent: newAgent(config, l, &filestore.Disk{}), certs: certs, traffic: traffic.NewMetrics(config.Registry),
+		uploads: semaphore.NewWeighted(filestore.MaxUploads), uploadTimeout: uploadTimeout,
 	}, nil
 }
 
@@ -148,8 +148,8 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	// Exiting closes every CLI connection, so let HAProxy finish its responses first.
-	defer s.agent.haproxy.cli.shutdown(cliShutdownTimeout)
-	socket := s.agent.layout.agentSocket()
+	defer s.agent.haproxy.CLI.Shutdown(haproxy.ShutdownTimeout)
+	socket := s.agent.layout.AgentSocket()
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("removing stale agent socket: %w", err)
 	}
@@ -174,9 +174,9 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 		group.Go(func() error { return e.serve(ctx, listener) })
 	}
-	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.run()) })
+	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
-		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.current()))
+		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))
 		return nil
 	})
 	group.Go(func() error {

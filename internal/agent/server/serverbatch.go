@@ -21,8 +21,7 @@ const minServerBatch = 4
 // if the first operation must run alone.
 func (c *runtimeClient) serverBatch(ops []plan.Operation) []plan.Operation {
 	first := ops[0]
-	// HAProxy 2.6 needs a further command for cookies. See addServer.
-	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete || strings.HasPrefix(c.version, "2.") || !c.canVerify(first.Backend) {
+	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete || !c.canVerify(first.Backend) {
 		return nil
 	}
 	count := 0

@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -14,7 +13,7 @@ func TestInPlace_ManyServersShareConnections(t *testing.T) {
 	const servers = 400
 	p := newPod(t)
 	apps := []protocolApp{startEchoApp(t, "a0")}
-	worker := p.mustLoad(p.stickyOutput(apps...)).HAProxy
+	p.mustLoad(p.stickyOutput(apps...))
 	socket, _ := p.openWebSocket() // keeps a0 draining until its name returns
 	work := p.countWork()
 	for _, generation := range []string{"b", "a", "b"} {
@@ -31,7 +30,7 @@ func TestInPlace_ManyServersShareConnections(t *testing.T) {
 		apps = next
 		p.mustApplyInPlace(p.stickyOutput(apps...), ops...)
 		p.wantViolation("", "generation "+generation)
-		if got := work.serverConnections.Swap(0); got > servers/10 && !strings.HasPrefix(worker.Version, "2.") {
+		if got := work.serverConnections.Swap(0); got > servers/10 {
 			t.Errorf("replacing %d servers took %d connections", servers, got)
 		}
 	}

@@ -43,9 +43,6 @@ type backendConfig struct {
 	// lateDefaults is the set of backends in which a default-server line follows a server, so that
 	// not all servers have the same defaults.
 	lateDefaults map[string]bool
-	// dynamicCookies is the set of backends that have a "cookie ... dynamic" line. The empty name
-	// has the same meaning as in defaults.
-	dynamicCookies map[string]bool
 	// conditional is the set of backends that are omitted because of ".if" blocks.
 	conditional sets.Set[string]
 	// profiles has the name of the defaults section of each backend.
@@ -137,7 +134,7 @@ func parseServersOf(config string, scope sets.Set[string]) *backendConfig {
 	}
 	found := &backendConfig{
 		hasTemplate: make(map[string]bool), list: make([]serverConfig, 0, lines), plainDefaults: true,
-		defaults: make(map[string]string), lateDefaults: make(map[string]bool), dynamicCookies: make(map[string]bool),
+		defaults: make(map[string]string), lateDefaults: make(map[string]bool),
 		conditional: sets.New[string](), profiles: make(map[string]string),
 	}
 	var fields []string
@@ -191,8 +188,6 @@ func parseServersOf(config string, scope sets.Set[string]) *backendConfig {
 			current = ""
 		case word == "default-server":
 			found.addDefaults(current, strings.Fields(line)[1:])
-		case word == "cookie":
-			found.dynamicCookies[current] = slices.Contains(strings.Fields(line), "dynamic")
 		case word == "server-template" && current != "" && inScope:
 			found.hasTemplate[current] = true
 		}
@@ -272,12 +267,6 @@ func (b *backendConfig) settings(backend string) string {
 		return ""
 	}
 	return "from " + b.profiles[backend] + b.defaults[backend]
-}
-
-// hasDynamicCookies reports whether a backend derives its cookies from the servers' addresses.
-func (b *backendConfig) hasDynamicCookies(backend string) bool {
-	dynamic, hasOwnLine := b.dynamicCookies[backend]
-	return dynamic || !hasOwnLine && b.dynamicCookies[""]
 }
 
 // nonBackendSections are the section keywords that end a backend.

@@ -6,39 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
-
-func TestParseFlags(t *testing.T) {
-	tests := []struct {
-		name      string
-		arguments string
-		want      []string
-		check     []string
-	}{
-		{"as in the manifests", "haproxy -W -dr -S m.sock,level,admin -f a -f b", []string{"-W", "-dr"}, []string{"-dr"}},
-		{"after reloads", "haproxy -W -S m -f a -x sockpair@5 -sf 12 13 -dr -W", []string{"-W", "-dr"}, []string{"-dr"}},
-		{"file named like an option", "haproxy -f -dr -W", []string{"-W"}, []string{}},
-		{"zero-warning mode", "haproxy -dW -dr -W", []string{"-dW", "-dr", "-W"}, []string{"-dr", "-dW"}},
-		{"no options", "haproxy", []string{}, []string{}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			got := parseFlags(strings.Fields(tc.arguments))
-			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("flags (-want +got):\n%s", diff)
-			}
-			if diff := cmp.Diff(tc.check, checkFlags(got)); diff != "" {
-				t.Errorf("flags of a check (-want +got):\n%s", diff)
-			}
-		})
-	}
-	if diff := cmp.Diff([]string{"-dr"}, checkFlags(nil)); diff != "" {
-		t.Errorf("check flags when the master's flags are unknown (-want +got):\n%s", diff)
-	}
-}
 
 // Whether an unresolvable server name is accepted depends on the master's -dr option. The result
 // and the error message must follow the master's actual options. See haproxy/haproxy #2176 and

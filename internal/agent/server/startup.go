@@ -10,6 +10,9 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // startWait is how long a starting agent waits for HAProxy before it serves requests anyway.
@@ -38,9 +41,12 @@ func (a *agent) start(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if err := seen.Info.CheckVersion(); err != nil {
+		return err
+	}
 	a.recordObservation(ctx, seen, err)
 	a.repairWorker(ctx)
-	a.haproxy.clearTerminating(ctx)
+	a.haproxy.ClearTerminating(ctx)
 	a.prepareSpareSlots(ctx)
 	a.metrics.generation.Set(float64(a.journal.Generation))
 	a.publishState()
@@ -59,25 +65,25 @@ func (a *agent) restoreState(ctx context.Context) {
 		a.metrics.violations.WithLabelValues(violationJournal).Inc()
 		// The journal needs a set ID even if none can be recovered from disk. No worker will ever
 		// report the nonce of this random one.
-		j = &journal{Disowned: true, Current: newSetID("s0")}
-		if target, err := os.Readlink(a.layout.current()); err == nil {
-			if found, err := readSlotMetadata(a.layout, slotOfTarget(target)); err == nil {
+		j = &journal{Disowned: true, Current: filestore.NewSetID("s0")}
+		if target, err := os.Readlink(a.layout.Current()); err == nil {
+			if found, err := filestore.ReadSlotMetadata(a.layout, filestore.SlotOfTarget(target)); err == nil {
 				j.Current = found.ID
 			}
 		}
 	}
 	a.journal = j
-	if opsSetID, err := os.Readlink(a.layout.opsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
-		j.RollbackWorker = &workerID{} // The previous process may have run runtime operations.
+	if opsSetID, err := os.Readlink(a.layout.OpsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
+		j.RollbackWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
 	}
 	if a.config.TemplateUID != "" {
 		j.TemplateUID = a.config.TemplateUID
 		j.TemplateName = ""
 	}
-	a.current, err = loadSet(a.layout, j.Current)
+	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")
-	} else if a.current.isOutput() && len(a.current.plan) == 0 {
+	} else if a.current.IsOutput() && len(a.current.Plan) == 0 {
 		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload", "set", j.Current, "plan", a.current.PlanID)
 	}
 	a.loadScheduled(ctx)
@@ -96,17 +102,17 @@ func (a *agent) resolvePending(ctx context.Context) error {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "set", interrupted.Set)
 	if interrupted.Canary {
 		logger.Info("Rolling back an interrupted canary")
-		interrupted.Worker = workerID{} // The canary's reload may still be in progress, so trust no worker.
+		interrupted.Worker = haproxy.WorkerID{} // The canary's reload may still be in progress, so trust no worker.
 		return a.revertSwitch()
 	}
-	seen, err := a.awaitHAProxy(ctx, a.haproxy.reloadTimeout)
+	seen, err := a.awaitHAProxy(ctx, a.haproxy.ReloadTimeout)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	adopted, loadErr := loadSet(a.layout, interrupted.Set)
-	if err == nil && loadErr == nil && seen.Info.Description == adopted.nonce() && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.is(seen)) {
-		err := verifySetFiles(a.layout, adopted)
-		if target, _ := os.Readlink(a.layout.current()); err == nil && target == currentTarget(interrupted.Set) {
+	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
+	if err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce() && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
+		err := filestore.VerifySetFiles(a.layout, adopted)
+		if target, _ := os.Readlink(a.layout.Current()); err == nil && target == filestore.CurrentTarget(interrupted.Set) {
 			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
 			return a.adopt(ctx, adopted, interrupted, seen)
 		}
@@ -119,13 +125,13 @@ func (a *agent) resolvePending(ctx context.Context) error {
 // adopt commits a set that a previous agent process switched to. A new worker with the set's nonce
 // came either from that process's reload or from a container that started during the switch. The
 // latter may have read files from both sets, so adopt reloads once more.
-func (a *agent) adopt(ctx context.Context, adopted *fileSet, p *pendingApply, seen observation) error {
+func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApply, seen haproxy.Observation) error {
 	outcome := api.OutcomeFileOnly
 	switch {
 	case adopted.UpdatedWorker != nil:
 		outcome = api.OutcomeRuntime
-	case seen.worker() != p.Worker:
-		again := a.reload(ctx, adopted.nonce())
+	case seen.WorkerID() != p.Worker:
+		again := a.reload(ctx, adopted.Nonce())
 		if again.Result != api.OutcomeReload {
 			return errors.Join(again.Err, a.revertSwitch())
 		}
@@ -147,7 +153,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 	if u == nil || a.observeErr != nil || a.isStopping() {
 		return
 	}
-	if a.observed.worker() != *u {
+	if a.observed.WorkerID() != *u {
 		if time.Since(a.lastRepair) < watchInterval {
 			return // Rate-limit retries after a failed reload.
 		}
@@ -170,29 +176,19 @@ func (a *agent) repairWorker(ctx context.Context) {
 }
 
 // awaitHAProxy waits until the master lists a current worker and that worker responds.
-func (a *agent) awaitHAProxy(ctx context.Context, limit time.Duration) (observation, error) {
+func (a *agent) awaitHAProxy(ctx context.Context, limit time.Duration) (haproxy.Observation, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for waited := false; ; waited = true {
-		seen, err := a.haproxy.observe(ctx)
+		seen, err := a.haproxy.Observe(ctx)
 		if err == nil {
 			return seen, nil
 		}
 		if !waited {
 			klog.FromContext(ctx).Info("Waiting for HAProxy", "reason", err)
 		}
-		if err := sleep(ctx, pollMax); err != nil {
+		if err := backoff.Sleep(ctx, haproxy.PollMax); err != nil {
 			return seen, err
 		}
-	}
-}
-
-// sleep waits for d. It returns the cause if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // snapshot is an immutable copy of the agent's state and of the journal that it was built from.
@@ -11,13 +12,13 @@ type snapshot struct {
 	state   api.State
 	journal journal
 	// accepted is the last accepted output, or an empty set. state.Files is derived from it on request.
-	accepted *fileSet
+	accepted *filestore.Set
 }
 
 // publishState stores a new snapshot, which readers can use without the lock.
 func (a *agent) publishState() {
 	j := a.journal
-	next := &snapshot{journal: *j, accepted: &fileSet{}, state: api.State{
+	next := &snapshot{journal: *j, accepted: &filestore.Set{}, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
 		AgentOps: api.SupportedOps(a.workerIdentity().Version), AcceptsPatches: true, SpreadsChecks: true,
 		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
@@ -36,12 +37,12 @@ func (a *agent) publishState() {
 		accepted = a.scheduled
 		next.state.ReloadPendingAt = &j.Scheduled.Due
 	}
-	if accepted != nil && accepted.isOutput() {
+	if accepted != nil && accepted.IsOutput() {
 		next.accepted = accepted
 	}
 	if next.state.AppliedPlanID != "" {
-		next.state.AppliedPlan = accepted.plan
-		next.state.AppliedPlanStored = len(accepted.plan) > 0
+		next.state.AppliedPlan = accepted.Plan
+		next.state.AppliedPlanStored = len(accepted.Plan) > 0
 	}
 	if a.observed.MasterPID != 0 {
 		next.state.OldWorkers = &api.OldWorkers{Count: len(a.observed.Old), Limit: a.config.MaxOldWorkers}
@@ -56,7 +57,7 @@ func (a *agent) workerIdentity() api.HAProxy {
 		return api.HAProxy{}
 	}
 	return api.HAProxy{
-		Version:                   shortVersion.FindString(a.observed.Info.FullVersion),
+		Version:                   a.observed.Info.Version(),
 		FullVersion:               a.observed.Info.FullVersion,
 		WorkerPID:                 a.observed.Info.PID,
 		WorkerStartTimeUnixMicros: a.observed.Info.StartTime * 1_000_000,
@@ -105,7 +106,7 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 	if err := a.verifyFiles(ctx); err != nil {
 		return nil, err
 	}
-	seen, err := a.haproxy.observe(ctx)
+	seen, err := a.haproxy.Observe(ctx)
 	if ctx.Err() != nil {
 		// The request was canceled, which says nothing about the worker.
 		return nil, context.Cause(ctx)

@@ -22,7 +22,7 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 	next := p.request(l.output("two"))
 	must(t, p.haproxy.Process.Signal(syscall.SIGUSR1))
 	eventually(t, "HAProxy's soft stop", func() bool {
-		seen, err := p.agent.haproxy.observe(t.Context())
+		seen, err := p.agent.haproxy.Observe(t.Context())
 		return err == nil && seen.Info.Stopping != 0
 	})
 	_, err := p.client.Apply(t.Context(), p.target, next)
@@ -31,7 +31,7 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 		t.Errorf("apply during the soft stop = %v, want status 503 with stage stopping", err)
 	}
 	ended := make(chan api.DrainReport, 1)
-	go func() { ended <- p.agent.haproxy.drain(t.Context(), waitLimit) }()
+	go func() { ended <- p.agent.haproxy.Drain(t.Context(), waitLimit) }()
 	open.close()
 	if report := <-ended; !report.Ended {
 		t.Errorf("HAProxy did not exit: %+v", report)

@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -16,17 +19,17 @@ import (
 func (p *pod) startWithMixedSets(set, nonceOfSet string) error {
 	config := filepath.Join(p.dir, "torn")
 	nonce := filepath.Join(p.dir, "torn.cfg")
-	files, err := filepath.Abs(filepath.Join(p.layout.dir, set))
+	files, err := filepath.Abs(filepath.Join(p.layout.Dir, set))
 	if err == nil {
 		err = os.Symlink(files, config)
 	}
 	if err == nil {
-		err = os.Symlink(filepath.Join(p.layout.dir, nonceOfSet, "..", setNonce), nonce)
+		err = os.Symlink(filepath.Join(p.layout.Dir, nonceOfSet, "..", filestore.NonceFile), nonce)
 	}
 	if err != nil {
 		return err
 	}
-	p.haproxy = exec.Command(requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.masterSocket()+",level,admin",
+	p.haproxy = exec.Command(requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.MasterSocket()+",level,admin",
 		"-f", filepath.Join(config, api.ConfigPath), "-f", nonce)
 	p.haproxy.Env = append(os.Environ(), "POD_IP=127.0.0.1")
 	p.haproxy.Stdout = p.log
@@ -34,16 +37,16 @@ func (p *pod) startWithMixedSets(set, nonceOfSet string) error {
 	if err := p.haproxy.Start(); err != nil {
 		return err
 	}
-	s := &haproxy{master: p.layout.masterSocket(), worker: p.layout.workerSocket()}
+	s := &haproxy.Client{MasterSocket: p.layout.MasterSocket(), WorkerSocket: p.layout.WorkerSocket()}
 	for {
-		if seen, err := s.observeBoth(p.t.Context()); err == nil && seen.MasterPID == int64(p.haproxy.Process.Pid) {
+		if seen, err := s.ObserveBoth(p.t.Context()); err == nil && seen.MasterPID == int64(p.haproxy.Process.Pid) {
 			break
 		}
-		if err := sleep(p.t.Context(), pollStart); err != nil {
+		if err := backoff.Sleep(p.t.Context(), haproxy.PollStart); err != nil {
 			return err
 		}
 	}
-	for link, target := range map[string]string{config: p.layout.current(), nonce: p.layout.nonce()} {
+	for link, target := range map[string]string{config: p.layout.Current(), nonce: p.layout.Nonce()} {
 		_ = os.Remove(link)
 		if err := os.Symlink(target, link); err != nil {
 			return err
@@ -60,14 +63,14 @@ func TestReload_HAProxyRestartDuringSwitch(t *testing.T) {
 	p.mustLoad(p.richOutput("start"))
 	next := p.richOutput("next").with("maps/hosts.map", "other rows\n")
 	torn := false
-	p.agent.disk.intercept(func(step string) error {
-		if torn || step != "rename "+p.layout.current() {
+	p.agent.disk.Intercept(func(step string) error {
+		if torn || step != "rename "+p.layout.Current() {
 			return nil
 		}
 		torn = true
-		old, err := os.Readlink(p.layout.current())
+		old, err := os.Readlink(p.layout.Current())
 		must(t, err)
-		staged, err := os.Readlink(p.layout.forwardLink())
+		staged, err := os.Readlink(p.layout.ForwardLink())
 		must(t, err)
 		p.killHAProxy()
 		return p.startWithMixedSets(old, staged)
@@ -89,19 +92,19 @@ func TestReload_HAProxyRestartDuringRollback(t *testing.T) {
 	taken := p.richOutput("rejected").with("maps/hosts.map", "other rows\n")
 	taken[api.ConfigPath] += "    server broken\n"
 	renames := 0
-	p.agent.disk.intercept(func(step string) error {
-		if step != "rename "+p.layout.current() {
+	p.agent.disk.Intercept(func(step string) error {
+		if step != "rename "+p.layout.Current() {
 			return nil
 		}
 		if renames++; renames != 2 {
 			return nil
 		}
-		rejected, err := os.Readlink(p.layout.current())
+		rejected, err := os.Readlink(p.layout.Current())
 		must(t, err)
-		previous, err := os.Readlink(p.layout.rollbackLink())
+		previous, err := os.Readlink(p.layout.RollbackLink())
 		must(t, err)
 		// Make the rejected configuration valid, so that HAProxy can start from it.
-		config := filepath.Join(p.layout.dir, rejected, api.ConfigPath)
+		config := filepath.Join(p.layout.Dir, rejected, api.ConfigPath)
 		writeFile(t, config, strings.Replace(taken[api.ConfigPath], "    server broken\n", "", 1))
 		p.killHAProxy()
 		return p.startWithMixedSets(rejected, previous)

@@ -123,7 +123,7 @@ func TestAPIPort_ReloadsCertificatesAndCA(t *testing.T) {
 func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	info, err := os.Stat(p.layout.agentSocket())
+	info, err := os.Stat(p.layout.AgentSocket())
 	must(t, err)
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("socket has mode %s", info.Mode())
@@ -131,7 +131,7 @@ func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	local := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var dialer net.Dialer
-			return dialer.DialContext(ctx, "unix", p.layout.agentSocket())
+			return dialer.DialContext(ctx, "unix", p.layout.AgentSocket())
 		}}}
 	get := func(route string, into any) int {
 		t.Helper()
@@ -165,15 +165,15 @@ func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	}
 
 	// holdfast-auth exits when the marker appears.
-	if _, err := os.Stat(p.layout.drained()); err == nil {
+	if _, err := os.Stat(p.layout.Drained()); err == nil {
 		t.Error("the drain marker exists while HAProxy runs")
 	}
 	must(t, p.haproxy.Process.Signal(syscall.SIGTERM))
 	get(api.RouteDrain+"?bound=1m", nil)
-	_, err = os.Stat(p.layout.drained())
+	_, err = os.Stat(p.layout.Drained())
 	must(t, err)
-	must(t, Initialize(t.Context(), p.layout.dir, nil))
-	if _, err := os.Stat(p.layout.drained()); err == nil {
+	must(t, Initialize(t.Context(), p.layout.Dir, nil))
+	if _, err := os.Stat(p.layout.Drained()); err == nil {
 		t.Error("the drain marker survived a restart")
 	}
 }

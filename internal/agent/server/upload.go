@@ -17,7 +17,10 @@ import (
 	strictjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
@@ -41,12 +44,12 @@ func (a *agent) receive(form *multipart.Reader, up *upload) error {
 		return c
 	}
 	var err error
-	up.staging, err = newStaging(a.slots)
+	up.staging, err = filestore.NewStaging(a.slots)
 	if err != nil {
 		return err
 	}
 	if err := up.readParts(form); err != nil {
-		return errors.Join(err, up.staging.discard())
+		return errors.Join(err, up.staging.Discard())
 	}
 	return nil
 }
@@ -59,7 +62,7 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 	if part.FormName() != api.PartManifest {
 		return badRequest(api.StageRequest, "the first part is %q, want %q", part.FormName(), api.PartManifest)
 	}
-	raw, err := readLimited(part, api.MaxManifestBytes)
+	raw, err := bounded.ReadAll(part, api.MaxManifestBytes)
 	if err == nil {
 		err = up.decodeManifest(raw)
 	}
@@ -114,8 +117,8 @@ func decodeStrict(raw []byte, into any) error {
 }
 
 func (up *upload) readParts(form *multipart.Reader) error {
-	up.declared = byPath(up.manifest.Files)
-	if err := up.staging.disk.prune(up.staging.root, up.staging.leftovers, up.declared); err != nil {
+	up.declared = filestore.ByPath(up.manifest.Files)
+	if err := up.staging.PruneLeftovers(up.declared); err != nil {
 		return fmt.Errorf("removing outdated files from the slot: %w", err)
 	}
 	for count := 1; ; count++ {
@@ -152,7 +155,7 @@ func (up *upload) readPart(part *multipart.Part) error {
 	if !ok {
 		return badRequest(api.StageParts, "file %q is not in the manifest", path)
 	}
-	if up.staging.have[path] {
+	if up.staging.Have[path] {
 		return badRequest(api.StageParts, "file %q is sent twice", path)
 	}
 	content, err := up.fileContent(part, file)
@@ -160,8 +163,8 @@ func (up *upload) readPart(part *multipart.Part) error {
 		return badRequest(api.StageParts, "file %q: %w", path, err)
 	}
 	source := &sourceReader{reader: content}
-	err = up.staging.write(file, source)
-	if _, differs := errors.AsType[*contentError](err); differs || source.err != nil {
+	err = up.staging.Write(file, source)
+	if _, differs := errors.AsType[*filestore.ContentError](err); differs || source.err != nil {
 		return badRequest(api.StageParts, "%w", err)
 	}
 	return err
@@ -172,7 +175,7 @@ func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, e
 	if !up.isDiff(part) {
 		return up.partReader(part)
 	}
-	base, err := up.base.readFile(up.staging.layout, file.Path)
+	base, err := up.base.ReadFile(up.staging.Layout, file.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -183,14 +186,14 @@ func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, e
 // planContent returns the unverified content of the plan's part.
 func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
 	if up.isDiff(part) {
-		return applyDiff(up.base.plan, part, api.MaxPlanBytes)
+		return applyDiff(up.base.Plan, part, api.MaxPlanBytes)
 	}
 	content, err := up.partReader(part)
 	if err != nil {
 		return nil, err
 	}
 	// Growing the buffer would cost more than decompressing the plan.
-	return readInto(make([]byte, 0, len(up.base.plan)*9/8), content, api.MaxPlanBytes)
+	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, api.MaxPlanBytes)
 }
 
 func (up *upload) isDiff(part *multipart.Part) bool {
@@ -199,7 +202,7 @@ func (up *upload) isDiff(part *multipart.Part) bool {
 
 // applyDiff reads a difference and applies it to base. limit applies to both the difference and the result.
 func applyDiff(base []byte, part io.Reader, limit int64) ([]byte, error) {
-	diff, err := readLimited(part, limit)
+	diff, err := bounded.ReadAll(part, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -252,19 +255,6 @@ func (up *upload) partReader(part *multipart.Part) (io.Reader, error) {
 	}
 }
 
-func readLimited(part io.Reader, limit int64) ([]byte, error) { return readInto(nil, part, limit) }
-
-func readInto(buffer []byte, part io.Reader, limit int64) ([]byte, error) {
-	content := bytes.NewBuffer(buffer)
-	if _, err := content.ReadFrom(io.LimitReader(part, limit+1)); err != nil {
-		return nil, err
-	}
-	if int64(content.Len()) > limit {
-		return nil, fmt.Errorf("exceeds %d bytes", limit)
-	}
-	return content.Bytes(), nil
-}
-
 // sourceReader records read errors, to distinguish a failed upload from a failed disk write.
 type sourceReader struct {
 	reader io.Reader
@@ -283,7 +273,7 @@ func (s *sourceReader) Read(p []byte) (int, error) {
 func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration) (*multipart.Reader, error) {
 	control := http.NewResponseController(w)
 	readErr := control.SetReadDeadline(time.Now().Add(timeout))
-	if err := cmp.Or(readErr, control.SetWriteDeadline(time.Now().Add(timeout+2*reloadTimeout+commandTimeout))); err != nil {
+	if err := cmp.Or(readErr, control.SetWriteDeadline(time.Now().Add(timeout+2*haproxy.ReloadTimeout+haproxy.CommandTimeout))); err != nil {
 		return nil, fmt.Errorf("setting request deadlines: %w", err)
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, api.MaxApplyBytes)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
 
 // FuzzUpload checks that a request body is either accepted or rejected without leftovers, and
@@ -40,36 +41,36 @@ func FuzzUpload(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = os.RemoveAll(dir) })
-	l, err := newLayout(filepath.Join(dir, "d"))
+	l, err := filestore.NewLayout(filepath.Join(dir, "d"))
 	if err != nil {
 		f.Fatal(err)
 	}
-	if err := errors.Join(os.MkdirAll(l.sets(), 0o700), os.MkdirAll(l.run(), 0o700)); err != nil {
+	if err := errors.Join(os.MkdirAll(l.Sets(), 0o700), os.MkdirAll(l.Run(), 0o700)); err != nil {
 		f.Fatal(err)
 	}
-	a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &disk{})
-	a.published.Store(&snapshot{accepted: &fileSet{Files: good.Manifest.Files, plan: good.Plan}})
+	a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &filestore.Disk{})
+	a.published.Store(&snapshot{accepted: &filestore.Set{Files: good.Manifest.Files, Plan: good.Plan}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		up := &upload{}
 		err := a.receive(multipart.NewReader(bytes.NewReader(raw), "x"), up)
 		if err == nil {
-			for path := range up.staging.have {
+			for path := range up.staging.Have {
 				if api.ValidatePath(path) != nil {
 					t.Errorf("accepted invalid path %q", path)
 				}
 			}
-			err = up.staging.discard()
+			err = up.staging.Discard()
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		for i := range maxSlots {
-			left, _ := os.ReadDir(filepath.Join(l.slot("s"+string(rune('0'+i))), setFiles))
+		for i := range filestore.MaxSlots {
+			left, _ := os.ReadDir(filepath.Join(l.Slot("s"+string(rune('0'+i))), filestore.FilesDir))
 			if len(left) > 0 {
 				t.Fatalf("left %s behind", left[0].Name())
 			}
 		}
-		if entries, _ := os.ReadDir(l.dir); len(entries) != 2 {
+		if entries, _ := os.ReadDir(l.Dir); len(entries) != 2 {
 			t.Fatalf("unexpected entries in the agent's directory: %v", entries)
 		}
 	})

@@ -61,7 +61,7 @@ func Start(t testing.TB, options Options) *Agent {
 	a.config = server.Config{
 		Dir: dir, PodName: options.PodName, PodUID: options.PodUID,
 		ListenAddress: freeAddress(t), HealthAddress: "127.0.0.1:0", CertDir: certs,
-		HAProxyBinary: "false", Version: "agenttest", MinReloadInterval: options.MinReloadInterval, MaxOldWorkers: 16,
+		Version: "agenttest", MinReloadInterval: options.MinReloadInterval, MaxOldWorkers: 16,
 	}
 	controller := filepath.Join(root, "controller")
 	options.CA.Issue(t, controller, api.ControllerName)

@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"context"
@@ -15,15 +15,11 @@ var valueFlags = []string{"-f", "-S", "-p", "-L", "-C", "-n", "-N", "-m", "-x"}
 // listFlags are the HAProxy options that are followed by a list of files or PIDs.
 var listFlags = []string{"--", "-sf", "-st"}
 
-// validationFlags are the HAProxy options that affect whether a configuration is accepted. A check
-// that explains a failed reload must use the same ones as the master.
-var validationFlags = []string{"-dr", "-dW"}
-
-// masterPeerPID returns the master's PID in the agent's PID namespace, or zero if it is not
+// MasterPeerPID returns the master's PID in the agent's PID namespace, or zero if it is not
 // visible. It is visible from another container only if the pod shares its process namespace.
-func (s *haproxy) masterPeerPID(ctx context.Context) int64 {
+func (c *Client) MasterPeerPID(ctx context.Context) int64 {
 	var dialer net.Dialer
-	conn, err := dialer.DialContext(ctx, "unix", s.master)
+	conn, err := dialer.DialContext(ctx, "unix", c.MasterSocket)
 	if err != nil {
 		return 0
 	}
@@ -35,8 +31,8 @@ func (s *haproxy) masterPeerPID(ctx context.Context) int64 {
 	return peerPID(raw)
 }
 
-// startFlags returns the master's command-line options, or nil if its process is not visible.
-func startFlags(master int64) []string {
+// StartFlags returns the master's command-line options, or nil if its process is not visible.
+func StartFlags(master int64) []string {
 	process, err := procfs.NewProc(int(master))
 	if err != nil {
 		return nil
@@ -61,13 +57,4 @@ func parseFlags(arguments []string) []string {
 		}
 	}
 	return flags
-}
-
-// checkFlags returns the options that make "haproxy -c" validate like the master. If the master's
-// options are unknown, it assumes those from the project's manifests.
-func checkFlags(flags []string) []string {
-	if flags == nil {
-		return []string{"-dr"}
-	}
-	return slices.DeleteFunc(slices.Clone(validationFlags), func(flag string) bool { return !slices.Contains(flags, flag) })
 }

@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"fmt"
@@ -9,49 +9,49 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const table26 = `#<PID>          <type>          <reloads>       <uptime>        <version>      
-9256            master          2 [failed: 1]   0d00h00m05s     2.6.12-1+deb12u4
+const sampleTable = `#<PID>          <type>          <reloads>       <uptime>        <version>      
+9256            master          2 [failed: 1]   0d00h00m05s     3.4.12-1+deb12u4
 # workers
-9557            worker          1               0d00h00m00s     2.6.12-1+deb12u4
+9557            worker          1               0d00h00m00s     3.4.12-1+deb12u4
 # old workers
-9267            worker          3               0d00h01m00s     2.6.12-1+deb12u4
+9267            worker          3               0d00h01m00s     3.4.12-1+deb12u4
 # programs
 
 `
 
 func TestParseProcesses(t *testing.T) {
-	old := []oldWorker{{PID: 9267, Reloads: 3}}
-	many := strings.Split(table26, "# programs")[0]
+	old := []OldWorker{{PID: 9267, Reloads: 3}}
+	many := strings.Split(sampleTable, "# programs")[0]
 	manyOld := slices.Clone(old)
 	for i := range 250 {
-		many += fmt.Sprintf("%d            worker          %d               0d00h01m00s     2.6.12-1+deb12u4\n", 10000+i, i+4)
-		manyOld = slices.Insert(manyOld, 0, oldWorker{PID: int64(10000 + i), Reloads: int64(i + 4)})
+		many += fmt.Sprintf("%d            worker          %d               0d00h01m00s     3.4.12-1+deb12u4\n", 10000+i, i+4)
+		manyOld = slices.Insert(manyOld, 0, OldWorker{PID: int64(10000 + i), Reloads: int64(i + 4)})
 	}
 	tests := []struct {
 		name     string
 		response string
-		want     processTable
+		want     ProcessTable
 		fails    bool
 	}{
-		{name: "current and old worker", response: table26, want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
+		{name: "current and old worker", response: sampleTable, want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
 		{name: "250 old workers, sorted oldest first", response: many + "# programs\n\n",
-			want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: manyOld}},
+			want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: manyOld}},
 		{name: "250 old workers without the final empty line", response: many, fails: true},
 		{name: "truncated between rows", response: many[:strings.LastIndex(many[:len(many)-1], "\n")+1], fails: true},
-		{name: "unknown column before the reloads column", response: insertColumn(table26, "<cpu>", "7%"),
-			want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
-		{name: "no reloads column", response: strings.Replace(table26, "<reloads>", "<loads>", 1), fails: true},
-		{name: "non-numeric reload count", response: strings.Replace(table26, "worker          3", "worker          x", 1), fails: true},
-		{name: "old process of an unknown type counts as an old worker", response: strings.Replace(table26, "worker          3", "thing           3", 1),
-			want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
+		{name: "unknown column before the reloads column", response: insertColumn(sampleTable, "<cpu>", "7%"),
+			want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
+		{name: "no reloads column", response: strings.Replace(sampleTable, "<reloads>", "<loads>", 1), fails: true},
+		{name: "non-numeric reload count", response: strings.Replace(sampleTable, "worker          3", "worker          x", 1), fails: true},
+		{name: "old process of an unknown type counts as an old worker", response: strings.Replace(sampleTable, "worker          3", "thing           3", 1),
+			want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
 		{name: "an unknown last column is ignored",
-			response: strings.ReplaceAll(table26, "2.6.12-1+deb12u4", "2.6.12 x"), want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
-		{name: "no worker yet", response: strings.Join(strings.Split(table26, "\n")[:3], "\n") + "\n\n", want: processTable{MasterPID: 9256, Reloads: 2, Failed: 1}},
+			response: strings.ReplaceAll(sampleTable, "3.4.12-1+deb12u4", "3.4.12 x"), want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1, Worker: 9557, Old: old}},
+		{name: "no worker yet", response: strings.Join(strings.Split(sampleTable, "\n")[:3], "\n") + "\n\n", want: ProcessTable{MasterPID: 9256, Reloads: 2, Failed: 1}},
 		{name: "truncated within a row", response: many[:len(many)-75], fails: true},
-		{name: "truncated within the master's row", response: table26[:110], fails: true},
+		{name: "truncated within the master's row", response: sampleTable[:110], fails: true},
 		{name: "empty response", response: "", fails: true},
 		{name: "error message instead of a table", response: "Unknown command.\n", fails: true},
-		{name: "two current workers", response: strings.Replace(table26, "# old workers\n", "", 1), fails: true},
+		{name: "two current workers", response: strings.Replace(sampleTable, "# old workers\n", "", 1), fails: true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func insertColumn(table, header, value string) string {
 
 func TestParseInfo(t *testing.T) {
 	got, err := parseInfo("Name: HAProxy\nVersion: 3.0.11-1\nPid: 7\nCurrConns: 2\ndescription: holdfast-x: y\nStart_time_sec: 1700000000\n\n")
-	want := workerInfo{PID: 7, StartTime: 1700000000, Description: "holdfast-x: y", FullVersion: "3.0.11-1", Connections: 2}
+	want := WorkerInfo{PID: 7, StartTime: 1700000000, Description: "holdfast-x: y", FullVersion: "3.0.11-1", Connections: 2}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Errorf("info (-want +got), %v:\n%s", err, diff)
 	}
@@ -115,7 +115,7 @@ func TestParseReload(t *testing.T) {
 }
 
 func TestShortVersion(t *testing.T) {
-	for full, want := range map[string]string{"2.6.12-1+deb12u4": "2.6.12", "3.0.11": "3.0.11", "3.3-dev1": "3.3", "": ""} {
+	for full, want := range map[string]string{"3.4.12-1+deb12u4": "3.4.12", "3.0.11": "3.0.11", "3.3-dev1": "3.3", "": ""} {
 		if got := shortVersion.FindString(full); got != want {
 			t.Errorf("short version of %q = %q, want %q", full, got, want)
 		}
@@ -125,7 +125,7 @@ func TestShortVersion(t *testing.T) {
 // FuzzCLIResponses checks that the parsers never panic and never accept a process without a valid
 // identity.
 func FuzzCLIResponses(f *testing.F) {
-	f.Add(table26)
+	f.Add(sampleTable)
 	f.Add("Pid: 7\nStart_time_sec: 1\n")
 	f.Add("Success=0\n--\n")
 	f.Fuzz(func(t *testing.T, response string) {

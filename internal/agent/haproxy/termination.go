@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // terminatingVariable is an HAProxy variable that tells the current worker that its pod is being
@@ -17,24 +18,24 @@ const terminatingVariable = "proc.terminating"
 // absent during a reload.
 const masterGoneAfter = time.Second
 
-// drain waits until HAProxy has exited, for at most timeout, and tells the workers how far the
+// Drain waits until HAProxy has exited, for at most timeout, and tells the workers how far the
 // termination is. It does not stop HAProxy. The agent's preStop hook calls it so that the agent
 // keeps reporting the pod's state for as long as the pod serves traffic.
-func (s *haproxy) drain(ctx context.Context, timeout time.Duration) api.DrainReport {
-	defer s.clearTerminating(context.WithoutCancel(ctx))
+func (c *Client) Drain(ctx context.Context, timeout time.Duration) api.DrainReport {
+	defer c.ClearTerminating(context.WithoutCancel(ctx))
 	told := announcements{replaced: map[int64]bool{}}
 	began := time.Now()
 	for lastSeen := began; ; {
-		seen, err := s.observe(ctx)
+		seen, err := c.Observe(ctx)
 		if err == nil || errors.Is(err, errNoWorker) {
-			s.announceTermination(ctx, seen, &told)
+			c.announceTermination(ctx, seen, &told)
 		}
 		if seen.Master != api.MasterAbsent {
 			lastSeen = time.Now()
 		}
 		ended := time.Since(lastSeen) >= masterGoneAfter
 		waited := time.Since(began)
-		if ended || waited >= timeout || sleep(ctx, pollMax) != nil {
+		if ended || waited >= timeout || backoff.Sleep(ctx, PollMax) != nil {
 			return api.DrainReport{Ended: ended, Waited: waited.Round(time.Millisecond).String(), Connections: seen.Info.Connections}
 		}
 	}
@@ -44,16 +45,16 @@ func (s *haproxy) drain(ctx context.Context, timeout time.Duration) api.DrainRep
 type announcements struct {
 	// terminating is the PID of the worker whose terminatingVariable is true.
 	terminating int64
-	// replaced has the values of replacedVariable, by PID.
+	// replaced has the values of ReplacedVariable, by PID.
 	replaced map[int64]bool
 }
 
 // announceTermination updates the workers' variables. A stopping worker closes its listeners, so
 // the old workers must serve their last requests themselves from then on. They are not told earlier,
 // because their servers and access rules are out of date.
-func (s *haproxy) announceTermination(ctx context.Context, seen observation, told *announcements) {
+func (c *Client) announceTermination(ctx context.Context, seen Observation, told *announcements) {
 	set := func(pid int64, name string, value bool) bool {
-		return s.setVariable(ctx, s.master, fmt.Sprintf("@!%d ", pid), name, value)
+		return c.setVariable(ctx, c.MasterSocket, fmt.Sprintf("@!%d ", pid), name, value)
 	}
 	accepting := seen.Worker != 0 && seen.Info.Stopping == 0
 	if accepting && told.terminating != seen.Worker && set(seen.Worker, terminatingVariable, true) {
@@ -64,14 +65,14 @@ func (s *haproxy) announceTermination(ctx context.Context, seen observation, tol
 		if !known {
 			replaced = true // set before the reload
 		}
-		if replaced != accepting && set(old.PID, replacedVariable, accepting) {
+		if replaced != accepting && set(old.PID, ReplacedVariable, accepting) {
 			told.replaced[old.PID] = accepting
 		}
 	}
 }
 
-// clearTerminating resets terminatingVariable. The kubelet also runs the preStop hook when it
+// ClearTerminating resets terminatingVariable. The kubelet also runs the preStop hook when it
 // restarts only the agent, and the pod must pass health checks again afterwards.
-func (s *haproxy) clearTerminating(ctx context.Context) {
-	s.setVariable(ctx, s.worker, "", terminatingVariable, false)
+func (c *Client) ClearTerminating(ctx context.Context) {
+	c.setVariable(ctx, c.WorkerSocket, "", terminatingVariable, false)
 }

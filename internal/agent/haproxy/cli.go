@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"cmp"
@@ -15,15 +15,17 @@ import (
 	"time"
 
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
-// maxResponseBytes limits a CLI response that is read into memory. It is enough for a startup log
+// MaxResponseBytes limits a CLI response that is read into memory. It is enough for a startup log
 // with thousands of warnings.
-const maxResponseBytes = 4 << 20
+const MaxResponseBytes = 4 << 20
 
-// commandTimeout limits one CLI command, which HAProxy serves from memory. A state request may have to wait for
+// CommandTimeout limits one CLI command, which HAProxy serves from memory. A state request may have to wait for
 // another one, so twice this time must be below the client's timeout.
-const commandTimeout = 3 * time.Second
+const CommandTimeout = 3 * time.Second
 
 // errNotSent means that connecting to the socket failed, so HAProxy never received the command.
 var errNotSent = errors.New("command was not sent")
@@ -38,9 +40,9 @@ const (
 	// above every caller's timeout, so only a hung HAProxy reaches it, not a slow one.
 	maxCLIConnLifetime = 10 * time.Minute
 
-	// cliShutdownTimeout is how long a stopping agent waits for unfinished responses.
+	// ShutdownTimeout is how long a stopping agent waits for unfinished responses.
 	// Added to shutdownTimeout, it fits Kubernetes' default grace period of 30s.
-	cliShutdownTimeout = 10 * time.Second
+	ShutdownTimeout = 10 * time.Second
 )
 
 var (
@@ -52,15 +54,15 @@ var (
 	errCLIShutdown = errors.New("agent is shutting down")
 )
 
-// cliClient sends commands to HAProxy's CLI sockets and reads every response to its
-// end. HAProxy 3.2 crashes on a later command if a client disconnects in the middle
+// CLI sends commands to HAProxy's CLI sockets and reads every response to its
+// end. Some HAProxy releases crash on a later command if a client disconnects in the middle
 // of a response.
 //
 // Each connection is served by a goroutine that outlives the caller if necessary.
 // Under overload, new commands wait; an open connection is never closed to make room.
 //
 // The zero value is ready to use. Call shutdown before the process exits.
-type cliClient struct {
+type CLI struct {
 	// connLifetime overrides maxCLIConnLifetime in tests.
 	connLifetime time.Duration
 
@@ -72,7 +74,7 @@ type cliClient struct {
 	stopping bool
 }
 
-// cliConn is one entry in cliClient.conns.
+// cliConn is one entry in CLI.conns.
 type cliConn struct {
 	target cliTarget
 	// abortCtx is canceled to close the connection even if the response is unfinished.
@@ -96,21 +98,21 @@ func targetOf(socket, command string) cliTarget {
 	return cliTarget{socket: socket}
 }
 
-// query sends one command and returns the response. A response larger than
-// maxResponseBytes is an error, and so is a broken connection.
-func (c *cliClient) query(ctx context.Context, socket, command string) (string, error) {
+// Query sends one command and returns the response. A response larger than
+// MaxResponseBytes is an error, and so is a broken connection.
+func (c *CLI) Query(ctx context.Context, socket, command string) (string, error) {
 	var response []byte
-	err := c.stream(ctx, socket, command, func(r io.Reader) (err error) {
-		response, err = readLimited(r, maxResponseBytes)
+	err := c.Stream(ctx, socket, command, func(r io.Reader) (err error) {
+		response, err = bounded.ReadAll(r, MaxResponseBytes)
 		return err
 	})
 	return string(response), err
 }
 
-// stream sends one command and passes the response to read, which may stop at any
+// Stream sends one command and passes the response to read, which may stop at any
 // point. The rest of the response is discarded. stream returns when the response has
 // ended or ctx is done; in the latter case, discarding continues in the background.
-func (c *cliClient) stream(ctx context.Context, socket, command string, read func(io.Reader) error) error {
+func (c *CLI) Stream(ctx context.Context, socket, command string, read func(io.Reader) error) error {
 	name, _, _ := strings.Cut(command, "\n") // The payload may be a private key.
 	entry, err := c.acquire(ctx, targetOf(socket, command))
 	if err != nil {
@@ -153,7 +155,7 @@ func (c *cliClient) stream(ctx context.Context, socket, command string, read fun
 // discards the rest, and closes conn. I/O errors are reported through the pipe. It
 // returns an error only if it gave up on the response, because the connection's
 // lifetime expired or abortCtx was canceled.
-func (c *cliClient) exchange(abortCtx context.Context, conn *net.UnixConn, command string, pipe *io.PipeWriter) error {
+func (c *CLI) exchange(abortCtx context.Context, conn *net.UnixConn, command string, pipe *io.PipeWriter) error {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(cmp.Or(c.connLifetime, maxCLIConnLifetime))) // Fails only on a closed connection.
 	defer context.AfterFunc(abortCtx, func() {
@@ -183,7 +185,7 @@ func (c *cliClient) exchange(abortCtx context.Context, conn *net.UnixConn, comma
 }
 
 // acquire waits until another connection to target is allowed, and registers it.
-func (c *cliClient) acquire(ctx context.Context, target cliTarget) (*cliConn, error) {
+func (c *CLI) acquire(ctx context.Context, target cliTarget) (*cliConn, error) {
 	for {
 		entry, released, err := c.tryAcquire(target)
 		if entry != nil || err != nil {
@@ -199,7 +201,7 @@ func (c *cliClient) acquire(ctx context.Context, target cliTarget) (*cliConn, er
 
 // tryAcquire registers a connection to target. At the limit, it instead returns a
 // channel that is closed when it is worth trying again.
-func (c *cliClient) tryAcquire(target cliTarget) (*cliConn, <-chan struct{}, error) {
+func (c *CLI) tryAcquire(target cliTarget) (*cliConn, <-chan struct{}, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopping {
@@ -224,7 +226,7 @@ func (c *cliClient) tryAcquire(target cliTarget) (*cliConn, <-chan struct{}, err
 	return entry, nil, nil
 }
 
-func (c *cliClient) release(entry *cliConn) {
+func (c *CLI) release(entry *cliConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.conns, entry)
@@ -234,9 +236,9 @@ func (c *cliClient) release(entry *cliConn) {
 	c.released = make(chan struct{})
 }
 
-// shutdown rejects new commands and waits for unfinished responses. After timeout it
+// Shutdown rejects new commands and waits for unfinished responses. After timeout it
 // closes the remaining connections. It returns when all connections are closed.
-func (c *cliClient) shutdown(timeout time.Duration) {
+func (c *CLI) Shutdown(timeout time.Duration) {
 	c.mu.Lock()
 	c.stopping = true
 	open := slices.Collect(maps.Keys(c.conns))

@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"strings"
@@ -10,13 +10,10 @@ import (
 // tablesAfterFailedReload holds each version's "show proc" rows after one successful and one
 // failed reload. Worker 9557 is serving, and the older worker 9267 still has a session.
 var tablesAfterFailedReload = map[string]string{
-	"2.6.12-1+deb12u4": "# workers\n9557 worker 1 0d00h00m06s VERSION\n# old workers\n9267 worker 2 0d00h00m10s VERSION\n# programs\n",
-	"3.0.11-1+deb13u4": "# workers\n9557 worker 1 0d00h00m07s VERSION\n# old workers\n9267 worker 2 0d00h00m12s VERSION\n# programs\n",
-	"3.2.26-1":         "# workers\n# old workers\n9557 worker 1 0d00h00m07s VERSION\n9267 worker 2 0d00h00m11s VERSION\n",
-	"3.4.7-1":          "# workers\n# old workers\n9557 worker 1 0d00h00m07s VERSION\n9267 worker 2 0d00h00m11s VERSION\n",
+	"3.4.7-1": "# workers\n# old workers\n9557 worker 1 0d00h00m07s VERSION\n9267 worker 2 0d00h00m11s VERSION\n",
 }
 
-// HAProxy 3.2 and 3.4 list the serving worker under "# old workers" after a failed reload.
+// HAProxy lists the serving worker under "# old workers" after a failed reload.
 func TestParseProcesses_FindsWorkerAfterFailedReload(t *testing.T) {
 	const head = "#<PID> <type> <reloads> <uptime> <version>\n9256 master 2 [failed: 1] 0d00h00m11s VERSION\n"
 	for version, rows := range tablesAfterFailedReload {
@@ -25,11 +22,11 @@ func TestParseProcesses_FindsWorkerAfterFailedReload(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff([]oldWorker{{PID: 9267, Reloads: 2}}, got.Old); got.Worker != 9557 || diff != "" {
+			if diff := cmp.Diff([]OldWorker{{PID: 9267, Reloads: 2}}, got.Old); got.Worker != 9557 || diff != "" {
 				t.Errorf("current worker = %d, want 9557; old workers (-want +got):\n%s", got.Worker, diff)
 			}
 			for _, stopping := range []int64{0, 1} { // 1 means that the pod is terminating.
-				if got.inferredWorkerWasReplaced(workerInfo{PID: 9557, Stopping: stopping}) {
+				if got.inferredWorkerWasReplaced(WorkerInfo{PID: 9557, Stopping: stopping}) {
 					t.Errorf("serving worker is reported as replaced (stopping: %d)", stopping)
 				}
 			}
@@ -44,10 +41,10 @@ func TestParseProcesses_ReplacedWorkerIsNotCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !got.inferredWorkerWasReplaced(workerInfo{PID: 9267, Stopping: 1}) {
+	if !got.inferredWorkerWasReplaced(WorkerInfo{PID: 9267, Stopping: 1}) {
 		t.Error("stopping worker is reported as current")
 	}
-	if got.inferredWorkerWasReplaced(workerInfo{PID: 9267}) {
+	if got.inferredWorkerWasReplaced(WorkerInfo{PID: 9267}) {
 		t.Error("worker that still serves during a reload is reported as replaced")
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"cmp"
@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/util/version"
 )
 
-// processTable is the parsed response to the master's "show proc" command.
-type processTable struct {
+// ProcessTable is the parsed response to the master's "show proc" command.
+type ProcessTable struct {
 	MasterPID int64
 	// Reloads counts all reload attempts. Failed counts consecutive failures since the last
 	// successful reload. Both are needed to determine the result of a reload.
@@ -20,29 +22,29 @@ type processTable struct {
 	// Worker is the PID of the current worker, or zero if there is none.
 	Worker int64
 	// Old lists the workers from earlier reloads, oldest first.
-	Old []oldWorker
+	Old []OldWorker
 	// Inferred is the row of Worker if the table lists it among the old workers. See
 	// inferCurrentWorker.
-	Inferred oldWorker
+	Inferred OldWorker
 }
 
-// oldWorker is a worker that has been replaced but still has connections.
-type oldWorker struct {
+// OldWorker is a worker that has been replaced but still has connections.
+type OldWorker struct {
 	PID int64
 	// Reloads is the number of reloads since the worker started, including failed ones.
 	Reloads int64
 }
 
-// parseProcesses parses a "show proc" response. It relies only on the column and section headers,
-// which all supported versions share. A malformed row is an error, because skipping it could hide
+// parseProcesses parses a "show proc" response. It relies only on the column and section headers.
+// A malformed row is an error, because skipping it could hide
 // an old worker.
-func parseProcesses(response string) (processTable, error) {
+func parseProcesses(response string) (ProcessTable, error) {
 	// A complete response ends with an empty line. A truncated table is unusable, since any row
 	// could be missing.
 	if !strings.HasSuffix(response, "\n\n") {
-		return processTable{}, errors.New("process table is truncated")
+		return ProcessTable{}, errors.New("process table is truncated")
 	}
-	var p processTable
+	var p ProcessTable
 	section := ""
 	reloads := 0
 	for line := range strings.SplitSeq(response, "\n") {
@@ -57,24 +59,24 @@ func parseProcesses(response string) (processTable, error) {
 			section = strings.Join(fields[1:], " ")
 			continue
 		case reloads < 2 || len(fields) <= reloads:
-			return processTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloads)
+			return ProcessTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloads)
 		}
 		if err := p.parseRow(section, fields, reloads); err != nil {
-			return processTable{}, err
+			return ProcessTable{}, err
 		}
 	}
 	if p.MasterPID == 0 {
-		return processTable{}, fmt.Errorf("process table lists no master")
+		return ProcessTable{}, fmt.Errorf("process table lists no master")
 	}
-	slices.SortStableFunc(p.Old, func(a, b oldWorker) int { return cmp.Compare(b.Reloads, a.Reloads) })
+	slices.SortStableFunc(p.Old, func(a, b OldWorker) int { return cmp.Compare(b.Reloads, a.Reloads) })
 	p.inferCurrentWorker()
 	return p, nil
 }
 
 // inferCurrentWorker treats the newest old worker as current if the table lists no current worker.
-// After a failed reload, HAProxy 3.2 and 3.4 list the serving worker as old until the next
+// After a failed reload, HAProxy lists the serving worker as old until the next
 // successful reload.
-func (p *processTable) inferCurrentWorker() {
+func (p *ProcessTable) inferCurrentWorker() {
 	if newest := len(p.Old) - 1; p.Worker == 0 && newest >= 0 {
 		p.Inferred = p.Old[newest]
 		p.Worker = p.Inferred.PID
@@ -85,11 +87,11 @@ func (p *processTable) inferCurrentWorker() {
 // inferredWorkerWasReplaced reports whether the inferred worker really is an old one: a successful
 // reload told it to stop, and its successor has since exited. After a failed reload there was no
 // successor, so a stopping worker means that the pod is terminating.
-func (p *processTable) inferredWorkerWasReplaced(info workerInfo) bool {
+func (p *ProcessTable) inferredWorkerWasReplaced(info WorkerInfo) bool {
 	return p.Inferred.PID != 0 && info.Stopping != 0 && p.Failed == 0
 }
 
-func (p *processTable) parseRow(section string, fields []string, column int) error {
+func (p *ProcessTable) parseRow(section string, fields []string, column int) error {
 	pid, err := strconv.ParseInt(fields[0], 10, 64)
 	if err != nil || pid <= 0 {
 		return fmt.Errorf("process table has a row without a PID: %q", fields[0])
@@ -115,7 +117,7 @@ func (p *processTable) parseRow(section string, fields []string, column int) err
 		p.Worker = pid
 	case section == "old workers":
 		// Count every process type in this section, since each one uses memory.
-		p.Old = append(p.Old, oldWorker{PID: pid, Reloads: reloads})
+		p.Old = append(p.Old, OldWorker{PID: pid, Reloads: reloads})
 	}
 	return nil
 }
@@ -123,8 +125,8 @@ func (p *processTable) parseRow(section string, fields []string, column int) err
 // failedReloadsPattern matches the count of failed reloads in the master's row.
 var failedReloadsPattern = regexp.MustCompile(`\[failed: ([0-9]+)\]`)
 
-// workerInfo is the parsed response to a worker's "show info" command.
-type workerInfo struct {
+// WorkerInfo is the parsed response to a worker's "show info" command.
+type WorkerInfo struct {
 	PID         int64
 	StartTime   int64 // seconds since 1970
 	Description string
@@ -137,8 +139,8 @@ type workerInfo struct {
 	Listeners, UnstoppableJobs int64
 }
 
-func parseInfo(response string) (workerInfo, error) {
-	var info workerInfo
+func parseInfo(response string) (WorkerInfo, error) {
+	var info WorkerInfo
 	numbers := map[string]*int64{
 		"Pid": &info.PID, "Start_time_sec": &info.StartTime, "CurrConns": &info.Connections, "Stopping": &info.Stopping,
 		"Listeners": &info.Listeners, "Unstoppable Jobs": &info.UnstoppableJobs,
@@ -153,7 +155,7 @@ func parseInfo(response string) (workerInfo, error) {
 		case target != nil:
 			number, err := strconv.ParseInt(value, 10, 64)
 			if err != nil {
-				return workerInfo{}, fmt.Errorf("worker reports invalid %s %q", key, value)
+				return WorkerInfo{}, fmt.Errorf("worker reports invalid %s %q", key, value)
 			}
 			*target = number
 		case key == "description":
@@ -163,16 +165,15 @@ func parseInfo(response string) (workerInfo, error) {
 		}
 	}
 	if info.PID <= 0 || info.StartTime <= 0 {
-		return workerInfo{}, fmt.Errorf("worker did not report its PID and start time")
+		return WorkerInfo{}, fmt.Errorf("worker did not report its PID and start time")
 	}
 	return info, nil
 }
 
-// shortVersion matches the numeric part of a version, such as "2.6.12" in "2.6.12-1+deb12u4".
+// shortVersion matches the numeric part of a version, such as "3.4.7" in "3.4.7-1".
 var shortVersion = regexp.MustCompile(`^[0-9.]*`)
 
 // parseReload parses the response to "reload" into whether the reload failed and the startup log.
-// HAProxy before 2.7 sends no response.
 func parseReload(response string) (failed bool, log string) {
 	head, log, _ := strings.Cut(response, "\n")
 	head = strings.TrimSpace(head)
@@ -180,4 +181,19 @@ func parseReload(response string) (failed bool, log string) {
 		return false, ""
 	}
 	return head == "Success=0", strings.TrimSpace(strings.TrimPrefix(log, "--\n"))
+}
+
+// Version returns the numeric part of FullVersion.
+func (i WorkerInfo) Version() string { return shortVersion.FindString(i.FullVersion) }
+
+// minVersion is the first HAProxy version that can add and delete backends at run time.
+var minVersion = version.MajorMinor(3, 4)
+
+// CheckVersion returns an error if the worker is known to be too old for the agent.
+func (i WorkerInfo) CheckVersion() error {
+	running, err := version.ParseGeneric(i.Version())
+	if err == nil && running.LessThan(minVersion) {
+		return fmt.Errorf("HAProxy %s is not supported; use an image with HAProxy %s or later in the proxy pod", i.FullVersion, minVersion)
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package server
+package filestore
 
 import (
 	"bytes"
@@ -17,11 +17,13 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
-// fileSet describes the files of one output or of the bootstrap configuration. It is stored as
+// Set describes the files of one output or of the bootstrap configuration. It is stored as
 // set.json next to the files, so that both are created and removed together.
-type fileSet struct {
+type Set struct {
 	ID        string     `json:"id"`
 	Bootstrap bool       `json:"bootstrap,omitempty"`
 	PlanID    string     `json:"plan_id,omitempty"`
@@ -32,16 +34,16 @@ type fileSet struct {
 	NonceSetID string `json:"nonce,omitempty"`
 
 	// UpdatedWorker is the worker that runtime operations updated to this set, if any.
-	UpdatedWorker *updatedWorker `json:"moved,omitempty"`
+	UpdatedWorker *UpdatedWorker `json:"moved,omitempty"`
 
-	// plan is the encoded plan, which is stored in a separate file.
-	plan []byte
-	// index holds Files by path. Like Files, it is never modified.
-	index map[string]api.File
+	// Plan is the encoded plan, which is stored in a separate file.
+	Plan []byte `json:"-"`
+	// Index holds Files by path. Like Files, it is never modified.
+	Index map[string]api.File `json:"-"`
 }
 
-// fileStates returns the states of the set's files by path.
-func (s *fileSet) fileStates() map[string]api.FileState {
+// FileStates returns the states of the set's files by path.
+func (s *Set) FileStates() map[string]api.FileState {
 	states := make(map[string]api.FileState, len(s.Files))
 	for _, f := range s.Files {
 		states[f.Path] = f.FileState
@@ -50,7 +52,7 @@ func (s *fileSet) fileStates() map[string]api.FileState {
 }
 
 // encode returns the content of set.json.
-func (s *fileSet) encode() []byte {
+func (s *Set) encode() []byte {
 	const typicalFileBytes = 224
 	header := *s
 	header.Files = nil
@@ -65,13 +67,13 @@ func (s *fileSet) encode() []byte {
 	return append(append(encoded, "],"...), fields[len("{"):]...)
 }
 
-// readFile reads one of the set's files, up to its declared size, without hashing it.
-func (s *fileSet) readFile(l layout, path string) ([]byte, error) {
-	declared, ok := s.index[path]
+// ReadFile reads one of the set's files, up to its declared size, without hashing it.
+func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
+	declared, ok := s.Index[path]
 	if !ok {
 		return nil, fs.ErrNotExist
 	}
-	root, err := os.OpenRoot(filepath.Join(l.set(s.ID), setFiles))
+	root, err := os.OpenRoot(filepath.Join(l.Set(s.ID), FilesDir))
 	if err != nil {
 		return nil, err
 	}
@@ -90,29 +92,42 @@ func (s *fileSet) readFile(l layout, path string) ([]byte, error) {
 	return content, err
 }
 
-// planRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
-type planRef struct {
+// UpdatedWorker identifies a worker that was updated to a set by runtime operations, and the plan
+// that it originally loaded. Any other worker with the same nonce loaded the set itself.
+type UpdatedWorker struct {
+	haproxy.WorkerID
+	Loaded PlanRef `json:"loaded"`
+}
+
+// Is reports whether the observed worker is this worker. It is false for a nil receiver.
+func (m *UpdatedWorker) Is(seen haproxy.Observation) bool {
+	return m != nil && m.WorkerID == seen.WorkerID()
+}
+
+// PlanRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
+type PlanRef struct {
 	ID    string `json:"id"`
 	Proof string `json:"proof"`
 }
 
-func (s *fileSet) ref() planRef { return planRef{ID: s.PlanID, Proof: s.PlanProof} }
+// Ref returns the identity of the set's plan.
+func (s *Set) Ref() PlanRef { return PlanRef{ID: s.PlanID, Proof: s.PlanProof} }
 
-// isOutput reports whether the set came from a controller, as opposed to the bootstrap
+// IsOutput reports whether the set came from a controller, as opposed to the bootstrap
 // configuration.
-func (s *fileSet) isOutput() bool { return s.PlanID != "" }
+func (s *Set) IsOutput() bool { return s.PlanID != "" }
 
-// sameFiles reports whether files declares the same files as the set, in any order.
-func (s *fileSet) sameFiles(files []api.File) bool {
-	for range s.changes(files) {
+// SameFiles reports whether files declares the same files as the set, in any order.
+func (s *Set) SameFiles(files []api.File) bool {
+	for range s.Changes(files) {
 		return false
 	}
 	return true
 }
 
-// changes yields the set's and the new declaration of each file that differs. A zero api.File
+// Changes yields the set's and the new declaration of each file that differs. A zero api.File
 // stands for the missing side of an added or removed file.
-func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
+func (s *Set) Changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
 		// Consecutive outputs list their files in the same order, and most of them are equal.
 		old := s.Files
@@ -128,7 +143,7 @@ func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
 			old = old[:len(old)-1]
 			files = files[:len(files)-1]
 		}
-		left := byPath(old)
+		left := ByPath(old)
 		for _, now := range files {
 			was := left[now.Path]
 			if delete(left, now.Path); was != now && !yield(was, now) {
@@ -143,7 +158,8 @@ func (s *fileSet) changes(files []api.File) iter.Seq2[api.File, api.File] {
 	}
 }
 
-func byPath(files []api.File) map[string]api.File {
+// ByPath indexes files by their paths.
+func ByPath(files []api.File) map[string]api.File {
 	found := make(map[string]api.File, len(files))
 	for _, f := range files {
 		found[f.Path] = f
@@ -151,72 +167,73 @@ func byPath(files []api.File) map[string]api.File {
 	return found
 }
 
-// newSetID returns a set ID made of the slot name and a random suffix. The ID also serves as the
+// NewSetID returns a set ID made of the slot name and a random suffix. The ID also serves as the
 // nonce that shows which set a worker loaded, so a reused slot must get a new one.
-func newSetID(slot string) string {
+func NewSetID(slot string) string {
 	raw := make([]byte, 16)
 	_, _ = rand.Read(raw) // rand.Read never fails.
 	return fmt.Sprintf("%s-%x", slot, raw)
 }
 
-// slotOf returns the name of the slot directory that holds a set.
-func slotOf(id string) string {
+// SlotOf returns the name of the slot directory that holds a set.
+func SlotOf(id string) string {
 	slot, _, _ := strings.Cut(id, "-")
 	return slot
 }
 
 var setID = regexp.MustCompile(`^s[0-9]-[0-9a-f]{32}$`)
 
-func isSetID(id string) bool { return setID.MatchString(id) }
+// IsSetID reports whether id has the format of NewSetID.
+func IsSetID(id string) bool { return setID.MatchString(id) }
 
-// nonceOf returns the "description" that a worker reports after loading the set with this ID.
-func nonceOf(id string) string { return "holdfast-" + id }
+// NonceOf returns the "description" that a worker reports after loading the set with this ID.
+func NonceOf(id string) string { return "holdfast-" + id }
 
-// nonce returns the nonce that a worker running this set reports.
-func (s *fileSet) nonce() string { return nonceOf(cmp.Or(s.NonceSetID, s.ID)) }
+// Nonce returns the nonce that a worker running this set reports.
+func (s *Set) Nonce() string { return NonceOf(cmp.Or(s.NonceSetID, s.ID)) }
 
-// inherit copies the nonce of another set, and its UpdatedWorker if that worker is still the
+// Inherit copies the nonce of another set, and its UpdatedWorker if that worker is still the
 // current one.
-func (s *fileSet) inherit(from *fileSet, worker observation) {
-	if from.UpdatedWorker.is(worker) {
+func (s *Set) Inherit(from *Set, worker haproxy.Observation) {
+	if from.UpdatedWorker.Is(worker) {
 		s.UpdatedWorker = from.UpdatedWorker
 	}
 	s.NonceSetID = cmp.Or(from.NonceSetID, from.ID)
 }
 
 // nonceConfig returns the content of nonce.cfg, HAProxy's second configuration file. It also declares the worker
-// socket, so that templates do not have to. verifySetFiles compares the file with this text, so changing the text
+// socket, so that templates do not have to. VerifySetFiles compares the file with this text, so changing the text
 // makes the sets that are already on disk fail verification, which marks their pods as disowned.
-func nonceConfig(l layout, nonce string) string {
+func nonceConfig(l Layout, nonce string) string {
 	return fmt.Sprintf(`# Written by holdfast-agent for this set. No part of any output.
 global
     description %s
     stats socket %s mode 600 level admin expose-fd listeners
-`, nonce, l.workerSocket())
+`, nonce, l.WorkerSocket())
 }
 
 // maxSetMetaBytes limits the size of set.json when it is read.
 const maxSetMetaBytes = 2 * api.MaxManifestBytes
 
-// loadSet reads a set's metadata and plan without hashing its files. A missing or corrupt plan is
+// LoadSet reads a set's metadata and plan without hashing its files. A missing or corrupt plan is
 // not an error: the proof still identifies the plan, and the controller can resend it.
-func loadSet(l layout, id string) (*fileSet, error) {
-	loaded, err := readSlotMetadata(l, slotOf(id))
+func LoadSet(l Layout, id string) (*Set, error) {
+	loaded, err := ReadSlotMetadata(l, SlotOf(id))
 	if err != nil {
 		return nil, err
 	}
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
-	if blob, err := readBounded(filepath.Join(l.set(id), setPlan), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
-		loaded.plan = blob
+	if blob, err := ReadBounded(filepath.Join(l.Set(id), PlanFile), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
+		loaded.Plan = blob
 	}
 	return loaded, nil
 }
 
-// readSlotMetadata reads the set.json of a slot.
-func readSlotMetadata(l layout, slot string) (*fileSet, error) {
-	raw, err := readBounded(filepath.Join(l.slot(slot), setMeta), maxSetMetaBytes)
+// ReadSlotMetadata reads the set.json of a slot.
+func ReadSlotMetadata(l Layout, slot string) (*Set, error) {
+	raw, err := ReadBounded(filepath.Join(l.Slot(slot), MetadataFile), maxSetMetaBytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading slot %s: %w", slot, err)
 	}
@@ -227,15 +244,15 @@ func readSlotMetadata(l layout, slot string) (*fileSet, error) {
 	return described, nil
 }
 
-func decodeSet(raw []byte) (*fileSet, error) {
-	var decoded fileSet
+func decodeSet(raw []byte) (*Set, error) {
+	var decoded Set
 	if err := json.Unmarshal(raw, &decoded); err != nil {
 		return nil, err
 	}
-	if !isSetID(decoded.ID) {
+	if !IsSetID(decoded.ID) {
 		return nil, fmt.Errorf("invalid set ID %q", decoded.ID)
 	}
-	if decoded.NonceSetID != "" && !isSetID(decoded.NonceSetID) {
+	if decoded.NonceSetID != "" && !IsSetID(decoded.NonceSetID) {
 		return nil, fmt.Errorf("nonce %q is not a valid set ID", decoded.NonceSetID)
 	}
 	for _, f := range decoded.Files {
@@ -246,11 +263,12 @@ func decodeSet(raw []byte) (*fileSet, error) {
 	if !decoded.Bootstrap && (!api.IsDigest(decoded.PlanID) || !api.IsProof(decoded.PlanProof)) {
 		return nil, fmt.Errorf("set has no valid plan and is not the bootstrap set")
 	}
-	decoded.index = byPath(decoded.Files)
+	decoded.Index = ByPath(decoded.Files)
 	return &decoded, nil
 }
 
-func readBounded(path string, limit int64) ([]byte, error) {
+// ReadBounded reads a file. More than limit bytes are an error.
+func ReadBounded(path string, limit int64) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -260,7 +278,7 @@ func readBounded(path string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	content, err := readInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
+	content, err := bounded.ReadInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -287,22 +305,22 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 	return got, info.Mode().Perm(), err
 }
 
-// verifySetFiles hashes a set's files and returns an error if any file is modified, missing or
+// VerifySetFiles hashes a set's files and returns an error if any file is modified, missing or
 // undeclared.
-func verifySetFiles(l layout, s *fileSet) error {
-	if err := verifySetLayout(l, s); err != nil {
+func VerifySetFiles(l Layout, s *Set) error {
+	if err := VerifySetLayout(l, s); err != nil {
 		return err
 	}
-	root, err := os.OpenRoot(filepath.Join(l.set(s.ID), setFiles))
+	root, err := os.OpenRoot(filepath.Join(l.Set(s.ID), FilesDir))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	return verifyContent(root, s.Files)
+	return VerifyContent(root, s.Files)
 }
 
-// verifyContent hashes files below root and returns an error if one differs from its declaration.
-func verifyContent(root *os.Root, files []api.File) error {
+// VerifyContent hashes files below root and returns an error if one differs from its declaration.
+func VerifyContent(root *os.Root, files []api.File) error {
 	byDir := map[string][]api.File{}
 	for _, file := range files {
 		dir := filepath.Dir(file.Path)
@@ -316,7 +334,7 @@ func verifyContent(root *os.Root, files []api.File) error {
 	return nil
 }
 
-// verifyDirContent is verifyContent for the files of one directory, which it opens only once.
+// verifyDirContent is VerifyContent for the files of one directory, which it opens only once.
 func verifyDirContent(root *os.Root, path string, files []api.File) error {
 	dir, err := root.OpenRoot(path + "/.") // The suffix rejects a FIFO, which would block.
 	if err != nil {
@@ -329,21 +347,21 @@ func verifyDirContent(root *os.Root, path string, files []api.File) error {
 			return fmt.Errorf("hashing %q: %w", file.Path, err)
 		}
 		if got != file.FileState {
-			return &contentError{Path: file.Path, Want: file.FileState, Got: got}
+			return &ContentError{Path: file.Path, Want: file.FileState, Got: got}
 		}
 	}
 	return nil
 }
 
-// verifySetLayout returns an error if a file of the set is missing or undeclared, or if its nonce was modified.
-func verifySetLayout(l layout, s *fileSet) error {
-	dir := filepath.Join(l.set(s.ID), setFiles)
-	for _, path := range []string{l.set(s.ID), dir} {
+// VerifySetLayout returns an error if a file of the set is missing or undeclared, or if its nonce was modified.
+func VerifySetLayout(l Layout, s *Set) error {
+	dir := filepath.Join(l.Set(s.ID), FilesDir)
+	for _, path := range []string{l.Set(s.ID), dir} {
 		if err := checkRealDir(path); err != nil {
 			return err
 		}
 	}
-	missing := byPath(s.Files)
+	missing := ByPath(s.Files)
 	// The walk follows no symlinks. Through an os.Root, it would make a system call for every file.
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -361,12 +379,12 @@ func verifySetLayout(l layout, s *fileSet) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("%d files are missing: %q", len(missing), slices.Sorted(maps.Keys(missing)))
 	}
-	nonce, err := readBounded(filepath.Join(l.set(s.ID), setNonce), 1<<12)
+	nonce, err := ReadBounded(filepath.Join(l.Set(s.ID), NonceFile), 1<<12)
 	if err != nil {
 		return err
 	}
-	if string(nonce) != nonceConfig(l, s.nonce()) {
-		return fmt.Errorf("%s of set %s was modified", setNonce, s.ID)
+	if string(nonce) != nonceConfig(l, s.Nonce()) {
+		return fmt.Errorf("%s of set %s was modified", NonceFile, s.ID)
 	}
 	return nil
 }

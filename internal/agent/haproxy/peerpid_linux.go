@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"syscall"

@@ -1,4 +1,4 @@
-package server
+package haproxy
 
 import (
 	"context"
@@ -11,19 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
-// queryCLI sends one CLI command on behalf of a test, independently of any agent.
-func queryCLI(ctx context.Context, socket, command string) (string, error) {
-	return new(cliClient).query(ctx, socket, command)
-}
-
-// largeResponse exceeds maxResponseBytes and any socket buffer, so writing it
+// largeResponse exceeds MaxResponseBytes and any socket buffer, so writing it
 // succeeds only if the client reads it.
-var largeResponse = strings.Repeat("row\n", maxResponseBytes/2)
+var largeResponse = strings.Repeat("row\n", MaxResponseBytes/2)
 
 // fakeCLI is a CLI socket on which the test decides when and how to respond.
 type fakeCLI struct {
@@ -77,7 +70,7 @@ func (f *fakeCLI) respond(conn net.Conn) {
 }
 
 // abandon sends a command and cancels it. It returns the server's end of the connection.
-func (f *fakeCLI) abandon(c *cliClient, command string) net.Conn {
+func (f *fakeCLI) abandon(c *CLI, command string) net.Conn {
 	f.t.Helper()
 	ctx, cancel := context.WithCancel(f.t.Context())
 	defer cancel()
@@ -90,9 +83,9 @@ func (f *fakeCLI) abandon(c *cliClient, command string) net.Conn {
 	return conn
 }
 
-func (f *fakeCLI) startQuery(ctx context.Context, c *cliClient, command string) <-chan error {
+func (f *fakeCLI) startQuery(ctx context.Context, c *CLI, command string) <-chan error {
 	return startCall(func() error {
-		_, err := c.query(ctx, f.socket, command)
+		_, err := c.Query(ctx, f.socket, command)
 		return err
 	})
 }
@@ -131,7 +124,7 @@ func TestCLIClient_DrainsResponseWhenReaderStops(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			fake := newFakeCLI(t)
-			result := startCall(func() error { return new(cliClient).stream(t.Context(), fake.socket, "show servers state", tc.read) })
+			result := startCall(func() error { return new(CLI).Stream(t.Context(), fake.socket, "show servers state", tc.read) })
 			fake.respond(fake.accept())
 			if err := waitForCall(t, result); !errors.Is(err, tc.want) {
 				t.Errorf("stream() = %v, want %v", err, tc.want)
@@ -143,7 +136,7 @@ func TestCLIClient_DrainsResponseWhenReaderStops(t *testing.T) {
 func TestCLIClient_DrainsOversizedResponse(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
-	result := fake.startQuery(t.Context(), &cliClient{}, "show sess")
+	result := fake.startQuery(t.Context(), &CLI{}, "show sess")
 	fake.respond(fake.accept())
 	if err := waitForCall(t, result); err == nil {
 		t.Error("query() accepted a response above the size limit")
@@ -155,13 +148,13 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 	t.Parallel()
 	t.Run("canceled before the response", func(t *testing.T) {
 		fake := newFakeCLI(t)
-		fake.respond(fake.abandon(&cliClient{}, "show servers state"))
+		fake.respond(fake.abandon(&CLI{}, "show servers state"))
 	})
 	t.Run("timed out during the response", func(t *testing.T) {
 		fake := newFakeCLI(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		result := fake.startQuery(ctx, &cliClient{}, "show servers state")
+		result := fake.startQuery(ctx, &CLI{}, "show servers state")
 		conn := fake.accept()
 		_, err := io.WriteString(conn, "row\n")
 		must(t, err)
@@ -174,7 +167,7 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 		fake := newFakeCLI(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		must(t, new(cliClient).stream(ctx, fake.socket, "show servers state", func(io.Reader) error {
+		must(t, new(CLI).Stream(ctx, fake.socket, "show servers state", func(io.Reader) error {
 			cancel()
 			return nil
 		}))
@@ -185,7 +178,7 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 func TestCLIClient_ConnectionLimitDelaysNewCommands(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
-	c := &cliClient{}
+	c := &CLI{}
 	var abandoned []net.Conn
 	for range maxCLIConnsPerProcess {
 		abandoned = append(abandoned, fake.abandon(c, "@!7 show info"))
@@ -193,7 +186,7 @@ func TestCLIClient_ConnectionLimitDelaysNewCommands(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := c.query(ctx, fake.socket, "@!7 show info"); !errors.Is(err, errCLIBusy) {
+	if _, err := c.Query(ctx, fake.socket, "@!7 show info"); !errors.Is(err, errCLIBusy) {
 		t.Fatalf("query() at the limit = %v, want %v", err, errCLIBusy)
 	}
 
@@ -215,13 +208,13 @@ func TestCLIClient_ConnectionLimitDelaysNewCommands(t *testing.T) {
 func TestObserve_MasterAtConnectionLimitIsSilent(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
-	h := &haproxy{master: fake.socket}
+	h := &Client{MasterSocket: fake.socket}
 	for range maxCLIConnsPerProcess {
-		fake.abandon(&h.cli, "show proc")
+		fake.abandon(&h.CLI, "show proc")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if got, err := h.observe(ctx); got.Master != api.MasterUnresponsive {
+	if got, err := h.Observe(ctx); got.Master != api.MasterUnresponsive {
 		t.Errorf("master status = %s (%v), want %s", got.Master, err, api.MasterUnresponsive)
 	}
 }
@@ -229,9 +222,9 @@ func TestObserve_MasterAtConnectionLimitIsSilent(t *testing.T) {
 func TestCLIClient_ClosesHungConnectionAfterLifetime(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
-	c := &cliClient{connLifetime: 500 * time.Millisecond}
+	c := &CLI{connLifetime: 500 * time.Millisecond}
 	conn := fake.abandon(c, "show info")
-	must(t, waitForCall(t, startCall(func() error { c.shutdown(time.Hour); return nil })))
+	must(t, waitForCall(t, startCall(func() error { c.Shutdown(time.Hour); return nil })))
 	if _, err := io.WriteString(conn, largeResponse); err == nil {
 		t.Error("connection is still open after its lifetime")
 	}
@@ -240,41 +233,23 @@ func TestCLIClient_ClosesHungConnectionAfterLifetime(t *testing.T) {
 func TestCLIClient_ShutdownClosesHungConnectionAfterTimeout(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
-	c := &cliClient{}
+	c := &CLI{}
 	conn := fake.abandon(c, "show info")
-	must(t, waitForCall(t, startCall(func() error { c.shutdown(time.Millisecond); return nil })))
+	must(t, waitForCall(t, startCall(func() error { c.Shutdown(time.Millisecond); return nil })))
 	if _, err := io.WriteString(conn, largeResponse); err == nil {
 		t.Error("connection is still open after shutdown")
 	}
-	if _, err := c.query(t.Context(), fake.socket, "show info"); !errors.Is(err, errCLIShutdown) {
+	if _, err := c.Query(t.Context(), fake.socket, "show info"); !errors.Is(err, errCLIShutdown) {
 		t.Errorf("query() after shutdown = %v, want %v", err, errCLIShutdown)
 	}
 }
 
-func TestRun_WaitsForUnfinishedCLIResponse(t *testing.T) {
-	t.Parallel()
-	dir := shortTempDir(t)
-	config := Config{
-		Dir: filepath.Join(dir, "d"), CertDir: filepath.Join(dir, "tls"), PodName: "edge-0", PodUID: testPodUID,
-		ListenAddress: "127.0.0.1:0", HealthAddress: "127.0.0.1:0", MaxOldWorkers: 1, Registry: prometheus.NewRegistry(),
-	}
-	must(t, os.Mkdir(config.Dir, 0o700))
-	must(t, Initialize(t.Context(), config.Dir, nil))
-	newTestCA(t).issue(t, config.CertDir, api.AgentName)
-	server, err := New(config)
-	must(t, err)
-	fake := newFakeCLIAt(t, server.agent.layout.masterSocket())
+// waitLimit only keeps a broken test from hanging.
+const waitLimit = time.Minute
 
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	result := startCall(func() error { return server.Run(ctx) })
-	conn := fake.accept()
-	cancel()
-	select {
-	case err := <-result:
-		t.Fatalf("Run() returned %v while HAProxy was still responding", err)
-	case <-time.After(200 * time.Millisecond):
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
-	fake.respond(conn)
-	must(t, waitForCall(t, result))
 }

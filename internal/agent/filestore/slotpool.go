@@ -1,4 +1,4 @@
-package server
+package filestore
 
 import (
 	"errors"
@@ -12,20 +12,28 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 )
 
-// maxSlots allows for the committed set, the good sets, one pending or scheduled set, all
-// concurrent uploads, and one spare.
-const maxSlots = 1 + maxGoodSets + 1 + maxUploads + 1
+// MaxGoodSets is the number of verified sets that are kept on disk. Keeping two lets an HAProxy
+// that was starting during a switch still find its files.
+const MaxGoodSets = 2
 
-// slotPool manages the directories (slots) that hold file sets. A slot is reused, but
+// MaxUploads limits concurrent uploads, each of which can use api.MaxApplyBytes of disk space. A
+// controller sends one at a time.
+const MaxUploads = 2
+
+// MaxSlots allows for the committed set, the good sets, one pending or scheduled set, all
+// concurrent uploads, and one spare.
+const MaxSlots = 1 + MaxGoodSets + 1 + MaxUploads + 1
+
+// SlotPool manages the directories (slots) that hold file sets. A slot is reused, but
 // never removed or renamed. With "default-path config", a failed reload leaves the master's
 // working directory inside that set, and the master could never reload again if the directory
 // disappeared.
 //
 // A free slot keeps the files that it has in common with the committed set. The next set in that
 // slot then needs disk operations only for the files that have changed since.
-type slotPool struct {
-	disk   *disk
-	layout layout
+type SlotPool struct {
+	disk   *Disk
+	Layout Layout
 
 	mu     sync.Mutex
 	staged map[string]bool // being written and not yet in the journal
@@ -35,19 +43,20 @@ type slotPool struct {
 	files map[string]map[string]api.File
 }
 
-func newSlots(d *disk, l layout) *slotPool {
-	return &slotPool{disk: d, layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
+// NewSlotPool returns a pool in which every slot is free until Reconcile is called.
+func NewSlotPool(d *Disk, l Layout) *SlotPool {
+	return &SlotPool{disk: d, Layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
 }
 
 func slotName(i int) string { return fmt.Sprintf("s%d", i) }
 
 // claim returns the ID for a new set in the free slot with the most leftover files, and those files.
 // It skips slots that cannot be cleaned, for example because a file is mounted into them.
-func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error) {
+func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var free []string
-	for i := range maxSlots {
+	for i := range MaxSlots {
 		if slot := slotName(i); !s.staged[slot] && !s.kept[slot] {
 			free = append(free, slot)
 		}
@@ -57,7 +66,7 @@ func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error)
 	for _, slot := range free {
 		err := s.retire(slot, s.files[slot])
 		if err == nil {
-			err = s.disk.mkdir(filepath.Join(s.layout.slot(slot), setFiles))
+			err = s.disk.Mkdir(filepath.Join(s.Layout.Slot(slot), FilesDir))
 		}
 		if err != nil {
 			lastErr = fmt.Errorf("emptying slot: %w", err)
@@ -66,34 +75,34 @@ func (s *slotPool) claim() (id string, leftovers map[string]api.File, err error)
 		leftovers = s.files[slot]
 		delete(s.files, slot)
 		s.staged[slot] = true
-		return newSetID(slot), leftovers, nil
+		return NewSetID(slot), leftovers, nil
 	}
 	return "", nil, lastErr
 }
 
 // record notes that a set's slot holds exactly the set's files.
-func (s *slotPool) record(set *fileSet) {
+func (s *SlotPool) record(set *Set) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files[slotOf(set.ID)] = byPath(set.Files)
+	s.files[SlotOf(set.ID)] = ByPath(set.Files)
 }
 
-// maxLinksPerUpdate is the number of files that a slot may lack and still count as a spare.
-const maxLinksPerUpdate = 32
+// MaxLinksPerUpdate is the number of files that a slot may lack and still count as a spare.
+const MaxLinksPerUpdate = 32
 
-// prepareSpares links the files of the committed set into free slots, until all slots that updates rotate
+// PrepareSpares links the files of the committed set into free slots, until all slots that updates rotate
 // through have them. The first updates would otherwise link and hash every file. The caller must have
 // verified the set's files.
-func (s *slotPool) prepareSpares(committed *fileSet) error {
+func (s *SlotPool) PrepareSpares(committed *Set) error {
 	s.record(committed)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	needed := maxGoodSets
+	needed := MaxGoodSets
 	var candidates []string
-	for i := range maxSlots {
+	for i := range MaxSlots {
 		switch slot := slotName(i); {
-		case slot == slotOf(committed.ID):
-		case countLacking(s.files[slot], committed) <= maxLinksPerUpdate:
+		case slot == SlotOf(committed.ID):
+		case countLacking(s.files[slot], committed) <= MaxLinksPerUpdate:
 			needed--
 		case !s.staged[slot] && !s.kept[slot]:
 			candidates = append(candidates, slot)
@@ -108,7 +117,7 @@ func (s *slotPool) prepareSpares(committed *fileSet) error {
 }
 
 // countLacking counts the files of a set that are not among held.
-func countLacking(held map[string]api.File, set *fileSet) (count int) {
+func countLacking(held map[string]api.File, set *Set) (count int) {
 	for _, f := range set.Files {
 		if held[f.Path] != f {
 			count++
@@ -118,41 +127,41 @@ func countLacking(held map[string]api.File, set *fileSet) (count int) {
 }
 
 // fill links the files of a set into a free slot. The next set in the slot syncs the directories.
-func (s *slotPool) fill(slot string, set *fileSet) error {
+func (s *SlotPool) fill(slot string, set *Set) error {
 	// An empty slot has no symlink that could lead the links elsewhere.
 	if err := s.empty(slot); err != nil {
 		return err
 	}
 	created := ""
 	for _, f := range set.Files {
-		target := filepath.Join(s.layout.slot(slot), setFiles, f.Path)
+		target := filepath.Join(s.Layout.Slot(slot), FilesDir, f.Path)
 		if dir := filepath.Dir(target); dir != created {
-			if err := s.disk.mkdir(dir); err != nil {
+			if err := s.disk.Mkdir(dir); err != nil {
 				return err
 			}
 			created = dir
 		}
-		if err := s.disk.link(filepath.Join(s.layout.set(set.ID), setFiles, f.Path), target); err != nil {
+		if err := s.disk.link(filepath.Join(s.Layout.Set(set.ID), FilesDir, f.Path), target); err != nil {
 			return err
 		}
 	}
-	s.files[slot] = byPath(set.Files)
+	s.files[slot] = ByPath(set.Files)
 	return nil
 }
 
-// distrust forgets the contents of all slots. Slots share files through hard links, so a file that
+// Distrust forgets the contents of all slots. Slots share files through hard links, so a file that
 // was modified in one slot must not be taken from another.
-func (s *slotPool) distrust() {
+func (s *SlotPool) Distrust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.files)
 }
 
 // release frees and empties the slot of a staged set.
-func (s *slotPool) release(id string) error {
+func (s *SlotPool) release(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	slot := slotOf(id)
+	slot := SlotOf(id)
 	if !s.staged[slot] {
 		return nil
 	}
@@ -160,24 +169,24 @@ func (s *slotPool) release(id string) error {
 	return s.empty(slot)
 }
 
-// markStaged protects the slot of a set that is temporarily absent from the journal.
-func (s *slotPool) markStaged(id string) {
+// MarkStaged protects the slot of a set that is temporarily absent from the journal.
+func (s *SlotPool) MarkStaged(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.staged[slotOf(id)] = true
+	s.staged[SlotOf(id)] = true
 }
 
-// reconcile keeps the slots that the journal references and retires all others that are not
+// Reconcile keeps the slots that the journal references and retires all others that are not
 // staged, including those left by a previous agent process.
-func (s *slotPool) reconcile(j *journal) error {
+func (s *SlotPool) Reconcile(referenced map[string]bool, committedID string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept = j.slots()
+	s.kept = referenced
 	// HAProxy starts from the "current" symlink, so keep its target even if the journal disagrees.
-	if target, err := os.Readlink(s.layout.current()); err == nil {
-		s.kept[slotOfTarget(target)] = true
+	if target, err := os.Readlink(s.Layout.Current()); err == nil {
+		s.kept[SlotOfTarget(target)] = true
 	}
-	entries, err := os.ReadDir(s.layout.sets())
+	entries, err := os.ReadDir(s.Layout.Sets())
 	if err != nil {
 		return err
 	}
@@ -187,7 +196,7 @@ func (s *slotPool) reconcile(j *journal) error {
 		case s.kept[slot]:
 			delete(s.staged, slot) // The journal protects the slot from now on.
 		case !s.staged[slot]:
-			errs = append(errs, s.retire(slot, s.files[slotOf(j.Current)]))
+			errs = append(errs, s.retire(slot, s.files[SlotOf(committedID)]))
 		}
 	}
 	return errors.Join(errs...)
@@ -195,27 +204,27 @@ func (s *slotPool) reconcile(j *journal) error {
 
 // retire removes a slot's metadata and all files except those in keep. It empties the slot if its
 // contents are unknown or cannot be removed one by one.
-func (s *slotPool) retire(slot string, keep map[string]api.File) error {
+func (s *SlotPool) retire(slot string, keep map[string]api.File) error {
 	if err := s.prune(slot, keep); err != nil || len(s.files[slot]) == 0 {
 		return s.empty(slot)
 	}
 	return nil
 }
 
-func (s *slotPool) prune(slot string, keep map[string]api.File) error {
+func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
 	if len(s.files[slot]) == 0 {
 		return nil
 	}
-	dir := s.layout.slot(slot)
-	if err := errors.Join(checkRealDir(dir), checkRealDir(filepath.Join(dir, setFiles))); err != nil {
+	dir := s.Layout.Slot(slot)
+	if err := errors.Join(checkRealDir(dir), checkRealDir(filepath.Join(dir, FilesDir))); err != nil {
 		return err
 	}
-	for _, name := range []string{setMeta, setPlan, setNonce} {
-		if err := s.disk.remove(filepath.Join(dir, name)); err != nil {
+	for _, name := range []string{MetadataFile, PlanFile, NonceFile} {
+		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
-	root, err := os.OpenRoot(filepath.Join(dir, setFiles))
+	root, err := os.OpenRoot(filepath.Join(dir, FilesDir))
 	if err != nil {
 		return err
 	}
@@ -225,26 +234,26 @@ func (s *slotPool) prune(slot string, keep map[string]api.File) error {
 
 // empty removes the contents of a slot. The metadata goes first, so that a partially emptied slot
 // is never mistaken for a set.
-func (s *slotPool) empty(slot string) error {
+func (s *SlotPool) empty(slot string) error {
 	delete(s.files, slot)
-	dir := s.layout.slot(slot)
-	for _, path := range []string{dir, filepath.Join(dir, setFiles)} {
+	dir := s.Layout.Slot(slot)
+	for _, path := range []string{dir, filepath.Join(dir, FilesDir)} {
 		// Remove a symlink instead of following it, so that nothing outside the slot is deleted or
 		// overwritten.
 		if err := checkRealDir(path); errors.Is(err, errNotDir) {
-			return s.disk.remove(path)
+			return s.disk.Remove(path)
 		}
 	}
-	entries, err := os.ReadDir(filepath.Join(dir, setFiles))
+	entries, err := os.ReadDir(filepath.Join(dir, FilesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	names := []string{setMeta, setPlan, setNonce}
+	names := []string{MetadataFile, PlanFile, NonceFile}
 	for _, entry := range entries {
-		names = append(names, filepath.Join(setFiles, entry.Name()))
+		names = append(names, filepath.Join(FilesDir, entry.Name()))
 	}
 	for _, name := range names {
-		if err := s.disk.remove(filepath.Join(dir, name)); err != nil {
+		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
