@@ -69,7 +69,7 @@ verify helm test-unit test-race test-chart test-release test-demo test-integrati
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours: make nightly [FROM=built-checkout].
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz path-readings haproxy-matrix test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'nightly-acceptance nightly-strict recovery-churn healthy-churn test-soak nightly-sim mutants viewcache-property fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 # TestAllAcceptanceParallel only repeats other tests.
 ACCEPTANCE = HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '^TestAllAcceptanceParallel$$' ./test/integration/acceptance
@@ -87,8 +87,12 @@ nightly-sim: # Run different simulation schedules every day, and measure their d
 	@$(MAKE) --no-print-directory sim SCHEDULES=20000 SEED=$$(date -u +%Y%m%d)00000
 	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestRepeats$$' ./test/simulation -repeats 50
 
+.PHONY: nightly-agent
+nightly-agent: haproxy # The agent's tests, with more iterations.
+	HOLDFAST_TEST_FULL=1 $(GO) test -count=1 $(GOTESTFLAGS) ./internal/agent/...
+
 .PHONY: nightly-measure
-nightly-measure: # The agent's latency and memory, and the Go benchmarks.
+nightly-measure: haproxy # The agent's latency and memory, and the Go benchmarks.
 	HOLDFAST_BENCH=1 $(GO) test -count=1 $(GOTESTFLAGS) -v -run 'Latency$$|^TestAgent_StaysWithinMemoryBudget$$' ./internal/agent/server
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run '^$$' -bench . -benchtime 1x ./...
 
@@ -96,7 +100,8 @@ nightly-measure: # The agent's latency and memory, and the Go benchmarks.
 deps: # Debian packages that the tests need.
 	@hack/install-deps.sh
 
-# The HAProxy version of the images, the demo and the tests. With "installed", the demo and the tests use the one on PATH.
+# The HAProxy version of the demo and the tests. With "installed", the demo and the tests use the one on PATH,
+# which must be 3.4 or later.
 HAPROXY ?= 3.4
 
 .PHONY: haproxy
@@ -125,7 +130,7 @@ test-race: haproxy ## Run the unit tests of concurrent packages with the race de
 FUZZTIME ?= 10s
 
 .PHONY: fuzz
-fuzz: ## Run every fuzz target: make fuzz [FUZZTIME=10s] [RUN=regexp].
+fuzz: haproxy ## Run every fuzz target: make fuzz [FUZZTIME=10s] [RUN=regexp].
 	@hack/fuzz.sh $(FUZZTIME) '$(RUN)'
 
 SCHEDULES ?= 500
@@ -251,12 +256,6 @@ $(BIN)/oauth2-proxy:
 test-oauth2-proxy: haproxy $(OAUTH2_PROXY) ## Sign in through a real oauth2-proxy: make test-oauth2-proxy [OAUTH2_PROXY=path].
 	$(GO) test $(GOTESTFLAGS) -count=1 ./internal/render -run OAuth2Proxy -oauth2-proxy $(abspath $(OAUTH2_PROXY))
 
-HAPROXY_VERSIONS ?= installed 3.0 3.2 3.4
-
-.PHONY: haproxy-matrix
-haproxy-matrix: ## Run the agent's tests against several HAProxy versions: make haproxy-matrix [HAPROXY_VERSIONS=3.4] [RUN=regexp].
-	@hack/haproxy-matrix.sh '$(HAPROXY_VERSIONS)' -run '$(RUN)'
-
 .PHONY: build
 build: haproxy ## Build all binaries into bin/.
 	@mkdir -p $(BIN)
@@ -277,7 +276,7 @@ check-push: # Fail before anything is built if REGISTRY would refuse the images 
 
 .PHONY: images
 images: ## Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
-	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
 
 .PHONY: helm
 helm: # Helm, for releases and the chart tests.
@@ -287,7 +286,7 @@ helm: # Helm, for releases and the chart tests.
 
 .PHONY: release
 release: check-push helm ## Build images, chart and install files into _output/release: make release VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name].
-	@ARCHS="$(ARCHS)" HAPROXY=$(HAPROXY) REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
 GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
@@ -384,7 +383,7 @@ BENCHFLAGS ?=
 WINDOW ?= 1m
 
 .PHONY: bench-peers
-bench-peers: build ## Compare Holdfast with the traefik on PATH: make bench-peers [APPLICATIONS=300,3000] [HAPROXY=3.2].
+bench-peers: build ## Compare Holdfast with the traefik on PATH: make bench-peers [APPLICATIONS=300,3000].
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-scale

@@ -65,9 +65,7 @@ say "building the benchmarks"
 CGO_ENABLED=0 go build -ldflags=-w -o "$work/bench" ./test/bench
 say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
-	set -- -only routes
-	# Only HAProxy 3.4 adds backends at run time.
-	[[ ! -x $bin/haproxy || $("$bin/haproxy" -v) != *" 3.4"* ]] || set -- -only routes,apps
+	set -- -only routes,apps
 	quietly hack/demo.sh up
 elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	# Report the version that the pods use.

@@ -31,7 +31,7 @@ apply() { kube kustomize "$1" | sed -E "$images" | kube apply --server-side --fo
 
 require() {
 	hack/install-deps.sh demo
-	command -v haproxy >/dev/null || [[ -x /usr/sbin/haproxy ]] || die "haproxy is missing: install the distribution's package haproxy"
+	[[ -x $bin/haproxy ]] || command -v haproxy >/dev/null || die "bin/haproxy is missing: run make build"
 	for b in devcluster holdfast-apiserver holdfast-controller holdfast-agent holdfast-auth holdfast-issuer; do
 		[[ -x $bin/$b ]] || die "bin/$b is missing: run make build"
 	done

@@ -2,22 +2,15 @@
 # Pins the current Debian packages of HAProxy and its runtime libraries. apt verifies the
 # archive's signature.
 #
-#	hack/haproxy-lock.sh 3.2   # writes hack/release/haproxy-3.2.lock
+#	hack/haproxy-lock.sh 3.4   # writes hack/release/haproxy-3.4.lock
 #
 # Builds run this script when the mirror no longer has a pinned package. Set FROZEN=1 to make them
 # fail instead, so that a release contains only the packages that its commit pins.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly version=${1:?a version of HAProxy, such as 3.2} lock=hack/release/haproxy-$1.lock
-case $version in
-3.0) suite=trixie ;;
-3.2 | 3.4) suite=forky ;;
-*)
-	echo "haproxy-lock: HAProxy $version is not supported; use 3.0, 3.2 or 3.4" >&2
-	exit 2
-	;;
-esac
+readonly version=${1:?a version of HAProxy, such as 3.4} lock=hack/release/haproxy-$1.lock
+readonly suite=forky
 if [[ -n ${FROZEN:-} ]]; then
 	echo "haproxy-lock: $lock is out of date; run hack/haproxy-lock.sh $version and commit the result" >&2
 	exit 1
@@ -35,12 +28,9 @@ cat >"$dir/sources.list" <<LIST
 deb [$keys] $mirror/debian $suite main
 deb [$keys] $mirror/debian-security $suite-security main
 LIST
-touch "$dir/preferences"
-if [[ $version == 3.4 ]]; then
-	# Only experimental has 3.4. It is not a complete suite, so the libraries come from testing.
-	echo "deb [$keys] $mirror/debian experimental main" >>"$dir/sources.list"
-	printf 'Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n' >"$dir/preferences"
-fi
+# Only experimental has 3.4. It is not a complete suite, so the libraries come from testing.
+echo "deb [$keys] $mirror/debian experimental main" >>"$dir/sources.list"
+printf 'Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n' >"$dir/preferences"
 
 for arch in amd64 arm64; do
 	mkdir -p "$dir/$arch/lists/partial" "$dir/$arch/archives/partial"

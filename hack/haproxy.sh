@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs HAProxy from the packages that the images contain, so that it runs on this machine.
 #
-#	hack/haproxy.sh 3.0|3.2|3.4 FILE
+#	hack/haproxy.sh 3.4 FILE
 #
 # hack/release/haproxy-VERSION.lock pins the packages. Their libraries go to FILE.root. The directory
 # "containers" beside FILE gets a copy for the pods of the development cluster.
@@ -17,7 +17,7 @@ fail() {
 	exit 1
 }
 
-[[ -f $lock ]] || fail "HAProxy $version is not supported; use 3.0, 3.2 or 3.4"
+[[ -f $lock ]] || fail "HAProxy $version is not supported; use 3.4"
 if [[ -x $file && -x $copy ]] && cmp -s "$lock" "$root/lock"; then
 	exit 0
 fi

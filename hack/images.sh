@@ -6,14 +6,13 @@
 # The directory receives an OCI layout (layout/), digests.txt and SBOMs (sbom/).
 #
 #	ARCHS          architectures to build (default: amd64 arm64)
-#	HAPROXY        HAProxy version; see hack/release/haproxy-*.lock
 #	REGISTRY       registry to push to (default: do not push)
 #	DEBIAN_MIRROR  see hack/debian-mirror.sh
 #	UNRELEASED=1   reuse the build cache of "make build"; the result is not reproducible
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the images} haproxy=${HAPROXY:-3.4}
+readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the images} haproxy=3.4
 read -ra archs <<<"${ARCHS:-amd64 arm64}"
 hack/check-push.sh
 export CGO_ENABLED=0

@@ -7,7 +7,7 @@ set -euo pipefail
 readonly only=${1:-}
 
 # command:package
-needed=(haproxy:haproxy curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
+needed=(curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
 [[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 missing=()
@@ -65,6 +65,6 @@ if ! command -v apt-get >/dev/null 2>&1; then
 fi
 echo "install: ${missing[*]}"
 "${sudo[@]}" apt-get update -qq
-# RUNLEVEL=1 keeps the haproxy package from starting its system service.
+# RUNLEVEL=1 keeps packages from starting their system services.
 "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 extract_test_tools

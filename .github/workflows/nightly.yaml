@@ -53,13 +53,9 @@ jobs:
         path: '**/testdata/fuzz'
         if-no-files-found: ignore
 
-  haproxy:
+  agent:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        haproxy: [installed, '3.0', '3.2', '3.4']
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -69,7 +65,7 @@ jobs:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
     - run: make deps
-    - run: make haproxy-matrix HAPROXY_VERSIONS=${{ matrix.haproxy }}
+    - run: make nightly-agent
 
   plugin:
     runs-on: ubuntu-24.04

@@ -243,9 +243,6 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 				tc.before = base
 			}
 			if verdict, err := check(t, tc.before); err != nil || verdict.Outcome != Valid {
-				if strings.Contains(verdict.Message, "unknown keyword 'ssl-security-level'") {
-					t.Skip("requires HAProxy 3.0")
-				}
 				t.Fatalf("first check = %+v, %v, want a valid output", verdict, err)
 			}
 			want, err := checker.runCached(t.Context(), "", tc.after.output())

@@ -39,7 +39,7 @@ var externalAuthAnnotations = []annotation[authentication]{
 	{
 		keys: keys(ingressNginx, "auth-url"),
 		description: "The [authentication server](../tasks/authentication.md#use-an-authentication-server): a Service or a route of the same namespace, " +
-			"or a URL in the template's `authURLs`. Needs HAProxy 3.4.",
+			"or a URL in the template's `authURLs`.",
 		parse: func(a *authentication, value string) (err error) {
 			a.external.url, err = parseAuthURL(value)
 			return err

@@ -20,11 +20,11 @@ type snippets struct {
 var _ = register(feature[snippets]{
 	annotations: []annotation[snippets]{{
 		keys:        keys(ingressNginx, "configuration-snippet"),
-		description: "Only [directives that set or hide headers](#header-snippets). Needs HAProxy 3.4.",
+		description: "Only [directives that set or hide headers](#header-snippets).",
 		parse:       func(s *snippets, value string) error { return s.location.parse(value, false) },
 	}, {
 		keys:        keys(ingressNginx, "server-snippet"),
-		description: "Only [directives that set or hide response headers](#header-snippets). They apply to the paths of this Ingress, and not to the whole host. Needs HAProxy 3.4.",
+		description: "Only [directives that set or hide response headers](#header-snippets). They apply to the paths of this Ingress, and not to the whole host.",
 		parse:       func(s *snippets, value string) error { return s.server.parse(value, true) },
 	}},
 	resolve: func(s *snippets, _ *decision, c *ingressInfo) (err error) {

@@ -23,7 +23,7 @@ var _ = register(feature[upstreamHash]{
 		{
 			keys: keys(ingressNginx, "upstream-hash-by"), parse: parseUpstreamHash,
 			description: "Requests with equal values of these variables reach the same pod, through any proxy: `$request_uri`, `$uri`, `$args`, `$host`, `$remote_addr`, " +
-				"their aliases, and one each of `$http_NAME`, `$cookie_NAME` and `$arg_NAME`. `affinity` takes precedence. It needs HAProxy 3.0.",
+				"their aliases, and one each of `$http_NAME`, `$cookie_NAME` and `$arg_NAME`. `affinity` takes precedence.",
 		},
 	},
 	apply: (*upstreamHash).apply,

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -121,17 +120,6 @@ func (p *authPod) expect(cases ...authCase) {
 	}
 }
 
-// hasExternalAuth reports whether the HAProxy under test can set arbitrary headers.
-func hasExternalAuth(t *testing.T) bool {
-	return exec.CommandContext(t.Context(), requires.HAProxy(t), "-cc", "version_atleast(3.4)").Run() == nil
-}
-
-func needExternalAuth(t *testing.T) {
-	if !hasExternalAuth(t) {
-		t.Skip("external authentication needs HAProxy 3.4")
-	}
-}
-
 // printRequestHeaders is the protected application.
 func printRequestHeaders(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has("missing") {
@@ -233,9 +221,6 @@ func TestIngressLibrary_BasicAuthentication(t *testing.T) {
 		{name: "any without an allow list", path: "/only", status: 401},
 		{name: "an open route", path: "/", send: ann, status: 200, has: ann},
 	}...)
-	if !hasExternalAuth(t) {
-		p.expect(authCase{name: "auth-url on an old HAProxy", path: "/external", status: 403})
-	}
 
 	if p.deploy(objects, passwordSecret("users", "auth", "bob:"+bcryptHash), byKey) {
 		t.Error("removing a user reloaded HAProxy")
@@ -246,7 +231,6 @@ func TestIngressLibrary_BasicAuthentication(t *testing.T) {
 }
 
 func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
-	needExternalAuth(t)
 	const url, identity = "auth-url: 'http://login.shop.svc.cluster.local/check'", "auth-response-headers: 'X-User, x-groups,X-Seen'"
 	port := startLogin(t, fakeLogin)
 	p := startAuthPod(t)
@@ -309,7 +293,6 @@ func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
 
 // A body arrives while HAProxy waits for the verdict, and fills the buffer to which the identity must be added.
 func TestIngressLibrary_AuthenticatesUploads(t *testing.T) {
-	needExternalAuth(t)
 	token := strings.Repeat("t", 6000)
 	p := startAuthPod(t)
 	p.deploy(startApp(t, func(w http.ResponseWriter, r *http.Request) {
@@ -326,7 +309,6 @@ func TestIngressLibrary_AuthenticatesUploads(t *testing.T) {
 }
 
 func TestIngressLibrary_SlowAuthenticationServerDelaysNoOtherNamespace(t *testing.T) {
-	needExternalAuth(t)
 	const limit = 256
 	arrived := make(chan struct{}, 2*limit)
 	hanging := startLogin(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -346,7 +328,6 @@ func TestIngressLibrary_SlowAuthenticationServerDelaysNoOtherNamespace(t *testin
 }
 
 func TestIngressLibrary_AuthenticationThroughPodLifecycle(t *testing.T) {
-	needExternalAuth(t)
 	app := startApp(t, printRequestHeaders)
 	protected := app + annotatedYAML("/app", "auth-url: 'http://login'", "auth-response-headers: X-User") + basicAuthYAML("/basic", `auth-realm: 'a; "b" \ <<'`)
 	objects := protected + loginYAML("shop", startLogin(t, fakeLogin))
@@ -402,7 +383,6 @@ func TestIngressLibrary_AuthenticationThroughPodLifecycle(t *testing.T) {
 
 // HAProxy reuses its connections to holdfast-auth. The verdict for a client that has left must neither delay nor admit another.
 func TestIngressLibrary_AbandonedAuthenticationAffectsNoOtherRequest(t *testing.T) {
-	needExternalAuth(t)
 	arrived := make(chan struct{})
 	release := make(chan struct{})
 	login := startLogin(t, func(_ http.ResponseWriter, r *http.Request) {

@@ -62,7 +62,6 @@ func TestIngressLibrary_HostNamesOnlyOneSite(t *testing.T) {
 
 // Otherwise the time that a refusal takes would tell whether a password is correct.
 func TestIngressLibrary_RefusedRequestsAreNotAuthenticated(t *testing.T) {
-	needExternalAuth(t)
 	const login = "auth-url: 'http://login'"
 	var calls atomic.Int32
 	p := startAuthPod(t)
@@ -85,7 +84,6 @@ func TestIngressLibrary_RefusedRequestsAreNotAuthenticated(t *testing.T) {
 }
 
 func TestIngressLibrary_AuthenticationWithOtherFeatures(t *testing.T) {
-	needExternalAuth(t)
 	const login = "auth-url: 'https://$host/oauth2/auth'"
 	p := startAuthPod(t)
 	p.deploy(startApp(t, func(w http.ResponseWriter, r *http.Request) {

@@ -129,9 +129,6 @@ func TestIngressLibrary_ExternalNameWithoutDNSFailsAlone(t *testing.T) {
 }
 
 func TestIngressLibrary_ExternalNameAndHashEditsNeedNoReload(t *testing.T) {
-	if !haproxyAtLeast(t, "3.4") {
-		t.Skip("adding backends needs HAProxy 3.4")
-	}
 	// Allow the loopback address, so that the requests can arrive.
 	p := startProtocolPod(t, "{{ trim . }}", `{{ trim . | replace "127.0.0.0/8" "127.1.0.0/16" }}`, "parse-resolv-conf", "nameserver test 127.0.0.1:1")
 	p.options = `,"externalNames":{"namespaces":["*"]}`

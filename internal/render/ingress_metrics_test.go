@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,14 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/internal/agent/traffic"
-	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
-
-// haproxyAtLeast reports whether the tested HAProxy has the given version or a later one.
-func haproxyAtLeast(t *testing.T, version string) bool {
-	t.Helper()
-	return exec.CommandContext(t.Context(), requires.HAProxy(t), "-cc", "version_atleast("+version+")").Run() == nil
-}
 
 // meteredPod runs workers and the agent's receiver with one directory for their sockets.
 type meteredPod struct {
@@ -36,9 +28,6 @@ type meteredPod struct {
 
 func newMeteredPod(t *testing.T) *meteredPod {
 	t.Helper()
-	if !haproxyAtLeast(t, "3.1") {
-		t.Skip("traffic metrics need HAProxy 3.1")
-	}
 	dir, err := os.MkdirTemp("", "run") // t.TempDir can be too long for a socket
 	if err != nil {
 		t.Fatal(err)

@@ -60,24 +60,23 @@ func TestIngressLibrary_HeaderSnippets(t *testing.T) {
 	objects += annotatedYAML("/id", `configuration-snippet: 'more_set_headers "Request-Id: $req_id";'`) +
 		annotatedYAML("/denied", "allowlist-source-range: 192.0.2.1", "configuration-snippet: 'add_header A a always;'")
 	address := serveOnTCP(t, objects+annotatedYAML("/other", "proxy-read-timeout: '50'"), unchanged)
-	isSupported := haproxyAtLeast(t, "3.4")
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			got := getFrom(t, "127.0.0.1", address, "/"+tc.name+tc.query, tc.send...)
-			if (got.header.Get("Got-Cdn-Loop") != "") != isSupported || (got.status == http.StatusForbidden) == isSupported {
-				t.Fatalf("status = %d, want the application's response on HAProxy 3.4, and 403 before", got.status)
+			if got.header.Get("Got-Cdn-Loop") == "" || got.status == http.StatusForbidden {
+				t.Fatalf("status = %d, want the application's response", got.status)
 			}
 			for name, want := range tc.want {
-				if values := got.header.Values(name); isSupported && (strings.Join(values, "|") != want || want == "" && len(values) > 0) {
+				if values := got.header.Values(name); strings.Join(values, "|") != want || want == "" && len(values) > 0 {
 					t.Errorf("%s = %q, want %q", name, values, want)
 				}
 			}
 		})
 	}
-	if got := getFrom(t, "127.0.0.1", address, "/id").header; isSupported && (got.Get("Request-Id") == "" || got.Get("Request-Id") != got.Get("Got-X-Request-Id")) {
+	if got := getFrom(t, "127.0.0.1", address, "/id").header; got.Get("Request-Id") == "" || got.Get("Request-Id") != got.Get("Got-X-Request-Id") {
 		t.Errorf("the client and the application got different request IDs: %v", got)
 	}
-	if got := getFrom(t, "127.0.0.1", address, "/denied"); got.status != http.StatusForbidden || isSupported && got.header.Get("A") != "a" {
+	if got := getFrom(t, "127.0.0.1", address, "/denied"); got.status != http.StatusForbidden || got.header.Get("A") != "a" {
 		t.Errorf("a denied client got %v, want 403 with the header", got)
 	}
 	if got := getFrom(t, "127.0.0.1", address, "/other"); got.header.Get("App") != "own" || got.header.Get("A") != "" {

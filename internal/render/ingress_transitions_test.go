@@ -9,8 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 )
 
@@ -18,13 +16,6 @@ import (
 func startPodWithoutReloads(t *testing.T, edits ...string) (*protocolPod, func(objects string)) {
 	t.Helper()
 	p := startProtocolPod(t, edits...)
-	state, err := p.Client().State(t.Context(), p.Target(), client.StateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !state.SupportsOps([]plan.Operation{{Kind: plan.OpBackendAdd}}) {
-		t.Skip("this HAProxy version cannot add backends")
-	}
 	return p, func(objects string) {
 		t.Helper()
 		p.objects = objects

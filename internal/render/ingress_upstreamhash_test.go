@@ -8,9 +8,6 @@ import (
 )
 
 func TestIngressLibrary_UpstreamHashSelectsEndpoint(t *testing.T) {
-	if !haproxyAtLeast(t, "3.0") {
-		t.Skip("hash-key needs HAProxy 3.0")
-	}
 	// KEY is the part of a request that must select the endpoint, and NOISE must not.
 	tests := []struct{ value, source, target, header string }{
 		{"${request_uri}-text", "NOISE", "/a?b=KEY", "A: NOISE"},

@@ -39,7 +39,7 @@ func measureRoutes(ctx context.Context, c *cluster, _ settings, r *report) error
 }
 
 // measureApps is like measureRoutes, but also creates a Service with demo endpoints for each
-// Ingress. With HAProxy 3.4 or later, no reload is expected.
+// Ingress. No reload is expected.
 func measureApps(ctx context.Context, c *cluster, _ settings, r *report) error {
 	known, err := c.core.DiscoveryV1().EndpointSlices("web").List(ctx, metav1.ListOptions{LabelSelector: discoveryv1.LabelServiceName + "=blog"})
 	if err != nil || len(known.Items) == 0 {

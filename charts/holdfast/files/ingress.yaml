@@ -187,12 +187,7 @@ spec:
     clientBits:
       template: |
         {{- $family := "regsub(^,6:),regsub('^6:(0{80}1{16})?(?!.{33})',4:)" }}
-        .if version_atleast(3.4)
         http-request set-var(txn.bits) "var(txn.client),base2,{{ $family }}" if {{ . }}
-        .else
-        http-request set-var(txn.bits) "var(txn.client),hex,regsub(0,0000,g)
-        {{- range untilStep 1 16 1 }},regsub({{ printf "%X,%04b" . . }},g){{ end }},{{ $family }}" if {{ . }}
-        .endif
     # Sets txn.listed to the value of the longest network in a list that contains the client, or to "none".
     matchClient:
       template: |
@@ -342,9 +337,6 @@ spec:
       template: |
         {{- $external := include "has" "auth-url" }}
         http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
-        .if !version_atleast(3.4)
-        http-request deny if {{ $external }}
-        .endif
         {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
         http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
         http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
@@ -354,13 +346,11 @@ spec:
         {{- end }}
         http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
         http-request del-header Authorization if {{ include "has" "auth-basic" }} !{{ include "has" "pass-authorization" }}
-        .if version_atleast(3.4)
         http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
         http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
         acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
         acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
         http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
-        .endif
     # Loads the header edits early, so that they also apply to redirects and denials.
     headerSettings:
       template: |
@@ -376,7 +366,6 @@ spec:
     # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
     headers:
       template: |
-        .if version_atleast(3.4)
         {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}
         {{- $expand := print `concat(,txn.variables),regsub("<([^:]*):([a-z]+)>(?=.*;\2=(%[0-9A-F]{2}[^;]+))","\1\3",g),`
             `regsub("<[^>]*>|;.*",,g),url_dec,base64,regsub(=,A,g),concat(AAAA),b64dec` }}
@@ -391,9 +380,6 @@ spec:
         http-after-response add-headers-bin 'var(txn.headers),field(7,|),{{ $expand }}' if { var(txn.variables) -m found }
         http-after-response add-headers-bin var(txn.headers),field(8,|),b64dec if {{ $success }}
         http-after-response add-headers-bin 'var(txn.headers),field(9,|),{{ $expand }}' if { var(txn.variables) -m found } {{ $success }}
-        .else
-        http-request deny if {{ include "has" "headers" }}
-        .endif
     # The ACL scan_paths looks up txn.subject in the host's map of regular expressions, and stores the value
     # in txn.match. It is false if the path is too long. The converter field skips the other maps.
     scanPaths:
@@ -597,7 +583,6 @@ spec:
 
       {{ end -}}
       # The agent computes the traffic metrics from one line per response. See docs/design/agent.md.
-      .if version_atleast(3.1)
       ring traffic
           format short
           size 2097152
@@ -611,7 +596,6 @@ spec:
 
       log-profile access
           on http-after-res drop
-      .endif
 
       # Settings for all frontends and backends.
       defaults services
@@ -697,13 +681,8 @@ spec:
           log-format '{{ include "accessLogFormat" . }}'
           error-log-format '{{ include "accessLogFormat" . }}'
           http-request set-var(txn.user_agent) req.fhdr(User-Agent),bytes(0,256)
-      .if version_atleast(3.1)
           log stdout len 16384 format raw profile access local0
-      .else
-          log stdout len 16384 format raw local0
-      .endif
       {{- end }}
-      .if version_atleast(3.1)
       {{- if not .accessLog }}
           # HAProxy formats this line even if no log uses it.
           log-format -
@@ -719,7 +698,6 @@ spec:
           http-after-response do-log
           # The line at the end of the request must not take a socket's turn.
           http-after-response set-log-level info if { stopping } !{ var(txn.handover) -m found }
-      .endif
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
       {{- if (ingress).Certificates }}
@@ -736,9 +714,7 @@ spec:
       {{- end }}
           # After a reload, an old worker skips all rules and passes its requests on.
           http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
-      .if version_atleast(3.0)
           http-request set-timeout client 24h if { var(txn.handover) -m found }
-      .endif
           http-request set-log-level silent if { var(txn.handover) -m found }
           http-request allow if { var(txn.handover) -m found }
           # Keep the client's request ID only if it is safe to log.
@@ -854,9 +830,7 @@ spec:
           # The host %61dmin.example matches *.example, but URL parsers read admin.example.
           http-request deny deny_status 400 if { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
           # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
-      .if version_atleast(3.0)
           http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
-      .endif
           http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           {{- range splitList "\n" (include "access" .) }}{{ with trim . }}
           {{ . }}
@@ -873,7 +847,7 @@ spec:
       global
           default-path config
 
-      # The profiles of the routes' backends. HAProxy 3.4 adds such backends without a reload.
+      # The profiles of the routes' backends. HAProxy adds such backends without a reload.
       {{- range $kind := list "features" "affinity" "hash" }}
       {{- $rules := include "features" $ }}
       {{- if ne $kind "features" }}{{ $rules = print $rules (include $kind $) }}{{ end }}

@@ -189,10 +189,5 @@ func checkRow(op plan.Operation) string {
 
 // SupportsOps reports whether the agent supports all of the given runtime operations.
 func (s *State) SupportsOps(ops []plan.Operation) bool {
-	// Releases without OpMapMerge reject a request with more operations.
-	const earlierMaxOperations = 1000
-	if len(ops) > earlierMaxOperations && !slices.Contains(s.AgentOps, string(plan.OpMapMerge)) {
-		return false
-	}
 	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
 }

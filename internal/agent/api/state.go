@@ -101,10 +101,6 @@ type State struct {
 	AgentVersion      string   `json:"agent_version"`
 	PlanSchemaVersion int      `json:"plan_schema_version"`
 	AgentOps          []string `json:"agent_ops"`
-	// AcceptsPatches means that an apply may be encoded as a Patch.
-	AcceptsPatches bool `json:"accepts_patches,omitempty"`
-	// SpreadsChecks means that the agent supports QuerySpread and QueryMaxAge. Older agents ignore both.
-	SpreadsChecks bool `json:"spreads_checks,omitempty"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

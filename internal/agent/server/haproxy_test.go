@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// iterations returns full if HOLDFAST_TEST_FULL is set, as in hack/haproxy-matrix.sh, and quick
+// iterations returns full if HOLDFAST_TEST_FULL is set, as in "make nightly-agent", and quick
 // otherwise.
 func iterations(full, quick int) int {
 	if os.Getenv("HOLDFAST_TEST_FULL") != "" {

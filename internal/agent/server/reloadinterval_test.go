@@ -38,7 +38,7 @@ func TestReloadInterval_DoesNotDelayRuntimeOperations(t *testing.T) {
 	if result.Mode != api.OutcomeScheduled {
 		t.Errorf("address change while a reload is scheduled: %+v", result)
 	}
-	eventually(t, "the server's new address", func() bool { // HAProxy 3.0 applies it asynchronously.
+	eventually(t, "the server's new address", func() bool { // HAProxy applies it asynchronously.
 		response, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "show servers state b")
 		return err == nil && strings.Contains(response, " s1 127.0.0.9 ")
 	})

@@ -37,7 +37,7 @@ func TestRestart_PreservesState(t *testing.T) {
 	}
 }
 
-// HAProxy 2.6 exits the master when a worker is killed, so the container restarts. An apply that
+// HAProxy exits the master when a worker is killed, so the container restarts. An apply that
 // arrives in between must succeed.
 func TestApply_SucceedsAcrossHAProxyRestart(t *testing.T) {
 	t.Parallel()
@@ -85,7 +85,6 @@ func TestVerify_ReportsForeignWorker(t *testing.T) {
 	if _, err := queryCLI(t.Context(), p.layout.MasterSocket(), "reload"); err != nil {
 		t.Fatal(err)
 	}
-	// HAProxy 2.6 returns from "reload" before it has read the file.
 	eventually(t, "the foreign worker", func() bool {
 		seen, err := p.agent.haproxy.Observe(t.Context())
 		return err == nil && seen.Info.Description == "foreign"

@@ -20,8 +20,8 @@ func (a *agent) publishState() {
 	j := a.journal
 	next := &snapshot{journal: *j, accepted: &filestore.Set{}, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: api.SupportedOps(a.workerIdentity().Version), AcceptsPatches: true, SpreadsChecks: true,
-		PodName: a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
+		AgentOps: api.SupportedOps(a.workerIdentity().Version),
+		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
 		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,

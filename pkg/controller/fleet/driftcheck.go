@@ -55,13 +55,18 @@ func (f *Fleet) untilDriftCheck(m *member) time.Duration {
 	if m.check != nil {
 		return f.settings.DriftInterval // the end of the check wakes the worker
 	}
-	return time.Until(m.verifiedAt.Add(f.settings.DriftInterval - m.spread))
+	return time.Until(m.verifiedAt.Add(f.settings.DriftInterval - f.driftSpread()))
+}
+
+// driftSpread returns the time over which an agent spreads one drift check.
+func (f *Fleet) driftSpread() time.Duration {
+	return min(f.settings.DriftInterval/2, api.MaxSpread)
 }
 
 func (f *Fleet) startDriftCheck(ctx context.Context, m *member, pod Pod) {
 	options := verifiedState
-	options.Spread = m.spread
-	ctx, cancel := context.WithTimeout(ctx, m.spread+f.settings.Timeout)
+	options.Spread = f.driftSpread()
+	ctx, cancel := context.WithTimeout(ctx, f.driftSpread()+f.settings.Timeout)
 	check := &driftCheck{cancel: cancel, done: make(chan struct{})}
 	m.check = check
 	f.workers.Go(func() {
@@ -77,10 +82,6 @@ func (f *Fleet) startDriftCheck(ctx context.Context, m *member, pod Pod) {
 // noteState records what a verified state says about the pod, apart from its output.
 func (f *Fleet) noteState(m *member, state *api.State) {
 	m.version = state.HAProxy.Version
-	m.spread = 0
-	if state.SpreadsChecks {
-		m.spread = min(f.settings.DriftInterval/2, api.MaxSpread)
-	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.noteDrift(m, state)

@@ -14,20 +14,16 @@ import (
 
 func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
 	for _, tc := range []struct {
-		name     string
-		spreads  bool
-		period   time.Duration
-		blocking int
+		name   string
+		period time.Duration
 	}{
-		{"frequent updates", true, 7 * time.Second, 1},
-		{"rare updates", true, 70 * time.Second, 1},
-		{"agent of an earlier release", false, 7 * time.Second, 4},
+		{"frequent updates", 7 * time.Second},
+		{"rare updates", 70 * time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			env := newEnvWithPods(t, "a")
 			a := env.agent("a")
 			a.supportOps(plan.OperationKinds()...)
-			a.State.SpreadsChecks = tc.spreads
 			inTerm(t, env, func(t *testing.T, f *Fleet) {
 				for i := range uint64(210 * time.Second / tc.period) {
 					o := outputWithMap(t, i+1, "one", fmt.Sprintf("a %d\n", i))
@@ -39,8 +35,8 @@ func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
 					advanceTime(tc.period)
 				}
 				a.With(func() {
-					if a.Reads != 4 || a.BlockingReads != tc.blocking {
-						t.Errorf("%d reads, of which %d block applies; want 4 and %d", a.Reads, a.BlockingReads, tc.blocking)
+					if a.Reads != 4 || a.BlockingReads != 1 {
+						t.Errorf("%d reads, of which %d block applies; want 4 and 1", a.Reads, a.BlockingReads)
 					}
 				})
 			})

@@ -157,7 +157,7 @@ func ordinary(promoted ...*storedCheckpoint) *v1alpha1.HAProxyCfg {
 // bootstrapState returns the state of a new pod.
 func bootstrapState() *api.State {
 	return &api.State{
-		APIVersion: api.Version, Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, AcceptsPatches: true, SpreadsChecks: true,
+		APIVersion: api.Version, Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true,
 		HAProxy: api.HAProxy{WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}
 }

@@ -152,8 +152,6 @@ type member struct {
 	// verifiedAt is when the agent last verified all files. Runtime operations verify only the files
 	// that they change, so they do not postpone the next drift check.
 	verifiedAt time.Time
-	// spread is how long a drift check of the pod takes. It is zero if the agent cannot spread checks.
-	spread time.Duration
 	// check is the drift check whose result has not been used yet, or nil.
 	check *driftCheck
 	// repairAttempted is true if the output was applied again because the pod reported an

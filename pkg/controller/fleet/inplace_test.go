@@ -256,8 +256,7 @@ func TestInPlaceOps_DoNotFetchPlanOfSlowPod(t *testing.T) {
 }
 
 func TestPatch_SentOnlyToPodsWithItsBase(t *testing.T) {
-	f := newEnvWithPods(t, "current", "old-release", "new")
-	f.agent("old-release").State.AcceptsPatches = false
+	f := newEnvWithPods(t, "current", "new")
 	f.agent("new").Kill()
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a b\nunchanged row\n"))
@@ -265,7 +264,7 @@ func TestPatch_SentOnlyToPodsWithItsBase(t *testing.T) {
 		f.agent("new").Revive()
 		d.Deploy(outputWithMap(t, 2, "one", "a c\nunchanged row\n"))
 		synctest.Wait()
-		for name, want := range map[string]int{"current": 1, "old-release": 0, "new": 0} {
+		for name, want := range map[string]int{"current": 1, "new": 0} {
 			if a := f.agent(name); a.Patches != want || !a.Applied.Contains("a c\n") {
 				t.Errorf("pod %s received %d patches and has the files %q, want %d patches and the new row", name, a.Patches, a.Applied.Files, want)
 			}
@@ -276,7 +275,7 @@ func TestPatch_SentOnlyToPodsWithItsBase(t *testing.T) {
 func TestPatch_IsComputedOnceForAllPods(t *testing.T) {
 	base := outputWithMap(t, 1, "one", "a b\n")
 	next := outputWithMap(t, 2, "one", "a c\n")
-	state := &api.State{AcceptsPatches: true, AppliedPlanStored: true, Plans: api.Plans{AppliedPlanProof: base.planProof}}
+	state := &api.State{AppliedPlanStored: true, Plans: api.Plans{AppliedPlanProof: base.planProof}}
 	if first := next.patchFor(state, base); first == nil || first != next.WithSequence(3).patchFor(state, base) {
 		t.Error("two pods with the same plan do not share a patch")
 	}

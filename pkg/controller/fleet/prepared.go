@@ -144,7 +144,7 @@ func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyR
 // patchFor returns the patch for a pod to which previous, which may be nil, was sent last. It returns nil if
 // the pod needs the whole output.
 func (o *Prepared) patchFor(current *api.State, previous *Prepared) *api.Patch {
-	if previous == nil || !current.AcceptsPatches || !current.AppliedPlanStored || current.AppliedPlanProof != previous.planProof {
+	if previous == nil || !current.AppliedPlanStored || current.AppliedPlanProof != previous.planProof {
 		return nil
 	}
 	return o.patches.get(previous.planProof, func() *api.Patch { return api.NewPatch(previous.content(), o.content()) })

@@ -15,7 +15,7 @@ import (
 )
 
 // version is the version that the fake HAProxy reports.
-const version = "3.0.11-agenttest"
+const version = "3.4.7-agenttest"
 
 // firstPID is above Linux's maximum PID, so a test that signals a fake PID cannot hit a real
 // process.

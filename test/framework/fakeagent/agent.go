@@ -136,7 +136,7 @@ type Record struct {
 // that a hook of one can inspect the others.
 func New(name, uid string, lock sync.Locker) *Agent {
 	return &Agent{Locker: lock, name: name, uid: uid, State: &api.State{
-		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid, AcceptsPatches: true, SpreadsChecks: true,
+		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
 		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
 	}}

@@ -42,8 +42,6 @@ type Cluster struct {
 	Target string
 	// Namespaces are created before the tests run.
 	Namespaces []string
-	// Require, if set, is a program that must be available to pods.
-	Require string
 	// Reuse uses the running cluster that HOLDFAST_DEVCLUSTER names, if there is one, and does not
 	// delete it.
 	Reuse bool
@@ -99,7 +97,7 @@ func (c Cluster) runInCluster() (code int, err error) {
 		defer func() {
 			err = errors.Join(err, devcluster(context.WithoutCancel(ctx), "down"), os.RemoveAll(dir))
 		}()
-		if err := devcluster(ctx, c.upArgs()...); err != nil {
+		if err := devcluster(ctx, "up", "--bin", os.Getenv(BinVariable)); err != nil {
 			return 0, err
 		}
 	}
@@ -107,14 +105,6 @@ func (c Cluster) runInCluster() (code int, err error) {
 		return 0, err
 	}
 	return reexecInside(ctx)
-}
-
-func (c Cluster) upArgs() []string {
-	up := []string{"up", "--bin", os.Getenv(BinVariable)}
-	if c.Require != "" {
-		up = append(up, "--require", c.Require)
-	}
-	return up
 }
 
 // prepare installs the CRDs and creates the namespaces.

@@ -15,12 +15,21 @@ import (
 )
 
 // HAProxy returns the path of the HAProxy binary. That is HOLDFAST_TEST_HAPROXY if it is set, otherwise
-// the shipped version that "make haproxy" puts into bin, and otherwise the one on PATH.
+// the shipped version that "make haproxy" puts into bin, and otherwise the one on PATH. A version before 3.4 counts as missing.
 func HAProxy(t testing.TB) string {
 	t.Helper()
 	_, source, _, _ := runtime.Caller(0)
 	shipped, _ := exec.LookPath(filepath.Join(filepath.Dir(source), "../../../bin/haproxy")) // empty if it is missing
-	return Program(t, cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), shipped, "haproxy"))
+	path, err := exec.LookPath(cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), shipped, "haproxy"))
+	if err == nil && (path == shipped || exec.Command(path, "-cc", "version_atleast(3.4)").Run() == nil) {
+		return path
+	}
+	const message = "HAProxy 3.4 or later is required; run make haproxy"
+	if os.Getenv("CI") != "" {
+		t.Fatal(message)
+	}
+	t.Skip(message)
+	return ""
 }
 
 // Program returns the path of the named program.

@@ -16,7 +16,7 @@ import (
 const parallelism = "16"
 
 func TestMain(m *testing.M) {
-	cluster := owncluster.Cluster{Target: "acceptance", Require: "haproxy", Reuse: true}
+	cluster := owncluster.Cluster{Target: "acceptance", Reuse: true}
 	os.Exit(cluster.Main(func() int {
 		if err := flag.Set("test.parallel", parallelism); err != nil {
 			fmt.Fprintln(os.Stderr, "acceptance:", err)

@@ -49,7 +49,7 @@ func onOwnCluster(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), clusterTimeout)
 	defer cancel()
-	if out, err := cluster(ctx, "up", "--bin", os.Getenv("HOLDFAST_BIN"), "--require", "haproxy").CombinedOutput(); err != nil {
+	if out, err := cluster(ctx, "up", "--bin", os.Getenv("HOLDFAST_BIN")).CombinedOutput(); err != nil {
 		t.Fatalf("starting a cluster: %v: %s", err, out)
 	}
 }

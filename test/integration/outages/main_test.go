@@ -26,5 +26,5 @@ func TestMain(m *testing.M) {
 	if flag.Parse(); *kubeContext != "" {
 		os.Exit(m.Run())
 	}
-	os.Exit(owncluster.Cluster{Target: "outages", Namespaces: []string{fleetNamespace}, Require: "haproxy"}.Main(m.Run))
+	os.Exit(owncluster.Cluster{Target: "outages", Namespaces: []string{fleetNamespace}}.Main(m.Run))
 }
