@@ -1,0 +1,190 @@
+package sender
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+)
+
+// agentLimits bound the work that one agent can cause in the sender and in kube-apiserver.
+type agentLimits struct{ requests, relists *rate.Limiter }
+
+// readiness says how a session answers for a scope.
+type readiness int
+
+const (
+	// listing means that answers wait for the list that the agent has asked for.
+	listing readiness = iota
+	// failing means that all answers are Unknown.
+	failing
+	ready
+)
+
+// session serves one stream. Watchers never wait for it: they only note which Services have changed.
+type session struct {
+	name    string
+	catalog *catalog
+	limits  agentLimits
+	wake    chan struct{}
+
+	// These fields belong to the goroutine that sends.
+	serial, relist uint64
+	// requiredLists has the number of each watcher's first list that may be used for answers.
+	requiredLists map[*watcher]uint64
+	readiness     map[scope]readiness
+	outbox        *outbox
+
+	mu sync.Mutex
+	// changed is a subset of subscribed, so it stays bounded while the agent does not read.
+	subscribed, changed sets.Set[cache.ObjectName]
+}
+
+func newSession(name string, c *catalog, limits agentLimits) *session {
+	return &session{
+		name: name, catalog: c, limits: limits, wake: make(chan struct{}, 1), changed: sets.New[cache.ObjectName](),
+		requiredLists: map[*watcher]uint64{}, readiness: map[scope]readiness{}, outbox: &outbox{},
+	}
+}
+
+// run serves a stream until it fails or ctx ends. It closes the stream, and returns why it ended.
+func (s *session) run(ctx context.Context, conn stream.SenderEnd, onStatus func(endpoints.Status)) error {
+	defer conn.Close()
+	unregister := s.catalog.register(s)
+	defer unregister()
+	subscriptions := make(chan *stream.Subscription)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.sendUpdates(ctx, conn, subscriptions) })
+	group.Go(func() error {
+		for s.limits.requests.Wait(ctx) == nil {
+			request, err := conn.Receive(ctx)
+			if err != nil {
+				return err
+			}
+			onStatus(request.Status)
+			if request.Subscription == nil {
+				continue
+			}
+			select {
+			case <-ctx.Done():
+			case subscriptions <- request.Subscription:
+			}
+		}
+		return ctx.Err()
+	})
+	return group.Wait()
+}
+
+func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscriptions <-chan *stream.Subscription) error {
+	heartbeat := time.NewTimer(0)
+	defer heartbeat.Stop()
+	for {
+		due := false
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-heartbeat.C:
+			due = true
+		case <-s.wake:
+		case subscription := <-subscriptions:
+			if err := s.subscribe(ctx, subscription); err != nil {
+				return err
+			}
+		}
+		readinessChanged := s.updateReadiness()
+		for service := range s.takeChanged() {
+			s.outbox.markService(service)
+		}
+		answers := s.outbox.take(s.answer)
+		if !s.outbox.isEmpty() {
+			raise(s.wake)
+		}
+		if len(answers) == 0 && !due && !readinessChanged {
+			continue
+		}
+		if err := conn.Send(ctx, stream.Update{Sender: s.name, Serial: s.serial, Progress: s.catalog.progress(), Answers: answers}); err != nil {
+			return err
+		}
+		heartbeat.Reset(stream.HeartbeatInterval)
+	}
+}
+
+func (s *session) subscribe(ctx context.Context, subscription *stream.Subscription) error {
+	if len(subscription.Topics) > 0 && subscription.Relist != s.relist {
+		if err := s.limits.relists.Wait(ctx); err != nil {
+			return err
+		}
+		s.relist = subscription.Relist
+		for _, w := range s.catalog.watchers {
+			s.requiredLists[w] = w.relist()
+		}
+	}
+	s.serial = subscription.Serial
+	s.outbox = newOutbox(subscription.Topics, s.outbox)
+	subscribed := sets.KeySet(s.outbox.byService)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subscribed = subscribed
+	return nil
+}
+
+// updateReadiness marks all keys of the scopes whose readiness has changed, and reports whether there were any.
+func (s *session) updateReadiness() (changed bool) {
+	for namespace, sc := range s.catalog.scopes {
+		now := min(s.readinessOf(sc.services), s.readinessOf(sc.slices))
+		if now != s.readiness[sc] {
+			s.readiness[sc] = now
+			s.outbox.markNamespace(namespace)
+			changed = true
+		}
+	}
+	return changed
+}
+
+func (s *session) readinessOf(w *watcher) readiness {
+	switch state := w.state(); {
+	case state.err != nil:
+		return failing
+	case state.listed < max(1, s.requiredLists[w]):
+		return listing
+	}
+	return ready
+}
+
+// answer returns false if the answer has to wait. updateReadiness then marks the key again.
+func (s *session) answer(key endpoints.Key) (endpoints.Answer, bool) {
+	sc, watched := s.catalog.scopeOf(key.Namespace)
+	if !watched || s.readiness[sc] == failing {
+		return endpoints.Answer{}, true
+	}
+	if s.readiness[sc] == listing {
+		return endpoints.Answer{}, false
+	}
+	return s.catalog.resolve(sc, key), true
+}
+
+func (s *session) notify(services []cache.ObjectName) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, service := range services {
+		if s.subscribed.Has(service) {
+			s.changed.Insert(service)
+		}
+	}
+	raise(s.wake)
+}
+
+func (s *session) takeChanged() sets.Set[cache.ObjectName] {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed := s.changed
+	s.changed = sets.New[cache.ObjectName]()
+	return changed
+}
