@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/informers"
@@ -31,6 +32,7 @@ import (
 	templateinformers "github.com/holdfast-project/holdfast/generated/informers/externalversions/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -55,6 +57,8 @@ type Options struct {
 	GateDir       string
 	HealthAddress string
 	AllowUnsafe   bool
+	// EndpointNamespaces is empty for all namespaces.
+	EndpointNamespaces []string
 }
 
 // AddFlags registers the flags. env looks up the downward API's environment variables, which
@@ -64,6 +68,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&o.Namespace, "namespace", env("POD_NAMESPACE"), "namespace of the template and of the objects stored for it (defaults to $POD_NAMESPACE)")
 	flags.StringVar(&o.Template, "template", "", "name of the HAProxyTemplateConfig to reconcile (required)")
 	flags.StringVar(&o.Identity, "identity", env("POD_NAME"), "leader election identity, to which a unique suffix is added (defaults to $POD_NAME, or else the host name)")
+	flags.StringSliceVar(&o.EndpointNamespaces, "endpoint-namespaces", nil, "namespaces whose Services and EndpointSlices are watched and streamed to the proxies; if empty, all namespaces")
 	flags.IntVar(&o.AgentPort, "agent-port", 9444, "port that the agents listen on")
 	flags.StringVar(&o.AgentCertDir, "agent-cert-dir", "/etc/holdfast/tls", "directory with the controller's tls.crt, tls.key and ca.crt; changes are reloaded")
 	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that validates outputs; use the version that the proxies run")
@@ -87,6 +92,11 @@ func (o *Options) Validate() error {
 	if _, _, err := net.SplitHostPort(o.HealthAddress); err != nil {
 		problems = append(problems, fmt.Errorf("--health-address: %w", err))
 	}
+	for _, namespace := range o.EndpointNamespaces {
+		if len(validation.IsDNS1123Label(namespace)) > 0 {
+			problems = append(problems, fmt.Errorf("--endpoint-namespaces: %q is not the name of a namespace; omit the flag to watch all", namespace))
+		}
+	}
 	return errors.Join(problems...)
 }
 
@@ -97,7 +107,7 @@ type Controller struct {
 	// sizeLimit is the size limit of a checkpoint. Tests lower it.
 	sizeLimit capacity.Limit
 
-	agents    fleet.Agents
+	agents    Agents
 	checker   Checker
 	transport http.RoundTripper
 
@@ -116,6 +126,7 @@ type Controller struct {
 	health          *health
 
 	templates *templateWatch
+	sender    *sender.Sender
 	// inputs and pods are set before the first election.
 	inputs *inputs
 	pods   *fleet.Discovery
@@ -136,7 +147,7 @@ type Checker interface {
 type Parts struct {
 	// Config connects to the Kubernetes API server.
 	Config  *rest.Config
-	Agents  fleet.Agents
+	Agents  Agents
 	Checker Checker
 	// Documents fetches httpResources. If it is nil, they are fetched over the network.
 	Documents http.RoundTripper
@@ -167,7 +178,7 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 }
 
 // Assemble creates a controller from its parts. It uses only the Namespace, Template, Identity,
-// AgentPort and HealthAddress options.
+// EndpointNamespaces, AgentPort and HealthAddress options.
 func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Controller, error) {
 	host, hostErr := os.Hostname()
 	name := cmp.Or(options.Identity, host)
@@ -181,7 +192,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
 	metrics := NewMetrics(registry)
-	return &Controller{
+	c := &Controller{
 		agents: parts.Agents, checker: parts.Checker, transport: parts.Documents, options: options, identity: election.NewIdentity(name),
 		kubernetes: core, haptic: haptic, dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
 		templateClient: haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
@@ -189,7 +200,9 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(registry),
 		publishMetrics: publish.NewMetrics(registry), fleetMetrics: fleet.NewMetrics(registry), health: newHealth(),
 		templates: &templateWatch{changed: fleet.NewSignal()}, inputsChanged: fleet.NewSignal(), sizeLimit: publish.MaxCheckpointBytes,
-	}, nil
+	}
+	c.sender = c.newSender(name)
+	return c, nil
 }
 
 // Run runs the controller and serves health and metrics until ctx ends. It then drains the term,
@@ -286,6 +299,7 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, pods.Informer().HasSynced) && ctx.Err() == nil {
 		return errors.New("the template and pod watches stopped before they synced")
 	}
+	background.Go(func() { c.sender.Run(processCtx) })
 	return nil
 }
 
@@ -301,8 +315,9 @@ func (c *Controller) patchIngressStatus(ctx context.Context, name cache.ObjectNa
 	return err
 }
 
-// wakeFleet makes the running term discover the proxy pods again.
+// wakeFleet makes the sender and the running term discover the proxy pods again.
 func (c *Controller) wakeFleet() {
+	c.sender.PodsChanged()
 	if t := c.term.Load(); t != nil {
 		t.fleet.Wake()
 		t.fleetReporter.changed.Raise()

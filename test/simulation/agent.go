@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
@@ -147,6 +148,17 @@ func (a *agentClient) State(ctx context.Context, target client.Target, opts clie
 		return nil, refusal
 	}
 	return state, nil
+}
+
+// Stream bypasses the schedule, like the sender's watches.
+func (a *agentClient) Stream(_ context.Context, target client.Target) (stream.SenderEnd, error) {
+	at := a.agentAt(target.Address)
+	if at == nil {
+		return nil, errNetwork
+	}
+	at.mu.Lock()
+	defer at.mu.Unlock()
+	return at.StreamLocked(target, func() bool { return !at.unreachable && !a.network.isDead(a.process) })
 }
 
 func (a *agentClient) Announce(ctx context.Context, target client.Target, epoch uint64) (floor api.Floor, err error) {

@@ -37,6 +37,10 @@ const readElection = "get leases " + electionName
 // componentInputs is the component that stores the last known good inputs and the signing key.
 const componentInputs = "store"
 
+// componentSender is the sender of endpoints. Its requests are delivered at once, so that the schedule's decisions go
+// to the configuration path. Package streams simulates its faults.
+const componentSender = "sender"
+
 var errNetwork = errors.New("simulated network: connection lost")
 
 // item is a request, reply or watch event that waits on the network until the schedule releases
@@ -215,6 +219,8 @@ type transport struct {
 	*network
 	process string
 	server  http.RoundTripper
+	// direct bypasses the schedule, also for watch events.
+	direct http.RoundTripper
 }
 
 type roundTripResult struct {
@@ -243,6 +249,9 @@ func (w *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		return nil, err // The request is never sent.
 	}
 	i := &item{process: w.process, class: classRead, target: targetOf(request), body: body, component: callerComponent()}
+	if i.component == componentSender {
+		return w.direct.RoundTrip(request)
+	}
 	i.key = w.process + " " + i.component + " " + i.target
 	if request.Method == http.MethodGet {
 		return w.forward(request.Context(), request, i)
@@ -380,6 +389,9 @@ func componentAt(counter uintptr) string {
 	frames := runtime.CallersFrames([]uintptr{counter})
 	for {
 		frame, more := frames.Next()
+		if strings.Contains(frame.Function, "/endpoints/sender.") {
+			return componentSender
+		}
 		if strings.Contains(frame.Function, "(*ReportWriter)") {
 			return "report"
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/pkg/controller"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 // process is one run of a controller.
@@ -56,7 +57,7 @@ func (w *world) start(pod string) *process {
 	c, err := controller.Assemble(controller.Options{
 		Namespace: namespace, Template: templateName, Identity: pod, AgentPort: agentPort,
 	}, controller.Parts{
-		Config:  kubeconfig.WithRelistOnInterrupt(overNetwork(config, w.network, p.name)),
+		Config:  kubeconfig.WithRelistOnInterrupt(w.overNetwork(config, p.name)),
 		Agents:  &agentClient{world: w, process: p.name},
 		Checker: &fakeHAProxy{world: w, upgraded: p.upgraded},
 	}, prometheus.NewRegistry())
@@ -72,9 +73,9 @@ func (w *world) start(pod string) *process {
 	return p
 }
 
-func overNetwork(config *rest.Config, n *network, process string) *rest.Config {
+func (w *world) overNetwork(config *rest.Config, process string) *rest.Config {
 	through := rest.CopyConfig(config)
-	through.Transport = &transport{network: n, process: process, server: config.Transport}
+	through.Transport = &transport{network: w.network, process: process, server: config.Transport, direct: w.server.Config(fakeapi.Admin).Transport}
 	return through
 }
 

@@ -15,6 +15,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/follower"
 )
 
 // DefaultVersion is the HAProxy version that a new Agent reports.
@@ -69,6 +71,10 @@ type Agent struct {
 	beforeSchedule appliedSet
 	// waiting cancels the requests that are delayed or hang.
 	waiting []context.CancelFunc
+
+	follower *follower.Follower
+	// incoming holds the references of the applies in progress.
+	incoming map[*client.ApplyRequest][]endpoints.Reference
 }
 
 // Behavior configures an Agent. The zero value is a healthy agent that responds immediately.
@@ -79,6 +85,8 @@ type Behavior struct {
 	// Down is returned for every request. Hang blocks every request until it is canceled.
 	Down error
 	Hang bool
+	// RefuseStreams ends and refuses endpoint streams, but not other requests.
+	RefuseStreams bool
 
 	// Rejects returns HAProxy's error message for an output, or "" if HAProxy loads it.
 	Rejects func(Output) string
@@ -135,7 +143,8 @@ type Record struct {
 // New returns the agent of a pod that runs the bootstrap configuration. Agents may share a lock, so
 // that a hook of one can inspect the others.
 func New(name, uid string, lock sync.Locker) *Agent {
-	return &Agent{Locker: lock, name: name, uid: uid, State: &api.State{
+	return &Agent{Locker: lock, name: name, uid: uid, incoming: map[*client.ApplyRequest][]endpoints.Reference{}, State: &api.State{
+		Endpoints:  &endpoints.Status{},
 		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
 		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
@@ -211,6 +220,9 @@ func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts clien
 	state.Files = maps.Clone(state.Files)
 	state.Verified = state.Verified && opts.Verify
 	state.EpochFloor = a.Fence.LeaderEpoch
+	if state.Endpoints != nil && a.follower != nil {
+		state.Endpoints = new(a.follower.Status())
+	}
 	if opts.WithoutPlan {
 		state.AppliedPlan = nil
 	}

@@ -60,6 +60,11 @@ func (a *Agent) ApplyLocked(ctx context.Context, target client.Target, request c
 	if err := a.sleep(ctx, a.Delay); err != nil {
 		return nil, err
 	}
+	done, err := a.awaitEndpoints(ctx, &request)
+	defer done()
+	if err != nil {
+		return nil, err
+	}
 
 	// 2. Check it.
 	if err := m.Validate(); err != nil {

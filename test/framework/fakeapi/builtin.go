@@ -115,6 +115,10 @@ func builtInKinds() ([]*kind, error) {
 			rules: configMapRules, unconditional: true,
 		},
 		{
+			kind: "Service", gvr: core("services"), singular: "service", shortNames: []string{"svc"},
+			rules: rules{validate: validateMeta}, unconditional: true,
+		},
+		{
 			kind: "EndpointSlice", gvr: discoveryv1.SchemeGroupVersion.WithResource("endpointslices"), singular: "endpointslice",
 			rules: rules{validate: validateMeta}, unconditional: true,
 		},

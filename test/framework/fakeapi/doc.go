@@ -5,7 +5,7 @@
 // testing/synctest bubble with virtual time.
 //
 // It serves Holdfast's CRDs from manifests/base/crd, as well as Leases, Pods, Secrets, ConfigMaps,
-// EndpointSlices, Ingresses and Events. Custom resources pass through kube-apiserver's own strategy,
+// Services, EndpointSlices, Ingresses and Events. Custom resources pass through kube-apiserver's own strategy,
 // defaulting, pruning and validation code. All kinds use the real field managers.
 //
 // # Contract test

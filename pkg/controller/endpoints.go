@@ -1,0 +1,75 @@
+package controller
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// Agents connects to the agents of the proxy pods. A client.Client implements it.
+type Agents interface {
+	fleet.Agents
+	Stream(ctx context.Context, target client.Target) (stream.SenderEnd, error)
+}
+
+// newSender returns the sender of endpoints. It may run once c.pods is set.
+func (c *Controller) newSender(name string) *sender.Sender {
+	targets := &streamTargets{port: c.options.AgentPort}
+	return sender.New(sender.Config{
+		Name: name, Client: c.kubernetes, Namespaces: c.options.EndpointNamespaces,
+		Pods: func() ([]sender.Pod, addresses.Reserved) {
+			all, _ := c.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
+			return targets.update(all, c.pods.Selector())
+		},
+		Dial: func(ctx context.Context, pod sender.Pod) (stream.SenderEnd, error) {
+			return c.agents.Stream(ctx, client.Target{PodName: pod.Name, PodUID: pod.UID, Address: pod.Address})
+		},
+	})
+}
+
+// controlPlaneNames are the values of the label app.kubernetes.io/name on the fleet's pods other than proxies.
+var controlPlaneNames = []string{"holdfast-controller", "holdfast-recovery", "holdfast-issuer", "holdfast-apiserver"}
+
+// streamTargets chooses the pods that get endpoints. A deleted template or a wrong podSelector must not end their
+// streams, so a pod that was chosen once stays chosen.
+type streamTargets struct {
+	port   int
+	chosen sets.Set[types.UID]
+}
+
+// update returns the proxies among the pods of the fleet's namespace, and the administrative ports of the fleet's pods.
+// If selector matches no pod, the label of the shipped proxies takes its place.
+func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]sender.Pod, addresses.Reserved) {
+	if !slices.ContainsFunc(all, func(pod *corev1.Pod) bool { return selector.Matches(labels.Set(pod.Labels)) }) {
+		selector = labels.SelectorFromSet(labels.Set{fleetstatus.ProxyLabel: fleetstatus.ProxyLabelValue})
+	}
+	var proxies []sender.Pod
+	reserved := addresses.Reserved{}
+	chosen := sets.New[types.UID]()
+	for _, pod := range all {
+		switch {
+		case pod.Status.PodIP == "", pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
+		case t.chosen.Has(pod.UID), selector.Matches(labels.Set(pod.Labels)):
+			chosen.Insert(pod.UID)
+			reserved.AddPod(pod)
+			proxies = append(proxies, sender.Pod{Name: pod.Name, UID: string(pod.UID), Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port))})
+		case slices.Contains(controlPlaneNames, pod.Labels["app.kubernetes.io/name"]):
+			reserved.AddPod(pod)
+		}
+	}
+	t.chosen = chosen
+	return proxies, reserved
+}
