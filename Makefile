@@ -117,7 +117,7 @@ test-unit: haproxy ## Run the tests that need no cluster, with the HAProxy that 
 CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
 	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render \
 	./internal/util/kubeconfig ./internal/util/probes \
-	./test/framework/agenttest ./test/framework/fakeapi
+	./test/framework/agenttest ./test/framework/fakeapi ./test/simulation/streams
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
@@ -140,6 +140,7 @@ SEED ?= 1
 sim: ## Simulate controllers under faults: make sim SCHEDULES=100000 SEED=1. Failure traces go to _output/sim.
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
 	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -run '^TestSchedules$$' ./test/simulation/streams -schedules $(SCHEDULES) -seed $(SEED)
 
 FOR ?= 90s
 

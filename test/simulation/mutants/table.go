@@ -59,6 +59,18 @@ const tenantsPrefix = "inputs: "
 
 // mutants lists the safety checks whose removal the simulation must detect.
 var mutants = []mutant{
+	{"streams: new sender does not list", []edit{{"internal/endpoints/sender/session.go",
+		"case state.listed < max(1, s.requiredLists[w]):",
+		"case state.listed < max(1, s.requiredLists[w]) && !MUTANT || state.listed == 0:"}}},
+	{"streams: earlier sender does not list again", []edit{{"internal/endpoints/follower/senders.go",
+		"if s != c.followed {",
+		"if s != c.followed && !MUTANT {"}}},
+	{"streams: lagging sender is kept", []edit{{"internal/endpoints/follower/senders.go",
+		">= maxLag {",
+		">= maxLag && !MUTANT {"}}},
+	{"streams: unknown empties a backend", []edit{{"internal/endpoints/follower/table.go",
+		"after.unknown = true",
+		"after.unknown = true\nif MUTANT {\nafter.answer = answer\n}"}}},
 	// Fencing: epochs and claims.
 	{"epoch not raised by a term", []edit{{fencingClaim,
 		"	return nextEpoch(l.Epoch)\n",
@@ -477,6 +489,12 @@ var directedTests = map[string]string{
 // unitTests is like directedTests, for the unit tests of each package. They cover what the
 // simulation does not model, such as some pod states, metrics, and an attacker who edits a Lease.
 var unitTests = map[string]map[string]string{
+	"test/simulation/streams": {
+		"streams: new sender does not list":           "TestSchedules",
+		"streams: earlier sender does not list again": "TestSchedules",
+		"streams: lagging sender is kept":             "TestSchedules",
+		"streams: unknown empties a backend":          "TestSchedules",
+	},
 	"internal/checkpoint": {
 		"base of a server delta loses its pointer": "TestNextPointers",
 		"server delta gives another output":        "TestBase_ApplyRequiresIntendedOutput",
