@@ -59,7 +59,7 @@ func newCommand() *cobra.Command {
 	root.Flags().AddFlagSet(run.Flags())
 	root.PersistentFlags().StringVar(&config.Dir, "dir", "/var/lib/holdfast", "directory that the agent shares with HAProxy")
 	logging.AddFlags(root)
-	root.AddCommand(run, newInit(config), newAlive(config), newDrain(config))
+	root.AddCommand(run, newInit(config), newAlive(config), newDrain(config), newServers(config))
 	return root
 }
 

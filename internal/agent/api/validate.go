@@ -137,6 +137,8 @@ func ValidatePath(path string) error {
 		return fmt.Errorf("has %d bytes, the limit is %d", len(path), MaxPathBytes)
 	case !utf8.ValidString(path):
 		return fmt.Errorf("must be valid UTF-8")
+	case strings.Contains(path, UnfilledConfigPath):
+		return fmt.Errorf("%q must not contain %q, which the agent reserves", path, UnfilledConfigPath)
 	case path[0] == '/':
 		return fmt.Errorf("%q must not be absolute", path)
 	}

@@ -132,6 +132,7 @@ func (s *SlotPool) fill(slot string, set *Set) error {
 	if err := s.empty(slot); err != nil {
 		return err
 	}
+	source := filepath.Join(s.Layout.Set(set.ID), FilesDir)
 	created := ""
 	for _, f := range set.Files {
 		target := filepath.Join(s.Layout.Slot(slot), FilesDir, f.Path)
@@ -141,7 +142,7 @@ func (s *SlotPool) fill(slot string, set *Set) error {
 			}
 			created = dir
 		}
-		if err := s.disk.link(filepath.Join(s.Layout.Set(set.ID), FilesDir, f.Path), target); err != nil {
+		if err := s.disk.link(filepath.Join(source, declaredPath(source, f.Path)), target); err != nil {
 			return err
 		}
 	}
@@ -229,6 +230,9 @@ func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
 		return err
 	}
 	defer root.Close()
+	if err := s.disk.unfill(root); err != nil {
+		return err
+	}
 	return s.disk.prune(root, s.files[slot], keep)
 }
 
@@ -248,7 +252,7 @@ func (s *SlotPool) empty(slot string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	names := []string{MetadataFile, PlanFile, NonceFile}
+	names := []string{MetadataFile, PlanFile, NonceFile, fillingFile}
 	for _, entry := range entries {
 		names = append(names, filepath.Join(FilesDir, entry.Name()))
 	}

@@ -127,15 +127,16 @@ func (st *Staging) Reuse(file api.File, from string) error {
 	if err := st.makeParentDir(file.Path); err != nil {
 		return err
 	}
+	sourcePath := declaredPath(root.Name(), file.Path)
 	if mode == fileMode(file.Kind) {
-		source := filepath.Join(root.Name(), file.Path)
+		source := filepath.Join(root.Name(), sourcePath)
 		if err := st.disk.link(source, filepath.Join(st.Root.Name(), file.Path)); err == nil {
 			st.Have[file.Path] = true
 			return nil
 		}
 		// Linking fails across devices and on some file systems. Copy the file instead.
 	}
-	source, err := root.Open(file.Path)
+	source, err := root.Open(sourcePath)
 	if err != nil {
 		return err
 	}
@@ -153,6 +154,9 @@ func (st *Staging) PruneLeftovers(declared map[string]api.File) error {
 func (st *Staging) VerifyLeftovers() error {
 	if len(st.Leftovers) == 0 {
 		return nil
+	}
+	if err := st.disk.unfill(st.Root); err != nil {
+		return err
 	}
 	intact := make(map[string]api.File, len(st.Leftovers))
 	var foreign []string

@@ -83,10 +83,16 @@ func (a *agent) load(ctx context.Context, staged *filestore.Set) haproxy.ReloadR
 // reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload
 // interval.
 func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
+	a.trackOutputs(ctx)
+	if nonce == a.nonce() {
+		a.refill(ctx) // prepareSwitch fills any other set.
+	}
 	began := time.Now()
 	a.haproxy.SetReplaced(ctx, true)
 	outcome := a.haproxy.Reload(ctx, nonce)
-	if outcome.Result != api.OutcomeReload {
+	if outcome.Result == api.OutcomeReload {
+		a.correctNewWorker(ctx, outcome.After)
+	} else {
 		a.haproxy.SetReplaced(ctx, false)
 	}
 	a.lastReload = time.Now()
@@ -142,7 +148,7 @@ func (a *agent) switchToSet(ctx context.Context, act *activation) error {
 	return a.executeSwitch()
 }
 
-// prepareSwitch records the upcoming switch in the journal. It first creates the symlinks for both
+// prepareSwitch fills the set and records the upcoming switch in the journal. It first creates the symlinks for both
 // the switch and its rollback, so that a full disk cannot block the rollback.
 //
 // workerModified means that runtime operations have changed the worker. Such a worker may hold a
@@ -151,6 +157,9 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	previous, err := os.Readlink(a.layout.Current())
 	if err != nil {
 		return fmt.Errorf("reading the current symlink: %w", err)
+	}
+	if err := a.fill(act.staged); err != nil {
+		return err
 	}
 	p := act.pending
 	p.Set = act.staged.ID

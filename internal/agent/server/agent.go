@@ -12,8 +12,10 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 )
 
 // Names of invariants, as reported in the state and in metrics.
@@ -37,6 +39,8 @@ type agent struct {
 	slots   *filestore.SlotPool
 	haproxy *haproxy.Client
 	metrics *metrics
+	// endpoints changes the streamed servers on its own goroutine, without the lock.
+	endpoints *streamed.Updater
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
 	// maxDraining and routingWait are the constants of the same names, except in tests.
@@ -70,16 +74,29 @@ type agent struct {
 	driftAfterLoad  *driftError // drift found right after the current set was loaded
 	verifiedAt      time.Time   // end of the last verification of all files and the worker; zero if it was incomplete
 
+	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
+	outputs  map[string]*streamed.Output // by the proof of the configuration
+	tracked  map[string]*streamed.Output // the last argument of endpoints.Track
+	filled   map[string]filledConfig     // by set ID
+	lastFill time.Time
+
 	published atomic.Pointer[snapshot]
 }
 
 func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
-	return &agent{
+	a := &agent{
 		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
 		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
 		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: routingWait,
 		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
+		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
 	}
+	a.endpoints = streamed.New(streamed.Config{
+		Files: endpointfiles.In(l.Dir), WorkerSocket: l.WorkerSocket(),
+		MaxDraining: maxDraining, DrainingClosed: a.metrics.drainingClosed, ApplySeconds: a.metrics.endpointsApply,
+	})
+	registerEndpointsAge(config.Registry, a.endpoints.Status)
+	return a
 }
 
 // ready reports whether start has finished.
@@ -103,6 +120,7 @@ func (a *agent) watch(ctx context.Context) {
 			} else {
 				a.refresh(ctx)
 			}
+			a.maintainEndpoints(ctx)
 			a.publishState()
 			a.lock.Release(1)
 		}
@@ -263,7 +281,14 @@ func (a *agent) checkFiles() error {
 	if err := a.checkCurrentLink(); err != nil {
 		return err
 	}
-	return filestore.VerifySetFiles(a.layout, a.current)
+	return a.verifySet(a.current)
+}
+
+func (a *agent) verifySet(s *filestore.Set) error {
+	if err := filestore.VerifySetFiles(a.layout, s); err != nil {
+		return err
+	}
+	return a.verifyFilled(s)
 }
 
 func (a *agent) checkCurrentLink() error {

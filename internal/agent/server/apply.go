@@ -60,6 +60,9 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 	defer a.lock.Release(1)
 	defer a.publishState()
 	result, err := a.applyLocked(ctx, up)
+	if !errors.Is(err, errNoEndpoints) { // Otherwise the answers can arrive before the retry.
+		a.setIncoming(ctx, nil)
+	}
 	if err == nil {
 		return result, nil
 	}
@@ -107,6 +110,9 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
 	if takeover {
 		pending.NewTemplateUID = up.template.uid
+	}
+	if err := a.awaitEndpoints(ctx, up); err != nil {
+		return nil, err
 	}
 	if m.Canary != nil {
 		return a.applyCanary(ctx, up, pending)
@@ -188,13 +194,17 @@ func (a *agent) isInSync(ctx context.Context) bool {
 // completeSet adds the files that the request omitted to a set that HAProxy may have to load. When it succeeds, every
 // file of the set has been hashed during this apply.
 func (a *agent) completeSet(up *upload, staged *filestore.Set) error {
-	if err := up.staging.VerifyLeftovers(); err != nil {
-		return err
-	}
-	if err := a.reuseUnsentFiles(up); err != nil {
+	if err := a.collectFiles(up); err != nil {
 		return err
 	}
 	return up.staging.Finish(staged)
+}
+
+func (a *agent) collectFiles(up *upload) error {
+	if err := up.staging.VerifyLeftovers(); err != nil {
+		return err
+	}
+	return a.reuseUnsentFiles(up)
 }
 
 // reuseUnsentFiles takes the files that the request omitted from existing sets. If any are

@@ -169,16 +169,16 @@ func (c *runtimeClient) compareServers(ctx context.Context) error {
 	if want == nil {
 		return nil
 	}
-	want.draining = c.draining
 	check := func(command string, want *backendConfig) error {
+		want.draining = c.draining
+		want.output = c.output
 		return c.cli.Stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
 	}
 	backends := sets.List(c.changedBackends)
-	if c.changedBackends == nil || len(want.list)+want.skipped <= (len(backends)+1)*serversPerQuery ||
+	if c.changedBackends == nil || len(want.list)+want.skipped+len(c.output.Backends()) <= (len(backends)+1)*serversPerQuery ||
 		slices.ContainsFunc(backends, func(name string) bool { return !api.NamePattern.MatchString(name) }) {
 		if c.changedBackends != nil {
 			want = parseServers(config)
-			want.draining = c.draining
 		}
 		return check("show servers state", want)
 	}

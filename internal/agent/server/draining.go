@@ -59,7 +59,11 @@ func (a *agent) recordDraining(objects map[string]drainingObject) {
 	if len(objects) > 0 {
 		a.journal.Draining = drainingSet{Worker: a.observed.WorkerID(), Objects: objects}
 	}
-	a.metrics.draining.Set(float64(len(objects)))
+	a.reportDraining()
+}
+
+func (a *agent) reportDraining() {
+	a.metrics.draining.Set(float64(len(a.journal.Draining.Objects) + a.endpoints.Draining()))
 }
 
 // sweepDraining deletes the draining objects whose requests have ended, and enforces maxDraining.

@@ -68,10 +68,12 @@ func (d *driftCheck) steps() []driftStep {
 	a := d.agent
 	steps := []driftStep{
 		func(context.Context, *runtimeClient) error {
-			return errors.Join(a.checkCurrentLink(), filestore.VerifySetLayout(a.layout, a.current))
+			return errors.Join(a.checkCurrentLink(), filestore.VerifySetLayout(a.layout, a.current), a.verifyFilled(a.current))
 		},
 		d.listLoadedFiles,
-		func(ctx context.Context, c *runtimeClient) error { return c.compareServers(ctx) },
+		func(ctx context.Context, c *runtimeClient) error {
+			return errors.Join(c.compareServers(ctx), a.auditEndpoints(ctx))
+		},
 		func(ctx context.Context, c *runtimeClient) error { return c.compareCRTLists(ctx) },
 	}
 	for group := range uint64(fileGroups) {

@@ -107,6 +107,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	state := published.state
 	state.Files = published.accepted.FileStates()
+	state.Endpoints = new(s.agent.endpoints.Status())
 	state.Verified = verify
 	if !withPlan {
 		state.AppliedPlan = nil

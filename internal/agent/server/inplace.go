@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -84,7 +83,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
 	defer cancel()
 	var updateErr error
-	act.ops, updateErr = worker.run(opsCtx, up.manifest.Ops)
+	act.ops, updateErr = a.runOps(opsCtx, worker, staged, up.manifest.Ops)
 	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
 	a.recordDraining(worker.draining)
 	var saving errgroup.Group
@@ -226,7 +225,7 @@ func (a *agent) changedBackends(staged *runtimeClient, ops []plan.Operation) set
 
 // committedConfig reads the configuration of the committed set, which must exist.
 func (a *agent) committedConfig() (string, error) {
-	text, err := filestore.ReadBounded(filepath.Join(a.layout.Set(a.current.ID), filestore.FilesDir, api.ConfigPath), api.MaxApplyBytes)
+	text, err := filestore.ReadBounded(a.layout.Config(a.current.ID), api.MaxApplyBytes)
 	return string(text), err
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +51,7 @@ func (a *agent) listenersOf(set *filestore.Set) []listener {
 	if set == nil {
 		return nil
 	}
-	config, err := os.ReadFile(filepath.Join(a.layout.Set(set.ID), filestore.FilesDir, api.ConfigPath))
+	config, err := os.ReadFile(a.layout.Config(set.ID))
 	if err != nil {
 		return nil
 	}

@@ -3,6 +3,8 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
 // metrics holds the agent's Prometheus metrics.
@@ -21,6 +23,7 @@ type metrics struct {
 	draining          prometheus.Gauge
 	drainingClosed    prometheus.Counter
 	reloadsScheduled  prometheus.Counter
+	endpointsApply    prometheus.Histogram
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -55,6 +58,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			"Number of removed servers and backends that HAProxy keeps until their open requests end.")),
 		drainingClosed: in.NewCounter(counter("draining_servers_closed_total",
 			"Number of times that a removed server's connections were closed to stay within the limit on draining servers.")),
+		endpointsApply: in.NewHistogram(prometheus.HistogramOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_apply_seconds",
+			Help:    "Time from storing a change of a backend's endpoints until HAProxy is verified to have it.",
+			Buckets: []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2, 10, 30},
+		}),
 		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
 			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
 	}
@@ -64,4 +72,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		m.violations.WithLabelValues(name)
 	}
 	return m
+}
+
+func registerEndpointsAge(reg prometheus.Registerer, status func() endpoints.Status) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_age_seconds",
+		Help: "Time for which the pod's endpoints have been unconfirmed by a controller or unapplied to HAProxy, whichever is longer. It is 0 if no backend names a Service.",
+	}, func() float64 {
+		s := status()
+		return max(s.UnconfirmedFor, s.UnappliedFor).Seconds()
+	})
 }

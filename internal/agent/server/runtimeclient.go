@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
@@ -48,6 +49,8 @@ type runtimeClient struct {
 	changedBackends sets.Set[string]
 	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
 	servers func() *backendConfig
+	// output tells the streamed servers, which are not compared with the configuration, from the others.
+	output *streamed.Output
 	// committedServers is like servers, for the set that an update starts from.
 	committedServers func() *backendConfig
 	// draining starts as a copy of the agent's draining objects. Operations update it.
@@ -72,12 +75,13 @@ func (a *agent) newRuntimeClient(s *filestore.Set, socket, prefix string) (*runt
 		return nil, err
 	}
 	config := sync.OnceValues(func() (string, error) {
-		content, err := root.ReadFile(api.ConfigPath)
+		content, err := root.ReadFile(filepath.Base(a.layout.Config(s.ID)))
 		return string(content), err
 	})
 	c := &runtimeClient{cli: &a.haproxy.CLI, socket: socket, prefix: prefix, root: root, files: s.Index, config: config}
 	c.servers = c.parseServersOnce(config)
 	c.committedServers = c.parseServersOnce(a.committedConfig)
+	c.output = a.outputOf(s)
 	c.routingWait = a.routingWait
 	c.draining = a.drainingObjects()
 	c.crtLists = sync.OnceValues(c.readCRTLists)

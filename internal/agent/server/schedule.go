@@ -107,7 +107,10 @@ func removedBackends(ops []plan.Operation) map[string]bool {
 // the reload. Failures are harmless because the reload loads the whole output. Until then, the
 // worker matches neither set and is not compared.
 func (a *agent) applyOpsEarly(ctx context.Context, staged *filestore.Set, ops []plan.Operation) {
-	ops = earlyOps(ops)
+	// Like a route, a reference takes effect with the reload. Until then, its backend keeps its source of servers.
+	ops = slices.DeleteFunc(earlyOps(ops), func(op plan.Operation) bool {
+		return a.outputOf(a.current).Has(op.Backend) || a.outputOf(staged).Has(op.Backend)
+	})
 	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {
 		return
 	}

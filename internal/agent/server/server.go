@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -119,6 +120,7 @@ type Server struct {
 	uploadTimeout time.Duration
 	// stopping is closed when Run begins to shut down.
 	stopping <-chan struct{}
+	streams  sync.WaitGroup
 }
 
 // New validates the configuration and loads the TLS certificates. It does not write to disk.
@@ -162,6 +164,7 @@ func (s *Server) Run(ctx context.Context) error {
 	local.HandleFunc("GET "+api.RouteDrain, s.handle(api.StageState, s.drain))
 	group, ctx := errgroup.WithContext(ctx)
 	s.stopping = ctx.Done()
+	defer s.streams.Wait()
 	for _, e := range []endpoint{
 		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: s.apiHandler(s.controllerOnly), tlsConfig: s.certs.Server()},
 		{name: "health", network: "tcp", address: s.agent.config.HealthAddress, handler: health},
@@ -174,6 +177,10 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 		group.Go(func() error { return e.serve(ctx, listener) })
 	}
+	group.Go(func() error {
+		s.agent.endpoints.Run(ctx)
+		return nil
+	})
 	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
 		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))
@@ -246,6 +253,7 @@ func (s *Server) apiHandler(authorize func(http.HandlerFunc) http.HandlerFunc) h
 	mux := s.probes()
 	mux.HandleFunc("GET "+api.RouteState, authorize(s.handle(api.StageState, s.requireTarget(s.state))))
 	mux.HandleFunc("POST "+api.RouteApply, authorize(s.handle(api.StageFiles, s.requireTarget(s.apply))))
+	mux.HandleFunc("GET "+api.RouteEndpoints, authorize(s.streamEndpoints))
 	mux.HandleFunc("PUT "+api.RouteEpoch, authorize(s.handle(api.StageIdentity, s.requireTarget(s.epoch))))
 	return mux
 }

@@ -13,6 +13,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
@@ -49,6 +51,8 @@ type backendConfig struct {
 	profiles map[string]string
 	// draining has the removed servers that the worker may still have.
 	draining map[string]drainingObject
+	// output identifies the streamed servers.
+	output *streamed.Output
 	// index is built on the first lookup that misses the expected position.
 	index map[serverKey]int
 	// requested is the backend that the response was requested for, or empty for all backends.
@@ -275,13 +279,6 @@ var nonBackendSections = []string{
 	"http-errors", "cache", "program", "fcgi-app", "crt-store", "traces", "log-profile",
 }
 
-// Bits of the srv_admin_state column in "show servers state".
-const (
-	forcedMaintenance     = 0x01
-	configuredMaintenance = 0x04
-	forcedDrain           = 0x08
-)
-
 // serverTable parses a "show servers state" response one line at a time.
 type serverTable struct {
 	columns map[string]int // column index by name; varies with the HAProxy version
@@ -370,8 +367,10 @@ func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
 		server = want.list[i]
 		t.next = i + 1
 		server.fullyParsed = server.fullyParsed && want.plainDefaults
+	case want.output.Owns(string(backend), string(name)):
+		return nil // auditEndpoints compares it.
 	case want.isDraining(backend, name):
-		if admin, _ := strconv.Atoi(string(t.value("srv_admin_state"))); admin&forcedMaintenance == 0 {
+		if admin, _ := strconv.Atoi(string(t.value("srv_admin_state"))); admin&haproxy.ForcedMaintenance == 0 {
 			return &driftError{violationServers, fmt.Sprintf("server %s/%s: was removed, but is not in maintenance", backend, name)}
 		}
 		return nil
@@ -405,11 +404,11 @@ func (t *serverTable) compareServer(server serverConfig) error {
 	if err != nil {
 		return nil // This HAProxy version lacks the column.
 	}
-	disabled := admin&configuredMaintenance != 0
+	disabled := admin&haproxy.ConfiguredMaintenance != 0
 	if server.fullyParsed {
 		disabled = server.disabled
 	}
-	if admin&forcedDrain != 0 || (admin&forcedMaintenance != 0) != disabled {
+	if admin&haproxy.ForcedDrain != 0 || (admin&haproxy.ForcedMaintenance != 0) != disabled {
 		return errors.New("state differs")
 	}
 	return nil

@@ -27,11 +27,13 @@ func (a *agent) start(ctx context.Context) error {
 	}
 	defer a.lock.Release(1)
 	a.restoreState(ctx)
+	a.restoreOutputs(ctx)
 	if a.journal.Pending != nil {
 		if err := a.resolvePending(ctx); err != nil {
 			return fmt.Errorf("resolving an interrupted apply: %w", err)
 		}
 	}
+	a.setIncoming(ctx, nil)
 	a.removeUnusedSets(ctx)
 	a.removeTempFiles(ctx)
 	if err := a.verifyFiles(ctx); err != nil {
@@ -111,7 +113,7 @@ func (a *agent) resolvePending(ctx context.Context) error {
 	}
 	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
 	if err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce() && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
-		err := filestore.VerifySetFiles(a.layout, adopted)
+		err := a.verifySet(adopted)
 		if target, _ := os.Readlink(a.layout.Current()); err == nil && target == filestore.CurrentTarget(interrupted.Set) {
 			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
 			return a.adopt(ctx, adopted, interrupted, seen)
@@ -131,6 +133,9 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 	case adopted.UpdatedWorker != nil:
 		outcome = api.OutcomeRuntime
 	case seen.WorkerID() != p.Worker:
+		if err := a.fill(adopted); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to update the servers in HAProxy's files, will retry")
+		}
 		again := a.reload(ctx, adopted.Nonce())
 		if again.Result != api.OutcomeReload {
 			return errors.Join(again.Err, a.revertSwitch())

@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 
+	"k8s.io/klog/v2"
+
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 )
@@ -115,6 +117,10 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 	a.repairWorker(ctx)
 	if err := a.compareCurrent(ctx, false); err != nil {
 		return nil, err
+	}
+	if err := a.auditEndpoints(ctx); err != nil {
+		// A receipt does not cover streamed servers. The age of the endpoints reports a worker that cannot be updated.
+		klog.FromContext(ctx).Error(err, "Failed to compare the worker's servers with the endpoints")
 	}
 	a.noteVerified()
 	a.publishState()

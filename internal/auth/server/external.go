@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/holdfast-project/holdfast/internal/auth/policy"
-	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 const (
@@ -46,7 +44,7 @@ type externalAuth struct {
 
 func newExternalAuth(dir string) *externalAuth {
 	return &externalAuth{
-		backends: backends{path: filepath.Join(dir, plan.ConfigPath)},
+		backends: backends{dir: dir},
 		// As for other backends, the Ingress API provides no CA with which to verify pods.
 		pods:   newTransport(podConnectTimeout, &tls.Config{InsecureSkipVerify: true}),
 		remote: newTransport(remoteConnectTimeout, nil),
@@ -163,7 +161,7 @@ func (e *externalAuth) send(ctx context.Context, target policy.Target, subreques
 		transport = e.pods
 		addresses, err = e.backends.serversOf(target.Backend)
 		if err != nil {
-			return nil, fmt.Errorf("reading HAProxy's configuration: %w", err)
+			return nil, fmt.Errorf("reading the addresses of the authentication Service: %w", err)
 		}
 		if len(addresses) == 0 {
 			return nil, errors.New("the authentication Service has no ready endpoints")

@@ -37,11 +37,15 @@ type Config struct {
 	ConfirmedAt time.Time
 	// UnappliedFor, if set, provides Status.UnappliedFor. It must not block.
 	UnappliedFor func() time.Duration
+	// Limited, if set, returns more namespaces that exceed their limit, for example because several backends name the same
+	// Service port. It must not block.
+	Limited func() []string
 }
 
 // Follower receives endpoints from senders. It is safe for concurrent use.
 type Follower struct {
 	unappliedFor func() time.Duration
+	limited      func() []string
 
 	mu          sync.Mutex
 	table       *table
@@ -54,7 +58,7 @@ type Follower struct {
 // New returns a Follower without a subscription.
 func New(config Config) *Follower {
 	f := &Follower{
-		unappliedFor: config.UnappliedFor, confirmedAt: config.ConfirmedAt,
+		unappliedFor: config.UnappliedFor, limited: config.Limited, confirmedAt: config.ConfirmedAt,
 		table: newTable(config.Stored, time.Now()), answered: make(chan struct{}),
 	}
 	if f.confirmedAt.IsZero() {
@@ -147,6 +151,10 @@ func (f *Follower) Status() endpoints.Status {
 	f.mu.Unlock()
 	if f.unappliedFor != nil {
 		status.UnappliedFor = f.unappliedFor()
+	}
+	if f.limited != nil {
+		names := slices.Compact(slices.Sorted(slices.Values(append(status.LimitedNamespaces, f.limited()...))))
+		status.LimitedNamespaces = names[:min(len(names), endpoints.MaxListedNamespaces)]
 	}
 	return status
 }

@@ -1,0 +1,86 @@
+package haproxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+)
+
+// maxConnResponseBytes fits the state of more than 200,000 servers.
+const maxConnResponseBytes = 64 << 20
+
+// prompt ends each response in interactive mode.
+const prompt = "\n> "
+
+// Conn is an interactive CLI connection. Unlike separate queries, all of its commands reach the same worker. An open
+// Conn keeps a replaced worker alive, so close it soon.
+type Conn struct {
+	// Worker describes the worker at the time of the connection.
+	Worker WorkerInfo
+
+	socket net.Conn
+	reader *bufio.Reader
+}
+
+// Connect opens a connection to the worker that accepts on a worker socket. ctx applies only to dialing.
+func Connect(ctx context.Context, socket string) (*Conn, error) {
+	dialer := net.Dialer{Timeout: CommandTimeout}
+	raw, err := dialer.DialContext(ctx, "unix", socket)
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{socket: raw, reader: bufio.NewReader(raw)}
+	responses, err := c.Run("prompt", "show info")
+	if err == nil {
+		c.Worker, err = parseInfo(responses[1])
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// Close closes the connection.
+func (c *Conn) Close() { c.socket.Close() }
+
+// Run sends commands of one line each, and returns their responses. It takes at most CommandTimeout. All commands are
+// sent before any response is read, so they must fit into the socket's buffer. After an error, the Conn is unusable.
+func (c *Conn) Run(commands ...string) ([]string, error) {
+	if err := c.socket.SetDeadline(time.Now().Add(CommandTimeout)); err != nil {
+		return nil, err
+	}
+	if _, err := io.WriteString(c.socket, strings.Join(commands, "\n")+"\n"); err != nil {
+		return nil, fmt.Errorf("sending commands to the worker: %w", err)
+	}
+	responses := make([]string, len(commands))
+	for i := range commands {
+		response, err := c.readResponse()
+		if err != nil {
+			return nil, fmt.Errorf("reading the worker's response: %w", err)
+		}
+		responses[i] = response
+	}
+	return responses, nil
+}
+
+func (c *Conn) readResponse() (string, error) {
+	var response []byte
+	for len(response) < maxConnResponseBytes {
+		part, err := c.reader.ReadSlice(prompt[len(prompt)-1])
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return "", err
+		}
+		response = append(response, part...)
+		if text, ended := bytes.CutSuffix(response, []byte(prompt)); ended {
+			return string(text), nil
+		}
+	}
+	return "", fmt.Errorf("exceeds %d bytes", maxConnResponseBytes)
+}

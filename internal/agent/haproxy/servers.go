@@ -1,0 +1,106 @@
+package haproxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ServerState is the administrative state of a server, named as in "set server ... state".
+type ServerState string
+
+// The administrative states.
+const (
+	ServerReady       ServerState = "ready"
+	ServerDrain       ServerState = "drain"
+	ServerMaintenance ServerState = "maint"
+)
+
+// Bits of the srv_admin_state column in "show servers state".
+const (
+	ForcedMaintenance     = 0x01
+	ConfiguredMaintenance = 0x04
+	ForcedDrain           = 0x08
+)
+
+// Server is a server of a running worker.
+type Server struct {
+	Name string
+	// Address is invalid if the server has no IP address.
+	Address netip.AddrPort
+	Weight  int
+	State   ServerState
+}
+
+// ErrNoBackend means that the worker has no backend with the requested name.
+var ErrNoBackend = errors.New("the worker has no such backend")
+
+// ListServers is Conn.Servers on a connection of its own.
+func ListServers(ctx context.Context, socket, backend string) (map[string][]Server, error) {
+	conn, err := Connect(ctx, socket)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return conn.Servers(backend)
+}
+
+// Servers returns the servers of one backend, or of all if the name is empty, by backend name. It omits backends
+// without servers. The Conn remains usable after ErrNoBackend.
+func (c *Conn) Servers(backend string) (map[string][]Server, error) {
+	if strings.ContainsAny(backend, " \t\r\n;\\<") {
+		return nil, ErrNoBackend // The CLI would not read this as one word.
+	}
+	responses, err := c.Run("show servers state " + backend)
+	if err != nil {
+		return nil, err
+	}
+	if strings.HasPrefix(responses[0], "Can't find backend") {
+		return nil, ErrNoBackend
+	}
+	return parseServerStates(responses[0])
+}
+
+// Columns in version 1 of the format of "show servers state".
+const (
+	columnBackend = 1
+	columnName    = 3
+	columnAddress = 4
+	columnState   = 6
+	columnWeight  = 7
+	columnPort    = 18
+)
+
+func parseServerStates(response string) (map[string][]Server, error) {
+	rows, known := strings.CutPrefix(response, "1\n")
+	if !known {
+		return nil, errors.New("the table of servers has an unknown format")
+	}
+	servers := map[string][]Server{}
+	var fields []string
+	for line := range strings.Lines(rows) {
+		fields = slices.AppendSeq(fields[:0], strings.FieldsSeq(line))
+		if len(fields) <= columnPort || fields[0] == "#" {
+			continue
+		}
+		ip, _ := netip.ParseAddr(fields[columnAddress]) // See Server.Address.
+		port, portErr := strconv.Atoi(fields[columnPort])
+		weight, weightErr := strconv.Atoi(fields[columnWeight])
+		state, stateErr := strconv.Atoi(fields[columnState])
+		if err := errors.Join(portErr, weightErr, stateErr); err != nil {
+			return nil, fmt.Errorf("parsing the table of servers: %w", err)
+		}
+		s := Server{Name: strings.Clone(fields[columnName]), Address: netip.AddrPortFrom(ip, uint16(port)), Weight: weight, State: ServerReady}
+		if state&ForcedMaintenance != 0 {
+			s.State = ServerMaintenance
+		} else if state&ForcedDrain != 0 {
+			s.State = ServerDrain
+		}
+		servers[fields[columnBackend]] = append(servers[fields[columnBackend]], s)
+	}
+	return servers, nil
+}
