@@ -591,7 +591,7 @@ spec:
           server agent uxst@/var/lib/holdfast/run/traffic.sock
 
       log-profile traffic
-          on http-after-res format "%ST %ts %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
+          on http-after-res format "%ST %ts/%rc %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
           on any drop
 
       log-profile access

@@ -28,15 +28,24 @@ type Conn struct {
 	reader *bufio.Reader
 }
 
-// Connect opens a connection to the worker that accepts on a worker socket. ctx applies only to dialing.
-func Connect(ctx context.Context, socket string) (*Conn, error) {
+// Connect opens a connection to the current worker. ctx applies only to dialing. It prefers the worker's own socket,
+// which also responds during a reload. A stopping worker can be reached only through the master.
+func (c *Client) Connect(ctx context.Context) (*Conn, error) {
+	conn, err := connect(ctx, c.WorkerSocket, "")
+	if err != nil {
+		return connect(ctx, c.MasterSocket, "@@1 ")
+	}
+	return conn, nil
+}
+
+func connect(ctx context.Context, socket, prefix string) (*Conn, error) {
 	dialer := net.Dialer{Timeout: CommandTimeout}
 	raw, err := dialer.DialContext(ctx, "unix", socket)
 	if err != nil {
 		return nil, err
 	}
 	c := &Conn{socket: raw, reader: bufio.NewReader(raw)}
-	responses, err := c.Run("prompt", "show info")
+	responses, err := c.Run(prefix+"prompt p", "show info")
 	if err == nil {
 		c.Worker, err = parseInfo(responses[1])
 	}

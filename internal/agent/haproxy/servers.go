@@ -39,9 +39,9 @@ type Server struct {
 // ErrNoBackend means that the worker has no backend with the requested name.
 var ErrNoBackend = errors.New("the worker has no such backend")
 
-// ListServers is Conn.Servers on a connection of its own.
+// ListServers is Conn.Servers on a new connection to a worker socket.
 func ListServers(ctx context.Context, socket, backend string) (map[string][]Server, error) {
-	conn, err := Connect(ctx, socket)
+	conn, err := connect(ctx, socket, "")
 	if err != nil {
 		return nil, err
 	}
@@ -103,4 +103,34 @@ func parseServerStates(response string) (map[string][]Server, error) {
 		servers[fields[columnBackend]] = append(servers[fields[columnBackend]], s)
 	}
 	return servers, nil
+}
+
+// Columns of "show stat", whose order never changes.
+const (
+	statName             = 1
+	statConnectionErrors = 13
+	statRetries          = 15
+	statRedispatches     = 16
+)
+
+// FailedAttempts returns how often each server of an existing backend could not be connected to, or caused a retry for
+// another reason. The result is keyed by server name.
+func (c *Conn) FailedAttempts(backend string) (map[string]int, error) {
+	const allServers = " 4 -1"
+	responses, err := c.Run("show stat " + backend + allServers)
+	if err != nil {
+		return nil, err
+	}
+	failures := map[string]int{}
+	for line := range strings.Lines(responses[0]) {
+		fields := strings.SplitN(line, ",", statRedispatches+2)
+		if len(fields) <= statRedispatches || fields[0] != backend {
+			continue
+		}
+		for _, column := range []int{statConnectionErrors, statRetries, statRedispatches} {
+			count, _ := strconv.Atoi(fields[column]) // An empty column counts as zero.
+			failures[fields[statName]] += count
+		}
+	}
+	return failures, nil
 }

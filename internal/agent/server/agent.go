@@ -92,7 +92,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
 	}
 	a.endpoints = streamed.New(streamed.Config{
-		Files: endpointfiles.In(l.Dir), WorkerSocket: l.WorkerSocket(),
+		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,
 		MaxDraining: maxDraining, DrainingClosed: a.metrics.drainingClosed, ApplySeconds: a.metrics.endpointsApply,
 	})
 	registerEndpointsAge(config.Registry, a.endpoints.Status)

@@ -181,6 +181,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.agent.endpoints.Run(ctx)
 		return nil
 	})
+	s.traffic.OnRetry = s.agent.endpoints.NoteRetry
 	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
 		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))

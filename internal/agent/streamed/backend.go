@@ -19,7 +19,8 @@ type backend struct {
 	// rejections counts the consecutive attempts whose commands had no effect.
 	rejections int
 	// draining holds the removed servers that still had requests, by name.
-	draining map[string]*drainingServer
+	draining  map[string]*drainingServer
+	avoidance avoidance
 }
 
 // commands returns the runtime commands that turn the worker's servers into the wanted ones, and the names of the
@@ -32,7 +33,7 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 	for _, s := range actual {
 		extra[s.Name] = s
 	}
-	for _, want := range servers(b.want) {
+	for _, want := range servers(b.avoidance.apply(b.want)) {
 		name := b.name + "/" + want.name
 		got, exists := extra[want.name]
 		delete(extra, want.name)

@@ -36,6 +36,10 @@ func (u *Updater) Run(ctx context.Context) {
 		case <-ticker.C:
 			u.tick(ctx)
 		case <-u.follower.Changed():
+		case backend := <-u.retried:
+			if !u.suspect(backend) {
+				continue
+			}
 		case <-u.wake:
 		case <-again:
 		}
@@ -54,7 +58,7 @@ func (u *Updater) runPortion(ctx context.Context) error {
 	if !u.hasReferences() {
 		return nil
 	}
-	conn, err := haproxy.Connect(ctx, u.config.WorkerSocket)
+	conn, err := u.config.HAProxy.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -164,6 +168,9 @@ func (u *Updater) tick(ctx context.Context) {
 			next.limited = append(next.limited, namespace)
 		}
 		for _, b := range backends {
+			if b.avoidance.expire(now) {
+				u.worker.markChanged(b)
+			}
 			if b.isDue(now) {
 				u.worker.queue.push(b)
 			}

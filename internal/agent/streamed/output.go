@@ -81,7 +81,7 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 			continue
 		}
 		at, err := netip.ParseAddrPort(words[2])
-		if err != nil || words[1] != endpoints.ServerName(at) {
+		if err != nil || at.Addr().Zone() != "" || words[1] != endpoints.ServerName(at) {
 			continue
 		}
 		answer := found[backend]

@@ -30,8 +30,8 @@ const maxRejections = 3
 
 // Config configures an Updater. All fields are required.
 type Config struct {
-	Files        endpointfiles.Dir
-	WorkerSocket string
+	Files   endpointfiles.Dir
+	HAProxy *haproxy.Client
 	// MaxDraining limits the removed servers that keep their open requests. DrainingClosed counts those above it.
 	MaxDraining    int
 	DrainingClosed prometheus.Counter
@@ -44,6 +44,7 @@ type Updater struct {
 	config   Config
 	follower *follower.Follower
 	wake     chan struct{}
+	retried  chan string
 	report   atomic.Pointer[report]
 	revision atomic.Uint64
 
@@ -71,7 +72,10 @@ type report struct {
 // New returns an Updater with the stored endpoint state. It does nothing until Track is called.
 func New(config Config) *Updater {
 	stored, confirmedAt := config.Files.Load()
-	u := &Updater{config: config, wake: make(chan struct{}, 1), answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{})}
+	u := &Updater{
+		config: config, wake: make(chan struct{}, 1), retried: make(chan string, maxRetried),
+		answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
+	}
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
 	u.report.Store(&report{})
 	u.follower = follower.New(follower.Config{Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited})

@@ -117,6 +117,9 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 		return err
 	}
 	b.exists = true
+	if err := w.countFailures(ctx, conn, b); err != nil {
+		return err
+	}
 	commands, removed := b.commands(actual[b.name])
 	if len(commands) > 0 {
 		w.noteDifference(b)

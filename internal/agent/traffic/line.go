@@ -44,9 +44,11 @@ type response struct {
 	owner   owner
 	class   int
 	latency time.Duration
+	// retriedBackend is the route's backend if the request needed more than one attempt.
+	retriedBackend string
 }
 
-// parseResponse reads "STATUS STATE BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
+// parseResponse reads "STATUS STATE/RETRIES BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
 // times are in milliseconds. ok is false for interim responses and for HAProxy's other messages.
 func parseResponse(line string) (r response, ok bool) {
 	if len(line) > maxLineBytes || !utf8.ValidString(line) {
@@ -72,6 +74,9 @@ func parseResponse(line string) (r response, ok bool) {
 		return response{}, false
 	default:
 		r.class = status / 100
+	}
+	if _, retries, _ := strings.Cut(fields[1], "/"); retries != "" && retries != "0" {
+		r.retriedBackend, _, _ = strings.Cut(line, "|")
 	}
 	r.owner = parseOwner(line)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.

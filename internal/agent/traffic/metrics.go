@@ -23,6 +23,9 @@ const other = "_other"
 
 // Metrics aggregates the responses of all HAProxy workers of a pod.
 type Metrics struct {
+	// OnRetry, if set before Receive, is called for each request that needed more than one attempt. It must not block.
+	OnRetry func(backend string)
+
 	requests *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
 	dropped  prometheus.Counter
@@ -78,6 +81,9 @@ func (m *Metrics) record(lines string) {
 }
 
 func (m *Metrics) observe(r response) {
+	if r.retriedBackend != "" && m.OnRetry != nil {
+		m.OnRetry(r.retriedBackend)
+	}
 	o := m.withinLimits(r.owner)
 	s := m.owners[o]
 	if s == nil || s.requests[r.class] == nil {

@@ -1,0 +1,93 @@
+package streamed
+
+import (
+	"net/netip"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+)
+
+func backendIn(namespace, name string) *backend {
+	return &backend{name: name, reference: endpoints.Reference{Key: endpoints.Key{Namespace: namespace}}}
+}
+
+func TestQueue_NamespacesTakeTurns(t *testing.T) {
+	q := newQueue()
+	first := backendIn("a", "a1")
+	for _, b := range []*backend{first, backendIn("a", "a2"), first, backendIn("a", "a3"), backendIn("b", "b1")} {
+		q.push(b)
+	}
+	var got []string
+	for b := q.pop(); b != nil; b = q.pop() {
+		got = append(got, b.name)
+	}
+	if diff := cmp.Diff([]string{"a1", "b1", "a2", "a3"}, got); diff != "" {
+		t.Errorf("order (-want +got):\n%s", diff)
+	}
+}
+
+func TestLimitDraining_ClosesOldestOfLargestNamespace(t *testing.T) {
+	since := func(second int64) *drainingServer { return &drainingServer{since: time.Unix(second, 0)} }
+	large := &backend{draining: map[string]*drainingServer{"old": since(2), "newer": since(3), "newest": since(4)}}
+	small := &backend{draining: map[string]*drainingServer{"oldest": since(1)}}
+	w := &worker{config: &Config{MaxDraining: 3}, index: index{byNamespace: map[string][]*backend{"a": {large}, "b": {small}}}}
+	if total := w.limitDraining(); total != 4 {
+		t.Errorf("%d servers drain, want 4", total)
+	}
+	for _, b := range []*backend{large, small} {
+		for name, s := range b.draining {
+			if s.excess != (name == "old") {
+				t.Errorf("server %s: excess is %t", name, s.excess)
+			}
+		}
+	}
+}
+
+func TestAvoidance_KeepsTheLastServer(t *testing.T) {
+	one := netip.MustParseAddrPort("192.0.2.1:80")
+	two := netip.MustParseAddrPort("192.0.2.2:80")
+	both := []netip.AddrPort{one, two}
+	var a avoidance
+	var now time.Time
+	count := func(first, second int) {
+		a.count(both, map[string]int{endpoints.ServerName(one): first, endpoints.ServerName(two): second}, now)
+	}
+	check := func(when string, ready []netip.AddrPort, want ...netip.AddrPort) {
+		t.Helper()
+		if got := a.apply(endpoints.Answer{Ready: ready}); !slices.Equal(want, got.Ready) || got.Len() != len(ready) {
+			t.Errorf("%s: got %v, want new sessions for %v", when, got, want)
+		}
+	}
+	count(2, 0)
+	check("after two failures", both, one, two)
+	count(3, 0)
+	check("after three failures", both, two)
+	check("without the other pod", both[:1], one)
+	a.expire(now.Add(avoidTime))
+	count(4, 0)
+	check("after the avoidance", both, one, two)
+	count(6, 0)
+	count(6, 3)
+	check("when both fail", both, one, two)
+}
+
+func FuzzDerives(f *testing.F) {
+	const config = "backend b\n    # holdfast:service web/shop:80 limit=0 proto h2\n"
+	f.Add(config + "    server srv-192-0-2-1-80 192.0.2.1:80 weight 0 proto h2\n")
+	f.Add(config + "    server srv-192-0-2-1-80 192.0.2.1:80 weight 1 proto h2\n    http-request allow\n")
+	o, err := ParseOutput([]byte(config))
+	if err != nil {
+		f.Fatal(err)
+	}
+	allowed := regexp.MustCompile(`^` + config + `(    server srv-[-0-9a-f]+ [\[\]0-9a-f.:]+ weight [01] proto h2\n)*$`)
+	f.Fuzz(func(t *testing.T, filled string) {
+		if o.Derives([]byte(filled)) && !allowed.MatchString(filled) {
+			t.Errorf("accepted %q", filled)
+		}
+	})
+}
