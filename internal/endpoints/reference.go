@@ -61,7 +61,7 @@ func HasReferences(config []byte) bool {
 // References returns the references of a configuration, by backend name. It fails if one is malformed or misplaced.
 func References(config []byte) (map[string]Reference, error) {
 	found := map[string]Reference{}
-	err := scan(config, func(backend string, r Reference, _ int) { found[backend] = r })
+	err := Scan(config, func(backend string, r Reference, _ int) { found[backend] = r })
 	return found, err
 }
 
@@ -71,7 +71,7 @@ func References(config []byte) (map[string]Reference, error) {
 func Fill(config []byte, lines func(backend string, r Reference) string) ([]byte, error) {
 	filled := make([]byte, 0, len(config))
 	copied := 0
-	err := scan(config, func(backend string, r Reference, end int) {
+	err := Scan(config, func(backend string, r Reference, end int) {
 		filled = append(filled, config[copied:end]...)
 		filled = append(filled, lines(backend, r)...)
 		copied = end
@@ -79,9 +79,9 @@ func Fill(config []byte, lines func(backend string, r Reference) string) ([]byte
 	return append(filled, config[copied:]...), err
 }
 
-// scan calls visit for each reference, with the offset after its line. A backend has at most one reference, among the
+// Scan calls visit for each reference, with the offset after its line. A backend has at most one reference, among the
 // comments that directly follow its first line.
-func scan(config []byte, visit func(backend string, r Reference, end int)) error {
+func Scan(config []byte, visit func(backend string, r Reference, end int)) error {
 	backend := ""
 	end := 0
 	for line := range bytes.Lines(config) {

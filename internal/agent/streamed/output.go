@@ -2,10 +2,10 @@ package streamed
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -15,8 +15,9 @@ import (
 type Output struct {
 	config     []byte
 	references map[string]endpoints.Reference
-	// backends holds the sorted keys of references. The order decides who gets the rest of a namespace's limit.
+	// backends holds the keys of references in the order of config, and offsets has the position of their servers.
 	backends []string
+	offsets  []int
 }
 
 // ParseOutput returns nil if no backend names a Service port. It fails if a reference is malformed.
@@ -24,14 +25,22 @@ func ParseOutput(config []byte) (*Output, error) {
 	if !endpoints.HasReferences(config) {
 		return nil, nil
 	}
-	references, err := endpoints.References(config)
+	o := &Output{config: config, references: make(map[string]endpoints.Reference, bytes.Count(config, []byte(endpoints.Marker)))}
+	err := endpoints.Scan(config, func(backend string, r endpoints.Reference, end int) {
+		o.references[backend] = r
+		o.backends = append(o.backends, backend)
+		o.offsets = append(o.offsets, end)
+	})
 	if err != nil {
 		return nil, err
 	}
-	return &Output{config: config, references: references, backends: slices.Sorted(maps.Keys(references))}, nil
+	if len(o.references) < len(o.backends) {
+		return nil, errors.New("two backends that name a Service have the same name")
+	}
+	return o, nil
 }
 
-// Backends returns the sorted names of the backends that name a Service port. The result must not be modified.
+// Backends returns the names of the backends that name a Service port. The result must not be modified.
 func (o *Output) Backends() []string {
 	if o == nil {
 		return nil
@@ -50,22 +59,42 @@ func (o *Output) Owns(backend, server string) bool { return o.Has(backend) && Is
 // IsServerName reports whether a name can be a result of endpoints.ServerName. Other servers are configuration.
 func IsServerName(name string) bool { return strings.HasPrefix(name, "srv-") }
 
-func (o *Output) fill(serversOf func(backend string) endpoints.Answer) []byte {
-	// ParseOutput has checked the references.
-	filled, _ := endpoints.Fill(o.config, func(backend string, r endpoints.Reference) string {
-		var lines strings.Builder
-		for _, s := range servers(serversOf(backend)) {
-			fmt.Fprintf(&lines, "    server %s %s\n", s.name, s.arguments(r.Settings))
+// serverLines is the text for one backend. Formatting it is most of the cost of a fill, so it is cached.
+type serverLines struct {
+	answer         endpoints.Answer
+	settings, text string
+}
+
+// fill inserts the servers after each reference. It updates cache, which is keyed by backend name.
+func (o *Output) fill(serversOf func(backend string) endpoints.Answer, cache map[string]serverLines) []byte {
+	size := len(o.config)
+	for _, name := range o.backends {
+		lines := cache[name]
+		if answer, settings := serversOf(name), o.references[name].Settings; !answer.Equal(lines.answer) || settings != lines.settings {
+			var text strings.Builder
+			for _, s := range servers(answer) {
+				fmt.Fprintf(&text, "    server %s %s\n", s.name, s.arguments(settings))
+			}
+			lines = serverLines{answer: answer, settings: settings, text: text.String()}
+			cache[name] = lines
 		}
-		return lines.String()
-	})
-	return filled
+		size += len(lines.text)
+	}
+	maps.DeleteFunc(cache, func(name string, _ serverLines) bool { return !o.Has(name) })
+	filled := make([]byte, 0, size)
+	copied := 0
+	for i, name := range o.backends {
+		filled = append(filled, o.config[copied:o.offsets[i]]...)
+		filled = append(filled, cache[name].text...)
+		copied = o.offsets[i]
+	}
+	return append(filled, o.config[copied:]...)
 }
 
 // Derives reports whether filled is this output with nothing but streamed servers added.
 func (o *Output) Derives(filled []byte) bool {
 	found := parseFilled(filled)
-	return o != nil && bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }))
+	return o != nil && bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
 }
 
 // parseFilled returns the streamed servers of a filled configuration, by backend. The answers are Unknown.

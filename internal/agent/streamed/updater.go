@@ -48,6 +48,10 @@ type Updater struct {
 	report   atomic.Pointer[report]
 	revision atomic.Uint64
 
+	// fillMu guards lines, so that turns do not wait for a fill.
+	fillMu sync.Mutex
+	lines  map[string]serverLines
+
 	// mu is also held during a turn, so no command for a backend follows the Track that releases it.
 	mu sync.Mutex
 	// outputs is keyed by nonce.
@@ -74,7 +78,7 @@ func New(config Config) *Updater {
 	stored, confirmedAt := config.Files.Load()
 	u := &Updater{
 		config: config, wake: make(chan struct{}, 1), retried: make(chan string, maxRetried),
-		answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
+		lines: map[string]serverLines{}, answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
 	}
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
 	u.report.Store(&report{})
@@ -196,11 +200,13 @@ func (u *Updater) Fill(o *Output) []byte {
 	u.mu.Lock()
 	answers := maps.Clone(u.answers)
 	u.mu.Unlock()
+	u.fillMu.Lock()
+	defer u.fillMu.Unlock()
 	x := newIndex(o, answers, nil)
 	for _, backends := range x.byNamespace {
 		divideLimit(backends)
 	}
-	return o.fill(func(backend string) endpoints.Answer { return x.byName[backend].want })
+	return o.fill(func(backend string) endpoints.Answer { return x.byName[backend].want }, u.lines)
 }
 
 // errRejected means that a worker did not accept the servers of a backend.
