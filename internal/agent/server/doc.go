@@ -36,6 +36,12 @@
 // The number of old workers is limited too. At the limit, the agent closes the
 // least needed worker's connections and delays the reload until that worker has exited.
 //
+// # Endpoints
+//
+// Package streamed changes the servers of backends that name a Service port, without
+// the agent's lock. This package tells it which outputs a worker may run (endpoints.go),
+// and fills the servers into the configuration that HAProxy loads (filled.go).
+//
 // # Verified reads
 //
 // A verified read is a state request with verify=1. It hashes the files and

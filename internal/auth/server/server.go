@@ -1,8 +1,8 @@
 // Package server implements holdfast-auth, which authenticates requests for the HAProxy in its pod.
 //
 // HAProxy sends each protected request, with its policy, over SPOE. The server responds with variables, on which the
-// Ingress library's rules act. It reads password files and the addresses of pods from HAProxy's current files, and
-// so needs neither the agent nor the Kubernetes API.
+// Ingress library's rules act. It reads password files and the addresses of pods from the agent's directory, and
+// so needs neither a running agent nor the Kubernetes API.
 package server
 
 import (
