@@ -57,7 +57,6 @@ var statusHighlighter = func() *strings.Replacer {
 	highlight(afterLabel, "Unknown", yellow)
 	highlight(afterLabel, "Pending", yellow)
 	highlight(afterLabel, "False", red)
-	highlight(afterLabel, "FROZEN", red)
 	return strings.NewReplacer(pairs...)
 }()
 

@@ -71,7 +71,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
 		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
 		retainedv1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
-		retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_FrozenEndpoints(ref),
 		retainedv1alpha1.HeldInput{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_HeldInput(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
@@ -90,7 +89,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
 		retainedv1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
 		retainedv1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
-		retainedv1alpha1.ServerDelta{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_ServerDelta(ref),
 		retainedv1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
@@ -3143,12 +3141,6 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Format:      "",
 						},
 					},
-					"frozenEndpoints": {
-						SchemaProps: spec.SchemaProps{
-							Description: "frozenEndpoints compares the served addresses with the current endpoints. It is set only while the leader cannot render.",
-							Ref:         ref(retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName()),
-						},
-					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
 							Description: "override is the value of the template's override annotation that would lift the current refusal by the gate or the canary. It is empty if there is no such refusal.",
@@ -3269,7 +3261,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.FrozenEndpoints{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -3319,36 +3311,6 @@ func schema_pkg_apis_retained_v1alpha1_Envelope(ref common.ReferenceCallback) co
 		},
 		Dependencies: []string{
 			retainedv1alpha1.Signature{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_FrozenEndpoints(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "FrozenEndpoints counts the endpoint addresses in an output that is no longer updated.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"served": {
-						SchemaProps: spec.SchemaProps{
-							Description: "served is the number of distinct addresses to which the proxies send requests.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"stale": {
-						SchemaProps: spec.SchemaProps{
-							Description: "stale is the number of served addresses that are no longer endpoints.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-				Required: []string{"served", "stale"},
-			},
-		},
 	}
 }
 
@@ -3442,18 +3404,10 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 							Format:      "",
 						},
 					},
-					"serverDelta": {
-						SchemaProps: spec.SchemaProps{
-							Description: "serverDelta is set if the output has no checkpoint of its own, but differs from an earlier checkpoint only in servers. Recovery then rebuilds the output from that checkpoint.",
-							Ref:         ref(retainedv1alpha1.ServerDelta{}.OpenAPIModelName()),
-						},
-					},
 				},
 				Required: []string{"planID", "checksum", "epoch"},
 			},
 		},
-		Dependencies: []string{
-			retainedv1alpha1.ServerDelta{}.OpenAPIModelName()},
 	}
 }
 
@@ -4343,44 +4297,6 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 		},
 		Dependencies: []string{
 			retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_ServerDelta(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ServerDelta summarizes how the intended output differs from a checkpoint, its base. It does not show the addresses of servers.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"basePlanID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "basePlanID is the plan ID of the base.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"baseChecksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "baseChecksum is the content checksum of the base.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"changedServers": {
-						SchemaProps: spec.SchemaProps{
-							Description: "changedServers is the number of servers that were added, modified or removed since the base.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-				Required: []string{"basePlanID", "baseChecksum", "changedServers"},
-			},
-		},
 	}
 }
 

@@ -56,3 +56,31 @@ func (o *Output) Descriptors() []Descriptor {
 	}
 	return descriptors
 }
+
+// OutputID identifies an output by its plan ID and content checksum.
+type OutputID struct {
+	PlanID   string `json:"planID"`
+	Checksum string `json:"checksum"`
+}
+
+// ID returns the output's identity. It hashes all content.
+func (o *Output) ID() OutputID { return OutputID{PlanID: o.Plan.ID, Checksum: o.Checksum()} }
+
+// Digests are the hashes of one output. They are computed together and passed along, because hashing
+// a large output is expensive.
+type Digests struct {
+	ID OutputID
+	// Configuration and Plan hold the size and hashes of haproxy.cfg and of the plan's JSON.
+	Configuration, Plan Sum
+}
+
+// Digests hashes all content of the output once. It fails only if the plan cannot be encoded.
+func (o *Output) Digests() (Digests, error) {
+	planJSON, err := o.EncodedPlan()
+	if err != nil {
+		return Digests{}, err
+	}
+	hasher := newContentHasher(o.Configuration)
+	configuration := Sum{Size: int64(len(o.Configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(o.Configuration)}
+	return Digests{ID: OutputID{PlanID: o.Plan.ID, Checksum: hasher.checksumWith(o.Artifacts)}, Configuration: configuration, Plan: NewSum(planJSON)}, nil
+}

@@ -11,9 +11,6 @@ const minKept = 2
 type RetentionPolicy struct {
 	// IntendedChecksum is the content checksum in the effective intent, or empty.
 	IntendedChecksum string
-	// Bases holds the content checksums of the checkpoints that a server delta refers to. They are
-	// treated like the intended checkpoint.
-	Bases map[string]bool
 	// Reported holds the checksums that pods report in the status of the template's ordinary
 	// (non-checkpoint) HAProxyCfg.
 	Reported map[string]bool
@@ -46,7 +43,7 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 }
 
 func (k RetentionPolicy) intends(p Pointer) bool {
-	return k.IntendedChecksum != "" && p.Checksum == k.IntendedChecksum || k.Bases[p.Checksum]
+	return k.IntendedChecksum != "" && p.Checksum == k.IntendedChecksum
 }
 
 // oldest returns the index of the next pointer to drop. Pointers have no plan ID, so any pointer

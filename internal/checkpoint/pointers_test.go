@@ -57,10 +57,6 @@ func TestNextPointers(t *testing.T) {
 			keep: RetentionPolicy{IntendedChecksum: "2"},
 		},
 		{
-			name: "the base of a server delta is kept", newest: "d:4", previous: "c:3 b:2 a:1", kept: "d:4 c:3 a:1",
-			keep: RetentionPolicy{Bases: map[string]bool{"1": true}},
-		},
-		{
 			name: "an empty intended checksum matches nothing", newest: "d:4", previous: "c:3 b: a:1", kept: "d:4 c:3",
 		},
 		{

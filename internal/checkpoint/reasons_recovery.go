@@ -35,29 +35,6 @@ const (
 	ReasonCheckpointUnacknowledged Reason = "CheckpointUnacknowledged"
 )
 
-// Reasons for refusing a recovery that concern the server delta of the intent.
-const (
-	// ReasonDeltaTooLarge means that the delta exceeds its size limit.
-	ReasonDeltaTooLarge Reason = "DeltaTooLarge"
-	// ReasonDeltaUnreadable means that the delta cannot be decoded, for example because it is
-	// truncated.
-	ReasonDeltaUnreadable Reason = "DeltaUnreadable"
-	// ReasonDeltaBaseMismatch means that the delta was computed for another checkpoint than the
-	// base that it names.
-	ReasonDeltaBaseMismatch Reason = "DeltaBaseMismatch"
-	// ReasonDeltaModified means that the delta does not match its digest.
-	ReasonDeltaModified Reason = "DeltaModified"
-	// ReasonDeltaForged means that the delta was not signed with the fleet's key.
-	ReasonDeltaForged Reason = "DeltaForged"
-	// ReasonDeltaKeyUnavailable means that the Secret holdfast-signing-key is missing or
-	// invalid.
-	ReasonDeltaKeyUnavailable Reason = "DeltaKeyUnavailable"
-	// ReasonDeltaBaseMissing means that no promoted checkpoint holds the delta's base.
-	ReasonDeltaBaseMissing Reason = "DeltaBaseMissing"
-	// ReasonDeltaOutputMismatch means that the base and the delta do not give the intended output.
-	ReasonDeltaOutputMismatch Reason = "DeltaOutputMismatch"
-)
-
 // Reasons for refusing a recovery that concern a proxy pod.
 const (
 	// ReasonPodStarting means that a pod that was just discovered, or is still starting, does not
@@ -131,8 +108,7 @@ const (
 	// ReasonReceiptStored means that the checkpoint has a receipt, which proves that an HAProxy
 	// worker ran it.
 	ReasonReceiptStored Reason = "ReceiptStored"
-	// ReasonIntended means that the checkpoint holds the intended output, or is the base of the
-	// intent's server delta.
+	// ReasonIntended means that the checkpoint holds the intended output.
 	ReasonIntended Reason = "Intended"
 	// ReasonLoadable means that the running HAPTIC release uses the same set ID form as the
 	// checkpoint.

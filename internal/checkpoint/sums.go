@@ -49,23 +49,10 @@ type ArtifactSum struct {
 // Evidence returns one SHA-256 that covers the configuration, the plan JSON and the artifacts. The
 // package comment describes the encoding. artifacts must be in canonical order.
 func Evidence(configuration Sum, planJSON Sum, artifacts []ArtifactSum) string {
-	return hashEvidence(configuration, planJSON, encodeArtifactEvidence(artifacts))
-}
-
-func hashEvidence(configuration, planJSON Sum, artifacts evidenceEncoder) string {
-	var head evidenceEncoder
-	head.text(evidenceVersion)
-	head.content(configuration)
-	head.content(planJSON)
-	hash := sha256.New()
-	// Writes to a hash never fail.
-	_, _ = hash.Write(head)
-	_, _ = hash.Write(artifacts)
-	return fileChecksum([sha256.Size]byte(hash.Sum(nil)))
-}
-
-func encodeArtifactEvidence(artifacts []ArtifactSum) evidenceEncoder {
 	f := make(evidenceEncoder, 0, 256*(1+len(artifacts))) // estimated size
+	f.text(evidenceVersion)
+	f.content(configuration)
+	f.content(planJSON)
 	f.number(uint64(len(artifacts)))
 	for i := range artifacts {
 		a := &artifacts[i]
@@ -80,7 +67,7 @@ func encodeArtifactEvidence(artifacts []ArtifactSum) evidenceEncoder {
 		f.bytes([]byte{reload})
 		f.content(a.Sum)
 	}
-	return f
+	return FileChecksum(f)
 }
 
 // evidenceEncoder appends length-prefixed fields, so that different field lists never have the

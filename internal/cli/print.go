@@ -192,7 +192,7 @@ func printVerdicts(out io.Writer, report *Report) error {
 
 // PrintList prints the checkpoints without the intents. Notices go to ErrOut.
 func (p *Printer) PrintList(report *Report, withNamespace bool) error {
-	only := &Report{Checkpoints: report.Checkpoints, Notices: withoutDeltaNotes(report.Notices)}
+	only := &Report{Checkpoints: report.Checkpoints, Notices: report.Notices}
 	if p.Format != "table" && p.Format != "wide" {
 		return p.Print(only)
 	}

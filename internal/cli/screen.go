@@ -201,9 +201,6 @@ var sourceTexts = map[fleetstatus.Source]string{
 
 func (s *screen) addFacts() {
 	status := &s.intent.Status
-	if frozen := status.FrozenEndpoints; frozen != nil {
-		s.add("endpoints", "FROZEN: %d of %d served addresses are no longer endpoints", frozen.Stale, frozen.Served)
-	}
 	if status.StartFrom != "" {
 		s.add("new pods", "start from %s", cmp.Or(sourceTexts[fleetstatus.Source(status.StartFrom)], status.StartFrom))
 	}

@@ -50,7 +50,7 @@ func NewStatus(report *Report) *Status {
 			status.Health = health
 		}
 	}
-	for _, n := range withoutDeltaNotes(report.Notices) {
+	for _, n := range report.Notices {
 		status.Notices = append(status.Notices, string(n.Reason)+": "+inNamespace(n.Namespace)+n.Message)
 	}
 	return status

@@ -204,11 +204,10 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"frozen while a Secret is quarantined", func(e *fixture) {
 			e.freeze("a typo")
 			e.quarantine("certificates web/tls")
-			e.report.Rehearsal.Frozen = fencing.FrozenEndpoints{Served: 40, Stale: 12}
 			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent, Recovered: true})
 		}, Unhealthy, []string{
 			"Ready False for 10m (RenderFailed) Rendering False", "Recoverable True why RenderFailed: a typo do Fix the template. held back certificates web/tls for 60m",
-			"FROZEN: 12 of 40", "1 of them started from the checkpoint",
+			"1 of them started from the checkpoint",
 		}},
 		{"a long error ends with a suggestion", func(e *fixture) { e.freeze("line 3:" + strings.Repeat(" and so on", 200) + " Did you mean 'deny'?") }, Unhealthy,
 			[]string{"line 3:", "Did you mean 'deny'?"}},

@@ -43,7 +43,7 @@ func (s *Status) Print(out io.Writer, format string) error {
 			wrapAt(&text, statusIndent, r.Label, r.Text)
 		}
 	}
-	for _, n := range withoutDeltaNotes(s.report.Notices) {
+	for _, n := range s.report.Notices {
 		if n.Reason != checkpoint.ReasonNothingFound { // already covered by the message above
 			wrapAt(&text, statusIndent, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
 		}

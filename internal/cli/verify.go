@@ -204,9 +204,6 @@ func (r *Report) verifyNamespace(namespace string) error {
 	}
 	for _, template := range objectsOf[*unstructured.Unstructured](r.input, namespace) {
 		r.Intents = append(r.Intents, intents[template.GetName()])
-		if view := intents[template.GetName()]; view != nil {
-			r.checkServerDelta(view)
-		}
 	}
 	return nil
 }

@@ -96,7 +96,6 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.PlanID = last.PlanID
 	intent.Checksum = last.Checksum
 	intent.Inputs = last.Inputs
-	intent.Delta = last.Delta
 	intent.Recorded = last.Recorded
 	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid
 	intent.Canary = last.Canary

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"slices"
 	"time"
-
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
 const (
@@ -48,8 +46,6 @@ type Output struct {
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the last known good inputs that the output was rendered from.
 	Inputs Inputs
-	// Delta is the output's server delta, or nil.
-	Delta *checkpoint.ServerDelta
 	// Canary is the canary to record with the output, or nil.
 	Canary *Canary
 }

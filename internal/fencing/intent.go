@@ -26,10 +26,6 @@ type Intent struct {
 	// PlanID and Checksum identify the output. Either both are set or both are empty.
 	PlanID   string `json:"planID,omitempty"`
 	Checksum string `json:"checksum,omitempty"`
-	// Delta describes the output as a checkpoint plus changes to its servers. It is nil if the
-	// output has a checkpoint of its own, if no checkpoint can serve as the base, and in strict
-	// mode.
-	Delta *checkpoint.ServerDelta `json:"delta,omitempty"`
 	// Holder is the identity of the leader process. It is optional, because HAPTIC 0.5 and 0.6 do
 	// not write it.
 	Holder string `json:"holder,omitempty"`
@@ -48,7 +44,7 @@ type Intent struct {
 	// RejectedCanaries lists the last MaxRejectedCanaries rejections, newest first. It includes a
 	// rejected Canary, and is kept after the template has changed.
 	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
-	// HMAC authenticates UID, PlanID, Checksum, Delta, Inputs and Canary. Call Authenticate before
+	// HMAC authenticates UID, PlanID, Checksum, Inputs and Canary. Call Authenticate before
 	// acting on Inputs or Canary.
 	HMAC string `json:"hmac,omitempty"`
 }
@@ -80,11 +76,6 @@ func (i Intent) Matches(planID, checksum string) bool {
 // Output returns the identity of the intended output.
 func (i Intent) Output() checkpoint.OutputID {
 	return checkpoint.OutputID{PlanID: i.PlanID, Checksum: i.Checksum}
-}
-
-// DeltaTarget returns the values that tie a server delta to this intent.
-func (i Intent) DeltaTarget() checkpoint.DeltaTarget {
-	return checkpoint.DeltaTarget{TemplateUID: i.UID, Output: i.Output()}
 }
 
 // Encode returns the annotation value. Fields appear in the order documented in
@@ -197,7 +188,6 @@ func (i *Intent) Record(o Output) {
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum
 	i.Inputs = o.Inputs
-	i.Delta = o.Delta
 	i.Recorded = o.Position
 	i.SetCanary(o.Canary)
 }

@@ -30,21 +30,9 @@ type Rehearsal struct {
 	Ignored []string `json:"ignored,omitempty"`
 	// Since is the time at which Answer, Reason or Pods last changed.
 	Since time.Time `json:"since"`
-	// Epoch identifies the term that ran the rehearsal, and Checksum the checkpoint that it tested:
-	// that of the intended output, or the base of its server delta.
+	// Epoch identifies the term that ran the rehearsal, and Checksum the checkpoint that it tested.
 	Epoch    uint64 `json:"epoch"`
 	Checksum string `json:"checksum,omitempty"`
-	// Frozen is set while the leader cannot render, if it can compare the served addresses with
-	// the current endpoints.
-	Frozen FrozenEndpoints `json:"frozenEndpoints,omitzero"`
-}
-
-// FrozenEndpoints counts the distinct endpoint addresses that the proxies serve. The zero value
-// means that there is nothing to report.
-type FrozenEndpoints struct {
-	Served int `json:"served"`
-	// Stale is the number of served addresses that are no longer endpoints.
-	Stale int `json:"stale"`
 }
 
 // Differs reports whether Answer, Reason or Pods differ from the stored rehearsal.
@@ -52,11 +40,11 @@ func (r *Rehearsal) Differs(stored *Rehearsal) bool {
 	return stored == nil || r.Answer != stored.Answer || r.Reason != stored.Reason || !slices.Equal(r.Pods, stored.Pods)
 }
 
-// Supersedes reports whether r must replace the stored rehearsal at once: its result, its
-// ignored pods or its endpoint counts differ, or it is from another term. A new message or checksum
+// Supersedes reports whether r must replace the stored rehearsal at once: its result or its
+// ignored pods differ, or it is from another term. A new message or checksum
 // can wait for the next periodic write.
 func (r *Rehearsal) Supersedes(stored *Rehearsal) bool {
-	return r.Differs(stored) || !slices.Equal(r.Ignored, stored.Ignored) || r.Epoch != stored.Epoch || r.Frozen != stored.Frozen
+	return r.Differs(stored) || !slices.Equal(r.Ignored, stored.Ignored) || r.Epoch != stored.Epoch
 }
 
 // WithSinceFrom returns a copy of r that keeps the stored rehearsal's Since, unless

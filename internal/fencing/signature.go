@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
 const (
@@ -48,11 +46,10 @@ func (i Intent) Authenticate(keys Keys) (Intent, error) {
 }
 
 func (i Intent) needsSignature() bool {
-	return i.Delta != nil || i.Canary != nil || !reflect.ValueOf(i.Inputs).IsZero()
+	return i.Canary != nil || !reflect.ValueOf(i.Inputs).IsZero()
 }
 
 func (i Intent) withoutSignedFields() Intent {
-	i.Delta = nil
 	i.Inputs = Inputs{}
 	i.Canary = nil
 	i.HMAC = ""
@@ -72,12 +69,7 @@ func (i Intent) computeHMAC(key []byte) string {
 // signedContent returns the bytes that the HMAC covers. It encodes whole structs, so a field that is
 // added to one of them is covered too. The result does not depend on the key.
 func (i Intent) signedContent() []byte {
-	var delta *checkpoint.ServerDelta
-	if i.Delta != nil {
-		delta = new(*i.Delta)
-		delta.HMAC = ""
-	}
-	raw, err := json.Marshal([]any{signatureVersion, i.UID, i.PlanID, i.Checksum, delta, i.Inputs, i.Canary})
+	raw, err := json.Marshal([]any{signatureVersion, i.UID, i.PlanID, i.Checksum, i.Inputs, i.Canary})
 	if err != nil {
 		// Encoding can only fail for a time that neither a real clock nor Encode produces.
 		panic(fmt.Sprintf("encoding an intent: %v", err))
@@ -136,9 +128,6 @@ func (s *Signer) sign(i *Intent) {
 	i.HMAC = ""
 	if s.Key == nil || !i.needsSignature() {
 		return
-	}
-	if i.Delta != nil {
-		i.Delta = i.Delta.SignedWith(s.Key)
 	}
 	i.HMAC = i.computeHMAC(s.Key)
 }

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
 var oldKey, newKey = []byte("old"), []byte("new")
@@ -16,7 +14,7 @@ var oldKey, newKey = []byte("old"), []byte("new")
 func signedIntent(s *Signer) Intent {
 	i := Intent{UID: "uid"}
 	s.Record(&i, Output{
-		PlanID: "plan", Checksum: "sum", Delta: &checkpoint.ServerDelta{Digest: "digest"},
+		PlanID: "plan", Checksum: "sum",
 		Inputs: Inputs{Template: "a", ResourceVersions: map[string]uint64{}}, Canary: &Canary{Template: "b"},
 	})
 	return ReadIntent(i.Encode()).Intent
@@ -41,13 +39,12 @@ func TestAuthenticate_CoversEveryFieldThatDecidesWhatRuns(t *testing.T) {
 		for _, name := range []string{"UID", "PlanID", "Checksum"} {
 			all[name] = reflect.ValueOf(i).Elem().FieldByName(name)
 		}
-		for _, part := range []any{&i.Inputs, i.Canary, i.Delta} {
+		for _, part := range []any{&i.Inputs, i.Canary} {
 			v := reflect.ValueOf(part).Elem()
 			for n := range v.NumField() {
 				all[v.Type().Name()+"."+v.Type().Field(n).Name] = v.Field(n)
 			}
 		}
-		delete(all, "ServerDelta.HMAC") // ServerDelta.Authenticate checks it
 		return all
 	}
 	for name := range fields(new(signedIntent(&Signer{}))) {
@@ -87,8 +84,8 @@ func TestSigner_SignsItsOwnIntentWithNewKey(t *testing.T) {
 	intent := signedIntent(s)
 	s.Key = newKey
 	s.SignAgain(&intent)
-	if _, err := intent.Authenticate(Keys{Current: newKey}); err != nil || intent.Delta.Authenticate(newKey) != nil {
-		t.Errorf("the intent (%v) or its delta is not signed with the new key", err)
+	if _, err := intent.Authenticate(Keys{Current: newKey}); err != nil {
+		t.Errorf("the intent is not signed with the new key: %v", err)
 	}
 }
 

@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,8 +8,7 @@ import (
 	"strings"
 )
 
-// Line returns the server's line in the configuration, including the newline. The result is part
-// of the stored format, because a server delta is applied by printing these lines again.
+// Line returns the server's line in the configuration, including the newline.
 func (s *Server) Line() string {
 	line := "    server " + s.Name + " " + net.JoinHostPort(s.Address, strconv.FormatInt(s.Port, 10))
 	if s.Weight != nil {
@@ -23,25 +20,6 @@ func (s *Server) Line() string {
 	}
 	return line + "\n"
 }
-
-// ValidateLiteral returns an error unless the server has a valid name, port and weight, and an IP
-// address without a zone. The error does not quote any of them.
-func (s *Server) ValidateLiteral() error {
-	address, err := netip.ParseAddr(s.Address)
-	switch {
-	case !isName(s.Name):
-		return fmt.Errorf("the name must be 1 to %d characters from A-Z a-z 0-9 _ . : -", maxNameBytes)
-	case err != nil || address.Zone() != "":
-		return errors.New("the address is not an IP address")
-	case s.Port < 1 || s.Port > maxPort:
-		return fmt.Errorf("the port must be between 1 and %d", maxPort)
-	case s.Weight != nil && (*s.Weight < 0 || *s.Weight > maxWeight):
-		return fmt.Errorf("the weight must be between 0 and %d", maxWeight)
-	}
-	return nil
-}
-
-const maxPort = 65535
 
 // FormatKeywords formats keywords for a configuration line, each preceded by a space.
 func FormatKeywords(keywords []Keyword) (out string) {

@@ -166,9 +166,6 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 2*len(after.Plan.Backends) {
 			t.Errorf("%s: DiffOperations() = %+v, %t, want 2 operations for each backend", protocol, ops, ok)
 		}
-		if _, _, err := deltaBetween(before, after); err != nil {
-			t.Errorf("%s: the change has no server delta: %v", protocol, err)
-		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -21,8 +20,6 @@ type Snapshot struct {
 	// not exist. A missing key means that it was not read.
 	Checkpoints map[string]*v1alpha1.HAProxyCfg
 	Children    []*checkpoint.StoredChild
-	// Keys authenticate the intent's server delta.
-	Keys fencing.Keys
 }
 
 // Choice is the checkpoint selected for recovery.
@@ -30,65 +27,15 @@ type Choice struct {
 	Name string
 	// Output is the intended output.
 	Output *checkpoint.Output
-	// Delta is set if Output was rebuilt from the checkpoint and this delta.
-	Delta *checkpoint.ServerDelta
-	// Base is the checkpoint's own output if Delta is set.
-	Base *checkpoint.Output
 	// Damaged lists the other checkpoints in the pointer list that are damaged, as "name
 	// (reason)". They do not block this recovery but could block a later one.
 	Damaged []string
 }
 
-// Choose restores the output that the intent names. It prefers a checkpoint of that output, and
-// otherwise applies the intent's server delta to its base. Exactly one of the results is non-nil.
-func Choose(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, *Refusal) {
-	choice, refusal := FindCheckpoint(t, s, intent.Output())
-	if refusal == nil || intent.Delta == nil {
-		return choice, refusal
-	}
-	if choice, refusal = rebuild(t, s, intent); refusal != nil {
-		refusal.Checksum = intent.Checksum
-	}
-	return choice, refusal
-}
-
-// rebuild restores the intended output from the intent's server delta and its base checkpoint. Only
-// the base needs a receipt, because the rebuilt output has no checkpoint that could store one.
-func rebuild(t checkpoint.Template, s Snapshot, intent fencing.Intent) (*Choice, *Refusal) {
-	delta := intent.Delta
-	target := intent.DeltaTarget()
-	refuse := func(problem *checkpoint.DeltaError) (*Choice, *Refusal) {
-		return nil, &Refusal{Reason: problem.Reason, Message: problem.Message,
-			Remedy: "Fix rendering, and check who can write Leases and Secrets in namespace " + t.Namespace}
-	}
-	if problem := delta.Check(target); problem != nil {
-		return refuse(problem)
-	}
-	if problem := delta.Authenticate(s.Keys.Current, s.Keys.Previous); problem != nil {
-		return refuse(problem)
-	}
-	choice, refusal := FindCheckpoint(t, s, delta.Base)
-	if refusal != nil {
-		if refusal.Reason == checkpoint.ReasonIntentOutranCheckpoint {
-			refusal.Reason = checkpoint.ReasonDeltaBaseMissing
-			refusal.Message = fmt.Sprintf("no promoted checkpoint holds plan %q with checksum %q, the base of the server delta", delta.Base.PlanID, delta.Base.Checksum)
-		}
-		return nil, refusal
-	}
-	output, problem := checkpoint.NewBase(choice.Output, delta.Base).Apply(delta, target)
-	if problem != nil {
-		return refuse(problem)
-	}
-	choice.Base = choice.Output
-	choice.Output = output
-	choice.Delta = delta
-	return choice, nil
-}
-
-// FindCheckpoint returns the promoted checkpoint of an output, if it is verified and acknowledged.
+// Choose returns the promoted checkpoint of an output, if it is verified and acknowledged.
 // Damage to other checkpoints does not prevent this. If several checkpoints hold the output, it
 // returns the first usable one. Exactly one of the results is non-nil.
-func FindCheckpoint(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
+func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
 	refuse := func(refusal *Refusal) (*Choice, *Refusal) {
 		refusal.Checksum = want.Checksum
 		return nil, refusal

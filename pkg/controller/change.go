@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -25,8 +26,8 @@ const maxChangeNameBytes = 253
 
 // lastRecorded is the output of the last confirmed intent, with which the next one is compared for the change log.
 type lastRecorded struct {
-	// checksum is empty if there is no intent yet.
-	checksum string
+	// id is zero if there is no intent yet.
+	id checkpoint.OutputID
 	// plan and table are nil if a predecessor recorded the output and left no checkpoint of it. table is a function
 	// because a new leader rarely needs it.
 	plan  *plan.Plan
@@ -40,17 +41,17 @@ type lastRecorded struct {
 
 func recordedFrom(r core.Record) lastRecorded {
 	return lastRecorded{
-		checksum: r.Output.ID.Checksum, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
+		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
 		template: r.Inputs.Template, objects: r.Objects,
 	}
 }
 
-// inheritedFrom describes a predecessor's output.
-func inheritedFrom(inputs fencing.Inputs, source recoverySource) lastRecorded {
-	last := lastRecorded{checksum: source.output.Checksum, template: inputs.Template, versions: inputs.ResourceVersions}
-	if base := source.base; base != nil && (base.ID == source.output || source.delta != nil && base.ID == source.delta.Base) {
-		last.plan = base.Output().Plan
-		last.table = func() *routing.Table { return routing.Of(base.Output(), nil) }
+// inheritedFrom describes a predecessor's output. stored is its checkpoint, or nil.
+func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output) lastRecorded {
+	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, versions: intent.Inputs.ResourceVersions}
+	if stored != nil {
+		last.plan = stored.Plan
+		last.table = func() *routing.Table { return routing.Of(stored, nil) }
 	}
 	return last
 }
@@ -63,12 +64,12 @@ func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause
 	}
 	c := &fencing.Change{}
 	switch {
-	case last.checksum == "":
+	case last.id.Checksum == "":
 		c = describeDifference(routing.Diff(nil, next.Output.Table))
 	case last.table != nil:
 		c = describeDifference(routing.Diff(last.table(), next.Output.Table))
 	}
-	c.Incomplete = last.checksum != "" && last.objects == nil
+	c.Incomplete = last.id.Checksum != "" && last.objects == nil
 
 	if last.template != next.Inputs.Template {
 		c.Causes = append(c.Causes, template)

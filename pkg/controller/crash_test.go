@@ -98,7 +98,6 @@ func TestCrash_WaitingPodStartsBeforeResourcesAreListed(t *testing.T) {
 	for name, status := range tests {
 		t.Run(name, func(t *testing.T) {
 			runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
-				s.churn(3) // only the server delta has these endpoints
 				s.crash()
 				intent := s.intent()
 				served := s.pod.loaded()

@@ -25,8 +25,8 @@ import (
 
 // This file has the parts of the loop that talk to the API server and to the pods.
 
-// loadBaseTimeout bounds how long a new leader delays its first deployment to load a checkpoint.
-const loadBaseTimeout = 2 * time.Second
+// loadCheckpointTimeout bounds how long a new leader delays its first deployment to load a checkpoint.
+const loadCheckpointTimeout = 2 * time.Second
 
 // restore creates the machine from the inputs that the intent references. It returns false if it must be retried.
 func (l *loop) restore(ctx context.Context) bool {
@@ -53,7 +53,7 @@ func (l *loop) restore(ctx context.Context) bool {
 		HTTPResources: l.revisions.inputs.restoreDocuments(&l.revisions.template.Spec, spec, state.HTTPResources),
 		Override:      state.Override, Output: intent.Output(), Canary: intent.Canary,
 	})
-	l.intent.inherit(intent, l.loadBase(ctx, intent))
+	l.intent.inherit(intent, l.loadCheckpoint(ctx, intent))
 	l.failures = 0
 	l.storeProblems = inherited.Problems
 	l.reporter.reportRestoreProblems(inherited.Problems)
@@ -86,19 +86,19 @@ func (l *loop) checkTemplateIsCurrent(ctx context.Context) error {
 	return nil
 }
 
-// loadBase returns the checkpoint that the predecessor's intent can be recovered from, or nil. Without it, this
-// term's outputs have no server delta until its first checkpoint is promoted.
-func (l *loop) loadBase(ctx context.Context, intent fencing.Intent) *checkpoint.Base {
-	if !l.revisions.policy().UsesDeltas() || !intent.HasPlan() {
+// loadCheckpoint returns the predecessor's output, or nil. Without it, the change log lacks the details of this
+// term's first change.
+func (l *loop) loadCheckpoint(ctx context.Context, intent fencing.Intent) *checkpoint.Output {
+	if !intent.HasPlan() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, loadBaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, loadCheckpointTimeout)
 	defer cancel()
-	base, err := l.fleet.LoadBase(ctx, intent)
+	output, err := l.fleet.LoadCheckpoint(ctx, intent)
 	if err != nil {
-		klog.FromContext(ctx).V(2).Info("Could not load the previous leader's checkpoint as a base for server deltas", "err", err)
+		klog.FromContext(ctx).V(2).Info("Could not load the previous leader's checkpoint", "err", err)
 	}
-	return base
+	return output
 }
 
 // readServed takes the served certificates from the checkpoint. A recreated template has none, but this process may
@@ -207,8 +207,7 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 		return err // a canceled Save must not drop references
 	}
 	inputs = l.intent.withFallbacks(inputs, l.fallbacks(l.machine.Status()))
-	deltas := deltaSettings{disabled: !l.revisions.policy().UsesDeltas(), key: l.store.Key()}
-	if err := l.intent.sync(ctx, renderCtx, e, inputs, deltas); err != nil {
+	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key()); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 	l.store.Recorded()
@@ -266,7 +265,7 @@ func (l *loop) shareState(status core.Status) {
 	s := &l.state
 	s.Status = status
 	s.generation = l.revisions.template.Generation
-	s.recorded = l.intent.source.output
+	s.recorded = l.intent.last.id
 	s.watchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
 	isRecorded := status.Output != nil && l.intent.isCurrent(status.Output)
 	if isRecorded {
@@ -308,7 +307,7 @@ func (l *loop) reportStatus(ctx context.Context, status core.Status) {
 		return // the term is ending
 	}
 	blocked := status.Blocked
-	l.fleet.SetFrozen(blocked != nil)
+	l.fleet.SetBlocked(blocked != nil)
 	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
 		l.publisher.Block()
 	} else {

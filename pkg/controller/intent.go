@@ -24,11 +24,10 @@ const versionsInterval = 5 * time.Second
 
 // intentWriter records outputs as the intent and then hands them to the fleet.
 type intentWriter struct {
-	templateUID string
-	term        *election.Term
-	fleet       *fleet.Fleet
-	publisher   *publish.Publisher
-	observer    *observer
+	term      *election.Term
+	fleet     *fleet.Fleet
+	publisher *publish.Publisher
+	observer  *observer
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
@@ -39,10 +38,8 @@ type intentWriter struct {
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
 	writtenAt time.Time
-	// source is the recovery source of the last confirmed intent, and sourceInputs is what it was
-	// computed from. Until this term's first write, source is the predecessor's.
-	source       recoverySource
-	sourceInputs deltaInputs
+	// key signed the last confirmed intent. It is nil until this term has signed one.
+	key []byte
 	// unconfirmed means that the last write failed but may have been stored.
 	unconfirmed bool
 	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
@@ -52,33 +49,30 @@ type intentWriter struct {
 }
 
 // sync makes the record's output the intent, with the given references, and deploys it. It does
-// nothing if both are already recorded, unless a new checkpoint changes the server delta. A write
-// also stores the record's canary.
+// nothing if both are already recorded. A write also stores the record's canary. key is the term's
+// current signing key, or nil.
 //
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write
 // that has begun is completed and its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, settings deltaSettings) error {
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte) error {
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
 		output = record.Output.Prepared.WithSequence(record.Sequence)
 	}
 	newOutput := w.unconfirmed || output != w.current
-	sourceInputs := deltaInputs{output: output, newest: w.publisher.PinNewestBase(), deltaSettings: settings}
-	source := w.sourceFor(sourceInputs)
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
-	newKey := !bytes.Equal(settings.key, w.sourceInputs.key)
-	if !newOutput && !newKey && !w.inputsChanged(inputs) && reflect.DeepEqual(source.delta, w.source.delta) {
+	newKey := !bytes.Equal(key, w.key)
+	if !newOutput && !newKey && !w.inputsChanged(inputs) {
 		w.last = recordedFrom(record)
-		w.confirmSource(source, sourceInputs)
 		return nil
 	}
 	// No pod may be starting from a checkpoint when another output becomes the intent.
 	if err := w.fleet.StopRecovery(renderCtx); err != nil {
 		return err
 	}
-	described := w.describe(output, inputs, source.delta)
+	described := w.describe(output, inputs)
 	described.Canary = record.Inputs.Canary
-	described.Previous = w.last.checksum
+	described.Previous = w.last.id.Checksum
 	if described.Checksum != described.Previous {
 		described.Change = w.last.changeTo(record, w.templateCause(record.Inputs.Template))
 	}
@@ -92,10 +86,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	w.inputs = inputs
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
-	w.confirmSource(source, sourceInputs)
+	w.key = key
 	if newOutput {
-		// Tell the publisher about the output before any pod can return a receipt for it. The publisher needs the
-		// output to decide whether that receipt's checkpoint can be deferred.
+		// Tell the publisher about the output before any pod can return a receipt for it.
 		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 		w.fleet.Deploy(output)
 		w.current = output
@@ -123,28 +116,12 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 	return err
 }
 
-// inherit takes over the predecessor's references, canary and server delta. intent must come from
-// store.Load, because this term signs what it inherits. base is the checkpoint that the intent can be recovered
-// from, or nil.
-func (w *intentWriter) inherit(intent fencing.Intent, base *checkpoint.Base) {
+// inherit takes over the predecessor's references and canary. intent must come from
+// store.Load, because this term signs what it inherits. stored is the intent's checkpoint, or nil.
+func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output) {
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary
-	w.source = recoverySource{output: intent.Output(), base: base, delta: intent.Delta}
-	w.last = inheritedFrom(intent.Inputs, w.source)
-}
-
-// sourceFor returns the recovery source to record with in.output.
-func (w *intentWriter) sourceFor(in deltaInputs) recoverySource {
-	if in.equal(w.sourceInputs) {
-		return w.source
-	}
-	return chooseSource(w.templateUID, in, w.source)
-}
-
-func (w *intentWriter) confirmSource(source recoverySource, in deltaInputs) {
-	w.source = source
-	w.sourceInputs = in
-	w.publisher.ConfirmBase(source.base, source.delta)
+	w.last = inheritedFrom(intent, stored)
 }
 
 // inputsChanged reports whether inputs differs enough from the recorded references to require an intent write without
@@ -162,9 +139,9 @@ func (w *intentWriter) hasVersions(versions map[string]uint64) bool {
 }
 
 // describe returns an output as the intent and its history store it.
-func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs, delta *checkpoint.ServerDelta) fencing.Output {
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.Output {
 	o := fencing.Output{
-		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs, Delta: delta,
+		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.
 		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},

@@ -74,7 +74,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started,
 		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
-		intent:    &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
+		intent:    &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}
 	t.loop.intent.templateCause = t.loop.revisions.causeOf
 	return t
@@ -93,7 +93,7 @@ func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *el
 		PublishInterval:   settings.Interval,
 	}, fleet.Dependencies{
 		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
-		Check: c.checker.Check, Promoted: promoted, Addresses: c.inputs.addresses, Keys: secrets.ReadKeys,
+		Check: c.checker.Check, Promoted: promoted, Keys: secrets.ReadKeys,
 		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
 	}, c.fleetMetrics)
 }

@@ -144,8 +144,6 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 			return
 		case <-l.changed:
 			l.timer.inputsChanged()
-		case <-l.publisher.BaseChanged:
-			l.timer.inputsChanged() // the intent needs a delta against the new checkpoint
 		case <-l.store.Changed():
 			l.timer.inputsChanged()
 		case <-l.timer.C:

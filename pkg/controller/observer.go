@@ -50,11 +50,7 @@ func (o *observer) OnReport(r fleet.Report) {
 	status.ConsecutiveErrors = r.Failures
 	if !reflect.DeepEqual(o.statuses[r.Pod.UID], status) {
 		o.statuses[r.Pod.UID] = status
-		var acknowledged uint64
-		if r.Receipt {
-			acknowledged = r.Output.Sequence
-		}
-		o.publisher.EnqueuePodStatus(status, acknowledged)
+		o.publisher.EnqueuePodStatus(status)
 		o.fleetReporter.changed.Raise()
 	}
 	if r.Receipt {

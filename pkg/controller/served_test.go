@@ -371,7 +371,7 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				served := s.enableTLS("shop")
 				s.restart()
-				s.passWithChurn(3 * time.Second) // the intent then needs its server delta
+				s.passWithChurn(3 * time.Second)
 				s.crashLeader()
 				renew(s)
 				s.restart()

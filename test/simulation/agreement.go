@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -34,7 +33,7 @@ func (c *agreementChecker) onLoad(l load) {
 		if a.name == l.pod || state.Phase != api.PhaseConfigured || state.AppliedPlanID == l.plan || state.AppliedToken.LeaderEpoch > l.token.LeaderEpoch {
 			continue
 		}
-		if !c.w.process(l.process).sawDefaultMode || !a.mayHaveLookedLost(l.process) && !c.lagsInServers(a, l) && !a.ranCanary() {
+		if !c.w.process(l.process).sawDefaultMode || !a.mayHaveLookedLost(l.process) && !a.ranCanary() {
 			c.w.violate(invariantTerms, "recovery loaded plan %s on pod %s while pod %s runs plan %s", l.plan, l.pod, a.name, state.AppliedPlanID)
 		}
 	}
@@ -45,27 +44,6 @@ func (c *agreementChecker) onLoad(l load) {
 // again.
 func (a *agent) mayHaveLookedLost(process string) bool {
 	return a.unanswered[process] && !a.firstNotReady.IsZero() && time.Since(a.firstNotReady) >= notReadyGrace
-}
-
-// lagsInServers reports whether the pod has an output that differs from the loaded one only in the
-// endpoint, and that was recorded before it. The order comes from the history of the Lease, not
-// from tokens.
-func (c *agreementChecker) lagsInServers(a *agent, l load) bool {
-	has := c.w.output(a.state.AppliedPlanID)
-	loaded := c.w.output(l.plan)
-	if has == nil || loaded == nil || has.template != loaded.template || !maps.Equal(has.tenants, loaded.tenants) {
-		return false
-	}
-	history := c.w.leases.intents
-	intent := c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)
-	if c.w.restored && slices.ContainsFunc(history, func(r recordedIntent) bool { return r.intent.Claim == "" }) {
-		return true // The epochs restarted, so those in the backup are not comparable.
-	}
-	podAt := slices.IndexFunc(history, func(r recordedIntent) bool {
-		return r.intent.Claim == a.AppliedTerm && r.intent.PlanID == a.state.AppliedPlanID
-	})
-	intentAt := slices.IndexFunc(history, func(r recordedIntent) bool { return r.intent.PlanID == l.plan && r.intent.Recorded == intent.Recorded })
-	return podAt < intentAt
 }
 
 // checkUnreachablePods checks a settled rehearsal result against the unreachable pods. In strict

@@ -16,9 +16,6 @@ type Coverage struct {
 	// not work, where the prediction was tested with a real outage.
 	RehearsedYes, RehearsedNo int
 	Restores                  int
-	// Rebases counts the server deltas with a new base, and DeltaRecoveries the pods that were
-	// started while the intended output had no checkpoint of its own.
-	Rebases, DeltaRecoveries int
 	// Canaries counts the canaries that reached a pod, and Rejections the recorded rejections.
 	Canaries, Rejections int
 	// Patches counts the loads whose content the pod reconstructed from a patch.
@@ -38,10 +35,8 @@ func (c *Coverage) Add(o Coverage) {
 	c.RehearsedNo += o.RehearsedNo
 	c.Restores += o.Restores
 	c.Patches += o.Patches
-	c.Rebases += o.Rebases
 	c.Canaries += o.Canaries
 	c.Rejections += o.Rejections
-	c.DeltaRecoveries += o.DeltaRecoveries
 }
 
 // coverageCounter is a checker that computes the Coverage of a schedule.
@@ -53,7 +48,6 @@ type coverageCounter struct {
 	claim, plan string
 	rejected    bool
 	newest      checkpoint.Pointer
-	base        checkpoint.OutputID
 }
 
 func (c *coverageCounter) onChange(change fakeapi.Change) {
@@ -69,10 +63,6 @@ func (c *coverageCounter) onChange(change fakeapi.Change) {
 	c.claim = intent.Claim
 	c.plan = intent.PlanID
 	c.rejected = intent.Canary.IsRejected()
-	if intent.Delta != nil && intent.Delta.Base != c.base {
-		c.base = intent.Delta.Base
-		c.Rebases++
-	}
 	if newest := c.pointers.newest(); newest != c.newest {
 		c.newest = newest
 		c.Promotions++
@@ -95,8 +85,5 @@ func (c *coverageCounter) onLoad(l load) {
 	}
 	if l.token.RenderSeq == 0 {
 		c.Recoveries++
-		if intent := c.leases.intent(); intent.Delta != nil && c.pointers.newest().Checksum != intent.Checksum {
-			c.DeltaRecoveries++
-		}
 	}
 }

@@ -40,8 +40,7 @@
 //     another controller with the same epoch. Recovery loads only the output that the newest
 //     intent names, only immediately after checking the Leases, and only if all configured pods
 //     run that output. Outside strict mode, it may ignore a pod that is unreachable and has been
-//     not Ready for 10 s, or whose output was recorded earlier and differs only in servers. A
-//     controller records no new intent while its recovery applies are in flight.
+//     not Ready for 10 s. A controller records no new intent while its recovery applies are in flight.
 //  2. A leader records what it deploys before it deploys it. An output reaches a pod only if the
 //     sending term had it as the intent while it held the leader-election Lease. A new leader
 //     preserves the recorded output, and no controller writes under another term's claim.
@@ -85,7 +84,7 @@
 //     them and for as long as it does, and a claim preserves the references.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
 //   - retention: a promotion never drops the checkpoint that the intent names, or the checkpoint
-//     that was newest before. The base of the intent's server delta is always promoted.
+//     that was newest before.
 //   - retained: once faults stop, an intent that its leader has deployed becomes recoverable, unless
 //     strict mode has blocked publication. The Retained condition does not stay True for an intent
 //     that is not recoverable, in any mode and whichever term recorded it.

@@ -281,12 +281,11 @@ func (s *schedule) podNames() []string {
 	return out
 }
 
-// ifRecoverable allows a fault only if the inputs are valid, and the newest checkpoint matches the
-// intent or the intent has a server delta.
+// ifRecoverable allows a fault only if the inputs are valid, and the newest checkpoint matches the intent.
 func (s *schedule) ifRecoverable() []string {
 	intent := s.leases.intent()
 	newest := s.pointers.newest()
-	if newest.Checksum == "" || newest.Checksum != intent.Checksum && intent.Delta == nil || s.inputs.state != inputsGood {
+	if newest.Checksum == "" || newest.Checksum != intent.Checksum || s.inputs.state != inputsGood {
 		return nil
 	}
 	return []string{""}

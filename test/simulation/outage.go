@@ -85,9 +85,8 @@ func (c *latchChecker) onlyEntries(i *item) bool {
 		reflect.DeepEqual(sent.Status.AuxiliaryFiles, stored.Status.AuxiliaryFiles)
 }
 
-// retentionChecker checks that a promotion keeps the checkpoint that the intent names, the base of
-// its server delta, and the previously newest checkpoint. It also checks that a server delta is
-// only recorded against a promoted checkpoint.
+// retentionChecker checks that a promotion keeps the checkpoint that the intent names, and the
+// previously newest checkpoint.
 type retentionChecker struct {
 	noopChecker
 	w        *world
@@ -100,11 +99,6 @@ func (c *retentionChecker) onChange(change fakeapi.Change) {
 	before := c.before
 	now := c.pointers.pointers
 	c.before = now
-	// A restore can take back a promotion under a running leader.
-	if delta := c.leases.intent().Delta; delta != nil && !c.w.restored &&
-		!slices.ContainsFunc(now, func(p checkpoint.Pointer) bool { return p.Checksum == delta.Base.Checksum }) {
-		c.w.violate(invariantRetention, "after a write by %s, no pointer names %s, the base of the server delta", change.Client, delta.Base.Checksum)
-	}
 	if change.Name != checkpoint.OrdinaryName(templateName) || change.Type != "MODIFIED" || len(before) == 0 || len(now) == 0 {
 		return
 	}

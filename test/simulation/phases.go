@@ -83,9 +83,8 @@ func (s *schedule) runOutage() bool {
 	return s.converge(s.convergenceProblem)
 }
 
-// runOutageUnderChurn starts an outage at a random moment while only the endpoint changes. Short
-// pauses between the changes let the base of the server delta move. The new pod must run the
-// intent, even if the old pods have not received it. It returns false if any invariant was violated.
+// runOutageUnderChurn starts an outage at a random moment while only the endpoint changes. The new
+// pod must run the intent. It returns false if any invariant was violated.
 func (s *schedule) runOutageUnderChurn() bool {
 	s.note("outage under churn")
 	for range s.livenessRNG.IntN(3) {

@@ -49,7 +49,7 @@ func (s *schedule) retainedProblem() string {
 
 // isRecoverable reports whether a checkpoint can restore the intended output.
 func (w *world) isRecoverable(intent fencing.Intent) bool {
-	return w.isStored(intent.Checksum) || !w.strict && intent.Delta != nil && w.isStored(intent.Delta.Base.Checksum)
+	return w.isStored(intent.Checksum)
 }
 
 // isStored reports whether an intact, promoted checkpoint has the checksum.

@@ -51,7 +51,7 @@ type storedInputsChecker struct {
 }
 
 // isFileSecret reports whether a Secret stores a file of an output, as opposed to last known good
-// inputs or the key for server deltas.
+// inputs or the signing key.
 func isFileSecret(raw []byte) bool {
 	return decode[corev1.Secret](raw).Labels[v1alpha1.LabelType] != ""
 }

@@ -38,7 +38,7 @@ spec:
         severity: critical
       annotations:
         summary: Ready proxies of {{ $labels.template_namespace }}/{{ $labels.template }} do not run the intended configuration
-        description: 'These proxies serve outdated routes and endpoints. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        description: 'These proxies serve outdated routes or endpoints. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotserving
     # Suppressed while Holdfast's or HAPTIC's alert reports that the namespace has no leader.
     - alert: HAProxyNotRendering
@@ -51,7 +51,7 @@ spec:
         severity: critical
       annotations:
         summary: Changes do not reach the proxies of {{ $labels.template_namespace }}/{{ $labels.template }}
-        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        description: 'The proxies keep serving, but some or all configuration changes are not deployed. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
     # NotReported is normal beside HAPTIC.
     - alert: HAProxyVerdictUnknown
@@ -95,18 +95,18 @@ spec:
         summary: A certificate of {{ $labels.template_namespace }}/{{ $labels.template }} is valid only until {{ $value | humanizeTimestamp }}
         description: 'Clients reject an expired certificate. For its names, see Certificates in: kubectl describe deploymentintent -n {{ $labels.template_namespace }} {{ $labels.template }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysitecertificateexpires
-    # Leader metrics use max_over_time, because a new leader reports nothing during its first
-    # seconds and would reset the alert.
-    # The leader counts once a minute, and only while it cannot render.
+    # The agents report this themselves, so it also fires while no controller runs.
     - alert: HAProxyServingStaleEndpoints
-      expr: max by (namespace) (max_over_time(holdfast_controller_stale_endpoints[2m])) > 0
-      for: 3m
+      expr: max by (namespace) (holdfast_agent_endpoints_age_seconds) > 30
+      for: 2m
       labels:
         severity: critical
       annotations:
-        summary: The proxies in {{ $labels.namespace }} serve {{ $value }} addresses that are no longer endpoints
-        description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
+        summary: The endpoints of a proxy in {{ $labels.namespace }} are {{ $value | humanizeDuration }} old
+        description: 'Requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
+    # Leader metrics use max_over_time, because a new leader reports nothing during its first
+    # seconds and would reset the alert.
     # HAProxyInputsQuarantined covers objects that keep an earlier revision.
     - alert: HAProxyUsingLastKnownGood
       expr: max by (namespace, input) (max_over_time(holdfast_controller_using_last_known_good{input!="object"}[3m])) == 1

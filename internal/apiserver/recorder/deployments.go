@@ -104,9 +104,6 @@ func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []v
 		d.setCurrent(&output{change: reportedChange(now, &e)})
 		d.current.add(e.Checksum)
 	}
-	if intent := o.Status.Intent; intent != nil && intent.ServerDelta != nil && d.current != nil && d.current.has(intent.Checksum) {
-		d.current.add(intent.ServerDelta.BaseChecksum)
-	}
 	return gaps
 }
 

@@ -1,11 +1,6 @@
 package viewfeed
 
 import (
-	"bytes"
-	"compress/flate"
-	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -14,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -54,45 +48,6 @@ func fleetWithCertificates(t testing.TB, count int) (*fixture, []object, map[str
 	return f, objects, content
 }
 
-// leaseWithDelta returns the retained-state Lease after a server of so many backends has changed.
-func (f *fixture) leaseWithDelta(t testing.TB, backends int) object {
-	base := checkpoint.OutputID{PlanID: f.planID, Checksum: f.checksum}
-	changes := map[string]json.RawMessage{}
-	for i := range backends {
-		changes[fmt.Sprint("app-", i)] = json.RawMessage(`[{"count":2},{"name":"s3","address":"10.0.0.3","port":8080}]`)
-	}
-	var packed bytes.Buffer
-	w, _ := flate.NewWriter(&packed, flate.DefaultCompression)
-	if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"base": base, "backends": changes}), w.Close()); err != nil {
-		t.Fatal(err)
-	}
-	lease := f.retained.DeepCopy()
-	intent := fencing.ReadIntent(lease.Annotations[v1alpha1.AnnotationDeploymentIntent]).Intent
-	intent.Checksum = fmt.Sprintf("%016x", backends)
-	intent.Delta = &checkpoint.ServerDelta{Base: base, Servers: base64.StdEncoding.EncodeToString(packed.Bytes()), Changed: int32(backends)}
-	intent.Delta.Digest = intent.Delta.ComputeDigest(intent.DeltaTarget())
-	lease.Annotations[v1alpha1.AnnotationDeploymentIntent] = intent.Encode()
-	return lease
-}
-
-func TestFeed_ChecksDeltaOfEachIntent(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		p.put(p.fixture.leaseWithDelta(p, 1))
-		if p.intent().Status.Intent.ServerDelta == nil {
-			p.Fatal("an intact delta is not shown")
-		}
-		modified := p.fixture.leaseWithDelta(p, 1)
-		annotations := modified.GetAnnotations()
-		intent := fencing.ReadIntent(annotations[v1alpha1.AnnotationDeploymentIntent]).Intent
-		intent.PlanID = "0123456789abcdef"
-		annotations[v1alpha1.AnnotationDeploymentIntent] = intent.Encode()
-		p.put(modified)
-		if p.intent().Status.Intent.ServerDelta != nil {
-			p.Error("the delta of another intent is shown")
-		}
-	})
-}
-
 // BenchmarkLeaseEvent measures the evaluation of a Lease write in a fleet with 3,000 certificates.
 func BenchmarkLeaseEvent(b *testing.B) {
 	f, objects, content := fleetWithCertificates(b, 3000)
@@ -123,16 +78,14 @@ func BenchmarkLeaseEvent(b *testing.B) {
 		b.Fatal(err)
 	}
 	stored.SetContentChecksum(f.checkpoint.Name, request, checksum)
-	intents := []object{f.leaseWithDelta(b, 100), f.leaseWithDelta(b, 101)}
-	put(b, intents...)
-	if !observed.Intact[f.checkpoint.Name] || !observed.Intact[f.ordinary.Name] || observed.Status.Intent.ServerDelta == nil {
+	if !observed.Intact[f.checkpoint.Name] || !observed.Intact[f.ordinary.Name] {
 		b.Fatalf("the fleet is not intact: %v", observed.Status.Conditions)
 	}
-	for name, leases := range map[string][]object{"endpoint change": intents, "renewal": {f.election}} {
+	for name, lease := range map[string]object{"intent": f.retained, "renewal": f.election} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
-			for i := 0; b.Loop(); i++ {
-				put(b, leases[i%len(leases)])
+			for b.Loop() {
+				put(b, lease)
 			}
 		})
 	}

@@ -81,17 +81,13 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	if loadable.Status == metav1.ConditionTrue {
 		loadable.Since = in.Meta.Created
 	}
-	notIntended := checkpoint.ReasonNotIntended
-	if in.isBase(in.Verdict.PlanID, in.Verdict.Checksum) {
-		notIntended = intended.Reason // this reason describes the problem with the server delta
-	}
 	recoverable := combineRequirements([]requirement{
 		{in.templateExists(), checkpoint.ReasonTemplateMissing, "the checkpoint has no template"},
 		{in.notTerminating(), checkpoint.ReasonTerminating, "deletion is in progress"},
 		{promoted, checkpoint.ReasonNotPromoted, "not promoted"},
 		{verified, checkpoint.ReasonNotVerified, "not verified"},
 		{acknowledged, checkpoint.ReasonNotAcknowledged, "not acknowledged"},
-		{intended, notIntended, "not intended"},
+		{intended, checkpoint.ReasonNotIntended, "not intended"},
 		{unknownAsTrue(loadable), checkpoint.ReasonNotLoadable, "not loadable"},
 		{in.hasLeader(in.Meta.Created), checkpoint.ReasonNoLeader, "no leader"},
 		in.startRequirement(),
@@ -272,15 +268,8 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 		return conditionUnknown(checkpoint.ReasonIntentUnreadable, in.Intent.Problem.Error(), in.Modified)
 	case !intent.HasPlan():
 		return conditionFalse(checkpoint.ReasonNoIntent, "no output was recorded as intent for the template", in.Modified)
-	case in.Verdict.PlanID == "" && in.namesChecksum(in.Verdict.Checksum):
+	case in.Verdict.PlanID == "" && in.Verdict.Checksum == intent.Checksum:
 		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
-	case in.isBase(in.Verdict.PlanID, in.Verdict.Checksum):
-		if problem := in.DeltaProblem; problem != nil {
-			return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
-		}
-		// The message and the time do not depend on the delta, so the view stays the same while
-		// only servers change.
-		return conditionTrue(checkpoint.ReasonIntended, "the checkpoint is the base of the intent's server delta", in.Meta.Created)
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
 		return conditionFalse(checkpoint.ReasonIntentNamesAnotherOutput, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
 	}

@@ -235,10 +235,6 @@ func (n *Namespace) leadershipOf(template string) leadership {
 	if t != nil {
 		l.Leases = leasesOf(t, n.leases)
 		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, t.UID)
-		if t.Strict {
-			l.Intent.Intent.Delta = nil
-		}
-		l.DeltaProblem = n.checkDelta(template, &l.Intent.Intent)
 		output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
 		l.Proxies = n.proxiesOf(&l, output)
 		if l.controller() == views.ControllerHAPTIC {

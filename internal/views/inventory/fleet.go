@@ -239,9 +239,6 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 		return
 	}
 	status.IgnoredPods = r.Ignored
-	if r.Frozen.Served > 0 && report.Rendering.IsFalse() {
-		status.FrozenEndpoints = &views.FrozenEndpoints{Served: int32(r.Frozen.Served), Stale: int32(r.Frozen.Stale)}
-	}
 }
 
 // startFrom returns where a new pod would get its output, or "" if that is unknown or no pod would start.

@@ -98,9 +98,6 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 		status.Intent = &views.Intent{
 			PlanID: intent.PlanID, Checksum: intent.Checksum, Holder: intent.Holder, Epoch: intent.Epoch,
 		}
-		if d := intent.Delta; d != nil && in.DeltaProblem == nil {
-			status.Intent.ServerDelta = &views.ServerDelta{BasePlanID: d.Base.PlanID, BaseChecksum: d.Base.Checksum, ChangedServers: d.Changed}
-		}
 		if intent.Claim != "" {
 			sum := sha256.Sum256([]byte(intent.Claim))
 			status.Intent.ClaimFingerprint = hex.EncodeToString(sum[:claimFingerprintBytes])
@@ -121,23 +118,13 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 	}
 }
 
-// intendedCheckpoint returns the checkpoint that recovery would use, or nil. Like recovery, it
-// prefers a usable checkpoint of the intended output to the base of the server delta.
-func (in *intentInput) intendedCheckpoint() *views.RetainedCheckpoint {
-	exact := in.bestCheckpoint(in.Intent.Intent.Matches)
-	if base := in.bestCheckpoint(in.isBase); base != nil && in.DeltaProblem == nil && (exact == nil || recoveryRank(base) > recoveryRank(exact)) {
-		return base
-	}
-	return exact
-}
-
-// bestCheckpoint returns a checkpoint that matches, or nil. Several can match, because the same
+// intendedCheckpoint returns a checkpoint that matches the intent, or nil. Several can match, because the same
 // content gets different names when it is compressed differently. It prefers a recoverable
 // checkpoint, then a promoted one.
-func (in *intentInput) bestCheckpoint(matches func(planID, checksum string) bool) *views.RetainedCheckpoint {
+func (in *intentInput) intendedCheckpoint() *views.RetainedCheckpoint {
 	var best *views.RetainedCheckpoint
 	for _, v := range in.Checkpoints {
-		if !matches(v.Status.PlanID, v.Status.Checksum) {
+		if !in.Intent.Intent.Matches(v.Status.PlanID, v.Status.Checksum) {
 			continue
 		}
 		if best == nil || recoveryRank(v) > recoveryRank(best) || recoveryRank(v) == recoveryRank(best) && v.Status.StoredName < best.Status.StoredName {
@@ -180,7 +167,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 		return conditionFalse(checkpoint.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
 	}
 	for _, v := range in.Checkpoints {
-		if v.Status.PlanID != "" || !in.namesChecksum(v.Status.Checksum) {
+		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Intent.Checksum {
 			continue
 		}
 		found := conditionUnknown(checkpoint.ReasonPlanUnreadable, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name), in.lastChanged())
@@ -191,9 +178,6 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	}
 	if len(in.Checkpoints) == 0 && in.Absence != checkpoint.Missing {
 		return unknownFromPresence(in.Absence, "checkpoints", in.lastChanged())
-	}
-	if d := in.Intent.Intent.Delta; d != nil {
-		return conditionFalse(checkpoint.ReasonDeltaBaseMissing, fmt.Sprintf("no checkpoint holds plan %.16s with checksum %.16s, the base of the server delta", d.Base.PlanID, d.Base.Checksum), in.lastChanged())
 	}
 	return conditionFalse(checkpoint.ReasonCheckpointMissing, fmt.Sprintf("no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. "+
 		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed",
@@ -211,9 +195,6 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	}
 	if r, _ := in.rehearsed(in.lastChanged()); r.Status == metav1.ConditionFalse {
 		return conditionFalse(r.Reason, "the leader cannot start replacement pods: "+r.Message, r.Since)
-	}
-	if problem := in.DeltaProblem; intended == nil && problem != nil {
-		return conditionFalse(problem.Reason, problem.Message, in.lastChanged())
 	}
 	if intended == nil {
 		missing := in.ifLeasesKnown(in.missingCheckpoint())

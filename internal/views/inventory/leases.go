@@ -102,44 +102,10 @@ type leadership struct {
 	Template *Template
 	Leases   Leases
 	Intent   fencing.EffectiveIntent
-	// DeltaProblem is the result of checkDelta for Intent.
-	DeltaProblem *checkpoint.DeltaError
 	// Proxies is nil if the pods are not known.
 	Proxies *proxies
 	// RecoveryEvent is HAPTIC's current event about a recovery, or nil.
 	RecoveryEvent *recoveryEvent
-}
-
-// isBase reports whether an output is the base of the intent's server delta.
-func (in *leadership) isBase(planID, checksum string) bool {
-	delta := in.Intent.Intent.Delta
-	return delta != nil && delta.Base == checkpoint.OutputID{PlanID: planID, Checksum: checksum} && !in.Intent.Intent.Matches(planID, checksum)
-}
-
-// namesChecksum reports whether checksum is that of the intended output or of its base.
-func (in *leadership) namesChecksum(checksum string) bool {
-	intent := &in.Intent.Intent
-	return intent.Checksum == checksum || intent.Delta != nil && intent.Delta.Base.Checksum == checksum
-}
-
-// checkedDelta caches the result of checkDelta, which all views of a template need. Each version of
-// a Lease has its own delta, so the pointer also identifies the rest of the intent.
-type checkedDelta struct {
-	delta   *checkpoint.ServerDelta
-	problem *checkpoint.DeltaError
-}
-
-// checkDelta returns why the intent's server delta is unusable. It returns nil if there is no
-// delta or if it passes the checks that need neither file content nor the key. The leader's
-// rehearsal runs the other checks.
-func (n *Namespace) checkDelta(template string, intent *fencing.Intent) *checkpoint.DeltaError {
-	if intent.Delta == nil {
-		return nil
-	}
-	if n.deltas[template].delta != intent.Delta {
-		n.deltas[template] = checkedDelta{intent.Delta, intent.Delta.Check(intent.DeltaTarget())}
-	}
-	return n.deltas[template].problem
 }
 
 // recordedAt returns when the intent was recorded. It prefers the time in the history, because the
@@ -226,7 +192,7 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 		return conditionUnknown(checkpoint.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
-	case r.Answer == fencing.RehearsalTrue && !in.namesChecksum(r.Checksum):
+	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the leader has not rehearsed a recovery of the intended output yet", since), false
 	case r.Answer == fencing.RehearsalTrue && r.Epoch < max(intent.Epoch, in.Leases.Election.Epoch):
 		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false

@@ -32,8 +32,6 @@ type Namespace struct {
 	publications map[string]*publication
 	// intents maps a template name to the state of its last view.
 	intents map[string]intentEntry
-	// deltas maps a template name to the server delta that was checked last.
-	deltas map[string]checkedDelta
 	// now is the time from SetTime.
 	now time.Time
 	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
@@ -56,7 +54,6 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		pods:                  map[string]*storedPod{},
 		events:                map[string]*recoveryEvent{},
 		intents:               map[string]intentEntry{},
-		deltas:                map[string]checkedDelta{},
 		files:                 map[File]*file{},
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
@@ -190,7 +187,6 @@ func (n *Namespace) Remove(kind, name string) {
 		delete(n.templates, name)
 		delete(n.publications, name)
 		delete(n.intents, name)
-		delete(n.deltas, name)
 	case v1alpha1.KindCfg:
 		n.removeCheckpoint(name)
 		n.removeOutput(name)

@@ -216,7 +216,6 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	election := []string{"spec", "controller", "leaderElection"}
 	enabled, stated, err := unstructured.NestedBool(o.Object, append(election, "enabled")...)
 	leaseName, _, _ := unstructured.NestedString(o.Object, append(election, "leaseName")...)
-	strict, _, _ := unstructured.NestedBool(o.Object, "spec", "recovery", "strict")
 	selector, _, _ := unstructured.NestedStringMap(o.Object, "spec", "podSelector", "matchLabels")
 	intervalText, _, _ := unstructured.NestedString(o.Object, "spec", "dataplane", "configPublishInterval")
 	interval, _ := time.ParseDuration(intervalText)
@@ -227,7 +226,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	return &Template{
 		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
 		Created: o.GetCreationTimestamp().Time, Labels: viewLabels(o.GetLabels()),
-		Standalone: err == nil && stated && !enabled, ElectionName: leaseName, Strict: strict,
+		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
 	}
 }
@@ -278,10 +277,8 @@ type Template struct {
 	Standalone bool
 	// ElectionName is the configured name of the leader-election Lease. It may be empty.
 	ElectionName string
-	// Strict is spec.recovery.strict. In strict mode, recovery ignores server deltas.
-	Strict      bool
-	Generation  int64
-	PodSelector map[string]string
+	Generation   int64
+	PodSelector  map[string]string
 	// PublishInterval is spec.dataplane.configPublishInterval, or zero if that is not set.
 	PublishInterval time.Duration
 	// Override and Conditions are from the template's status.

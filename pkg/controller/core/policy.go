@@ -56,9 +56,6 @@ func (p Policy) maxRemovedPercent() (percent int, limited bool) {
 	return p.MaxRemovedPercent, !p.Strict
 }
 
-// UsesDeltas reports whether the intent may describe an output as a checkpoint plus a server delta.
-func (p Policy) UsesDeltas() bool { return !p.Strict }
-
 // PublishesWhileBlocked reports whether an acknowledged output gets its checkpoint while rendering fails. A
 // successor will need it, but ADR-0033 publishes nothing then.
 func (p Policy) PublishesWhileBlocked() bool { return !p.Strict }

@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
@@ -31,8 +30,6 @@ type observation struct {
 	starting bool
 	// notReadyFor is how long the pod has been marked not Ready.
 	notReadyFor time.Duration
-	// plan is the pod's applied plan, or nil if it has not been fetched.
-	plan *plan.Plan
 	// strict is spec.recovery.strict at the time of the observation.
 	strict bool
 	// ignored is the reason why the pod does not block recovery, or empty. See ignore.go.

@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/redact"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -39,8 +38,6 @@ const (
 type decision struct {
 	*Prepared
 	choice *selection.Choice
-	// recorded is the position at which the intent's output was recorded.
-	recorded fencing.Position
 	// canary is the intent's canary. It is nil if there is none, or if the intent is not authentic.
 	canary *fencing.Canary
 	// epoch is the epoch to send with the applies.
@@ -72,34 +69,17 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 			Message: "the retained-state lease does not record a deployed output"}
 	}
 
-	// 2. Read the checkpoint, verify all of its content, and apply the server delta if there is one.
-	var keys fencing.Keys
-	var keyErr error // reported only if no checkpoint holds the intended output
-	if !f.deps.Strict() && (intent.Delta != nil || intent.Canary != nil) {
-		keys, keyErr = f.readKeys(ctx)
-	}
-	authentic, err := intent.Authenticate(keys)
-	if err != nil && intent.Canary != nil {
-		klog.FromContext(ctx).V(2).Info("Ignoring the canary in the intent", "err", errors.Join(err, keyErr))
-	}
-	if f.deps.Strict() {
-		intent.Delta = nil // ADR-0033 starts pods only from a checkpoint of the intended output
-	}
+	// 2. Read the checkpoint, and verify all of its content.
 	others := maxCheckpoints
 	if priority == haproxycheck.Rehearsal && !f.deps.Strict() {
 		others = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
 	snapshot, err := f.readSnapshot(ctx, intent, others)
-	snapshot.Keys = keys
 	if err != nil {
 		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the stored objects"}, err)
 	}
-	choice, refusal := selection.Choose(f.settings.Template, snapshot, intent)
-	if refusal != nil && keyErr != nil && intent.Delta != nil {
-		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
-			Message: "cannot read the key for the server delta"}, keyErr)
-	}
+	choice, refusal := selection.Choose(f.settings.Template, snapshot, intent.Output())
 	if refusal == nil && len(choice.Damaged) > 0 && f.deps.Strict() {
 		refusal = &selection.Refusal{Reason: checkpoint.ReasonCheckpointDamaged, Checksum: intent.Checksum,
 			Message: "strict mode requires every listed checkpoint to be intact, but these are damaged: " + strings.Join(choice.Damaged, ", "),
@@ -117,8 +97,8 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 	}
 
 	// 3. Verify that every configured pod runs exactly this checkpoint, or may be ignored.
-	f.ignoreLaggingPods(ctx, fleet, target, intent.Recorded)
-	ignoreCanaryPod(fleet, f.settings.Template.UID, authentic.Canary)
+	canary := f.authenticCanary(ctx, intent)
+	ignoreCanaryPod(fleet, f.settings.Template.UID, canary)
 	if _, refusals := checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 {
 		return nil, mergeRefusals(refusals)
 	}
@@ -129,7 +109,7 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 	if refusal != nil {
 		return nil, refusal
 	}
-	return &decision{Prepared: target, choice: choice, recorded: intent.Recorded, canary: authentic.Canary, haproxyVersion: version}, nil
+	return &decision{Prepared: target, choice: choice, canary: canary, haproxyVersion: version}, nil
 }
 
 // confirmDecision checks that the fleet still agrees on the checkpoint and that the intent still
@@ -137,7 +117,6 @@ func (f *Fleet) selectCheckpoint(ctx context.Context, fleet []observation, prior
 // applies. It returns the bootstrap pods.
 func (f *Fleet) confirmDecision(ctx context.Context, fleet []observation, d *decision) ([]observation, error) {
 	target := d.Prepared
-	f.ignoreLaggingPods(ctx, fleet, target, d.recorded)
 	ignoreCanaryPod(fleet, f.settings.Template.UID, d.canary)
 	bootstrap, refusals := checkAgreement(fleet, f.settings.Template.UID, target)
 	if len(refusals) > 0 {
@@ -151,10 +130,6 @@ func (f *Fleet) confirmDecision(ctx context.Context, fleet []observation, d *dec
 		return nil, &selection.Refusal{Reason: checkpoint.ReasonIntentSuperseded, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("the intent on the retained-state lease changed and no longer names plan %q", target.Plan.ID),
 			Remedy:  selection.RemedyFixRendering}
-	}
-	if d.choice.Delta != nil && f.deps.Strict() {
-		return nil, &selection.Refusal{Reason: checkpoint.ReasonIntentOutranCheckpoint, Checksum: target.Checksum(), Transient: true,
-			Message: "the template was switched to strict mode, which does not use the server delta", Remedy: selection.RemedyFixRendering}
 	}
 	return bootstrap, nil
 }
@@ -183,7 +158,7 @@ func readFailure(ctx context.Context, r selection.Refusal, err error) *selection
 // checkWithHAProxy validates the checkpoint with the controller's HAProxy and returns the HAProxy
 // version.
 func (f *Fleet) checkWithHAProxy(ctx context.Context, choice *selection.Choice, target *Prepared, priority haproxycheck.Priority) (string, *selection.Refusal) {
-	verdict, err := f.deps.Check(ctx, outputToCheck(choice, priority), priority)
+	verdict, err := f.deps.Check(ctx, choice.Output, priority)
 	if err != nil {
 		verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "the check was canceled"}
 	}
@@ -199,16 +174,6 @@ func (f *Fleet) checkWithHAProxy(ctx context.Context, choice *selection.Choice, 
 	return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonGateUnknown, Checksum: target.Checksum(),
 		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, Truncate(verdict.Message, maxVerdictBytes)),
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
-}
-
-// outputToCheck returns the output that HAProxy must accept. A rehearsal checks the base of a server delta if the delta
-// cannot affect the verdict. The base's verdict is cached, whereas the delta changes with every endpoint.
-func outputToCheck(choice *selection.Choice, priority haproxycheck.Priority) *checkpoint.Output {
-	base := choice.Base
-	if priority == haproxycheck.Rehearsal && base != nil && plan.InheritsValidation(base.Plan, base.Configuration, choice.Output.Plan, choice.Output.Configuration) {
-		return base
-	}
-	return choice.Output
 }
 
 // observePods reads the verified state of every known pod, and marks the pods that are ignored
@@ -245,9 +210,6 @@ func (f *Fleet) observePods(ctx context.Context, options client.StateOptions, ea
 			o.state, o.err = f.deps.Agents.State(ctx, f.target(o.pod), options)
 			if o.err != nil {
 				o.state = nil
-			} else {
-				// Look the plan up now, because frequent deployments evict it quickly.
-				o.plan = f.cachedPlan(o.state.AppliedPlanProof)
 			}
 			if o.pod.Status.NotReady {
 				o.notReadyFor += time.Since(began)
@@ -277,7 +239,7 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent, others 
 	pointers, _ := convert.PointersAndPods(s.Before)
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
 	for i, pointer := range pointers {
-		if i >= others && pointer.Checksum != intent.Checksum && (intent.Delta == nil || pointer.Checksum != intent.Delta.Base.Checksum) {
+		if i >= others && pointer.Checksum != intent.Checksum {
 			continue
 		}
 		s.Checkpoints[pointer.Name], err = f.getHAProxyCfg(ctx, pointer.Name)
@@ -295,29 +257,32 @@ func (f *Fleet) readSnapshot(ctx context.Context, intent fencing.Intent, others 
 	return s, err
 }
 
-func (f *Fleet) readKeys(ctx context.Context) (fencing.Keys, error) {
+// authenticCanary returns the intent's canary. It returns nil in strict mode, and if the signature cannot be verified.
+func (f *Fleet) authenticCanary(ctx context.Context, intent fencing.Intent) *fencing.Canary {
+	if intent.Canary == nil || f.deps.Strict() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return f.deps.Keys(ctx)
+	keys, keyErr := f.deps.Keys(ctx)
+	authentic, err := intent.Authenticate(keys)
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Ignoring the canary in the intent", "err", errors.Join(err, keyErr))
+	}
+	return authentic.Canary
 }
 
-// LoadBase returns the checkpoint that an inherited intent can be recovered from: the base of its
-// server delta, or else the checkpoint of its output. With it, a new leader can record deltas
-// before it has promoted a checkpoint itself.
-func (f *Fleet) LoadBase(ctx context.Context, intent fencing.Intent) (*checkpoint.Base, error) {
-	id := intent.Output()
-	if intent.Delta != nil {
-		id = intent.Delta.Base
-	}
+// LoadCheckpoint restores the output that an intent names from its checkpoint.
+func (f *Fleet) LoadCheckpoint(ctx context.Context, intent fencing.Intent) (*checkpoint.Output, error) {
 	snapshot, err := f.readSnapshot(ctx, intent, 0)
 	if err != nil {
 		return nil, err
 	}
-	choice, refusal := selection.FindCheckpoint(f.settings.Template, snapshot, id)
+	choice, refusal := selection.Choose(f.settings.Template, snapshot, intent.Output())
 	if refusal != nil {
 		return nil, refusal
 	}
-	return checkpoint.NewBase(choice.Output, id), nil
+	return choice.Output, nil
 }
 
 // getHAProxyCfg reads an HAProxyCfg from the API server and returns nil if it does not exist. Like

@@ -23,8 +23,7 @@
 //   - The term holds both Leases, and the recorded intent matches the checkpoint.
 //   - The checkpoint was read from the API server, passes full verification, and has a receipt.
 //   - Every configured pod reports that it runs exactly that plan with exactly its files.
-//     Outside strict mode, pods that serve no traffic, only lack server changes, or run the output
-//     of a canary are ignored.
+//     Outside strict mode, pods that serve no traffic or run the output of a canary are ignored.
 //   - The controller's current HAProxy binary accepts the output.
 //   - The pod has never received an output.
 //

@@ -59,8 +59,8 @@ type Fleet struct {
 	cancelRecovery context.CancelFunc
 	// workers tracks the per-pod goroutines.
 	workers sync.WaitGroup
-	// frozen is true while the leader cannot render.
-	frozen atomic.Bool
+	// blocked is true while the leader cannot render.
+	blocked atomic.Bool
 
 	mu      sync.Mutex
 	members map[string]*member // by UID
@@ -485,10 +485,8 @@ type Dependencies struct {
 	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
 	// term. It must not block.
 	Strict func() bool
-	// Keys reads the keys that authenticate the intent's server delta and canary.
+	// Keys reads the keys that authenticate the intent's canary.
 	Keys func(ctx context.Context) (fencing.Keys, error)
-	// Addresses returns the current endpoints. It returns nil if they are not known.
-	Addresses func(ctx context.Context) *Addresses
 }
 
 // Settings configures a Fleet. A zero MinReloadInterval, DriftInterval or Timeout selects the

@@ -1,18 +1,11 @@
 package fleet
 
 import (
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"k8s.io/klog/v2"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // This file decides which pods do not block a recovery although they do not run the checkpoint. In strict mode no pod
@@ -31,7 +24,6 @@ const (
 const (
 	ignoredNeverStarted = "HAProxy never started"
 	ignoredUnreachable  = "unreachable and not Ready"
-	ignoredLagging      = "runs an earlier output that differs only in servers"
 	ignoredCanary       = "runs the output of a canary"
 )
 
@@ -67,58 +59,6 @@ func (o observation) stateTimeout() time.Duration {
 		return max(notReadyGrace-o.notReadyFor, notReadyTimeout)
 	}
 	return callTimeout
-}
-
-// mayLag reports whether the pod is known to run a plan other than target's, and received that plan before the
-// intent's output was recorded. A later token means that the intent was restored from a backup and that the pod runs a
-// newer output, so the pod must block recovery.
-func (o observation) mayLag(templateUID string, target *Prepared, recorded fencing.Position) bool {
-	if o.strict || o.validate(templateUID) != nil || !runsAppliedPlan(o.state) || o.state.AppliedPlanID == target.Plan.ID {
-		return false
-	}
-	token := o.state.AppliedToken
-	return !token.IsZero() && token.Before(tokenAt(recorded))
-}
-
-func tokenAt(p fencing.Position) api.Token {
-	return api.Token{LeaderEpoch: p.Epoch, RenderSeq: p.Sequence}
-}
-
-// differsOnlyInServers reports whether the pod's plan and files equal target's except for servers.
-func (o observation) differsOnlyInServers(target *Prepared) bool {
-	files := maps.Clone(o.state.Files)
-	if _, exists := files[api.ConfigPath]; exists {
-		files[api.ConfigPath] = target.states[api.ConfigPath] // the configuration is compared through the plans instead
-	}
-	return plan.DifferOnlyInServers(o.plan, target.Plan) && target.fileDifference(files) == ""
-}
-
-// ignoreLaggingPods marks the pods in fleet that have only missed server changes. recorded is the position of the
-// intent that names target. A pod whose plan cannot be fetched keeps blocking recovery.
-func (f *Fleet) ignoreLaggingPods(ctx context.Context, fleet []observation, target *Prepared, recorded fencing.Position) {
-	var group errgroup.Group
-	group.SetLimit(maxReads)
-	for i := range fleet {
-		o := &fleet[i]
-		if !o.mayLag(f.settings.Template.UID, target, recorded) {
-			continue
-		}
-		group.Go(func() error {
-			if o.plan == nil {
-				var err error
-				o.plan, err = f.fetchPlan(ctx, f.target(o.pod), o.state)
-				if err != nil {
-					klog.FromContext(ctx).V(2).Info("Could not fetch the pod's plan to compare it with the checkpoint", "pod", o.pod.Name, "err", err)
-					return nil
-				}
-			}
-			if o.differsOnlyInServers(target) {
-				o.ignored = ignoredLagging
-			}
-			return nil
-		})
-	}
-	_ = group.Wait()
 }
 
 // describeIgnored returns the ignored pods as "name (reason)", sorted by name. After maxListedPods

@@ -103,32 +103,8 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			a.pod.Status = notReadyNow()
 			a.State.TemplateUID = "other"
 		}, refusal: checkpoint.ReasonPodForeign},
-		{name: "earlier sequence", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) },
-			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier epoch", add: func(env *testEnv) { env.addRunning("odd", earlier, 2, 99) },
-			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "started from an earlier checkpoint", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 0) },
-			ignored: ignoredLagging, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "same token", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 10) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		{name: "earlier output", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "ahead of a restored store", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "started from a checkpoint that a restore lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 4, 0) },
-			refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "intent without a position", add: func(env *testEnv) {
-			env.addRunning("odd", earlier, 3, 9)
-			env.intent.Recorded = fencing.Position{}
-		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "more than servers differ", add: func(env *testEnv) {
-			env.addRunning("odd", outputWithServer(env.t, "one", "host.example"), 3, 9)
-		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier output with a modified file", add: func(env *testEnv) {
-			env.addRunning("odd", earlier, 3, 9).State.Files["ssl/site.pem"] = api.FileState{Size: 1}
-		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier output that the worker does not run", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.RunningPlanID = "other" },
-			refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "earlier output that is not verified", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.Verified = false },
-			refusal: checkpoint.ReasonPodUnverified},
-		{name: "earlier output whose plan is lost", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9).State.AppliedPlanStored = false },
-			refusal: checkpoint.ReasonPodOnAnotherPlan},
 	}
 	for _, tc := range tests {
 		for _, strict := range []bool{false, true} {

@@ -14,8 +14,6 @@ type Metrics struct {
 	// Ready is the result of the last rehearsal. It has no series while the result is unknown.
 	Ready                      *prometheus.GaugeVec
 	Attempts, Refusals, Starts *prometheus.CounterVec
-	// StaleEndpoints has a series only while rendering is blocked and the endpoints are known.
-	StaleEndpoints *prometheus.GaugeVec
 }
 
 // NewMetrics creates the metrics and registers them with reg.
@@ -33,10 +31,6 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Ready: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "recovery", Name: "ready",
 			Help: "1 if a replacement pod would start if rendering failed now, 0 if not. Absent if the result is unknown or this process is not the leader.",
-		}, nil),
-		StaleEndpoints: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "holdfast", Subsystem: "controller", Name: "stale_endpoints",
-			Help: "Number of addresses that the proxies serve and that are no longer endpoints. Present only while the leader cannot render and can read the endpoints.",
 		}, nil),
 		Attempts: counter("attempts_total", "outcome", "Number of recovery attempts while rendering fails, by outcome: idle, refused, scheduled or cancelled."),
 		Refusals: counter("refusals_total", "reason", "Number of times recovery from a checkpoint was refused, by reason."),

@@ -111,9 +111,6 @@ func (o *Prepared) identify(path string, before *Prepared) api.FileState {
 	return api.Declare(api.File{}, content).FileState
 }
 
-// Digests returns the output's digests, which Prepare has computed.
-func (o *Prepared) Digests() checkpoint.Digests { return o.digests }
-
 // Checksum returns the output's checksum without hashing its content again.
 func (o *Prepared) Checksum() string { return o.digests.ID.Checksum }
 

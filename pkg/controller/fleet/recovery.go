@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
@@ -149,7 +150,7 @@ func (f *Fleet) attemptRecovery(ctx, recoveryCtx context.Context, renderErr rend
 
 	// 5. Report the recovery only now, because the recheck could have refused it.
 	if launched {
-		f.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged, delta: d.choice.Delta}, fleet, renderErr, excluded)
+		f.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged}, fleet, renderErr, excluded)
 	}
 	return "scheduled", recoveryRetryDelay
 }
@@ -191,8 +192,9 @@ func (f *Fleet) resumeRecovery(ctx context.Context, fleet []observation, renderE
 func recoveredChecksum(recovered []observation, intent fencing.Intent) string {
 	// If the intent was recorded after the pod was recovered, a later render produced the same output and ended the
 	// recovery. That needed no apply, so the pod still has its recovery token and must not count as recovered.
+	recorded := api.Token{LeaderEpoch: intent.Recorded.Epoch, RenderSeq: intent.Recorded.Sequence}
 	if slices.ContainsFunc(recovered, func(o observation) bool {
-		return o.state.AppliedPlanID == intent.PlanID && !o.state.AppliedToken.Before(tokenAt(intent.Recorded))
+		return o.state.AppliedPlanID == intent.PlanID && !o.state.AppliedToken.Before(recorded)
 	}) {
 		return intent.Checksum
 	}
@@ -252,8 +254,6 @@ type checkpointInUse struct {
 	checksum string
 	// damaged names other checkpoints that failed verification.
 	damaged []string
-	// delta is set if the output was rebuilt from a server delta.
-	delta *checkpoint.ServerDelta
 }
 
 // reportRecoveryActive publishes that a verified checkpoint is now in use, through the metric, the
@@ -371,9 +371,6 @@ const (
 func activeNote(c checkpointInUse, renderErr renderError, excluded []string) string {
 	text := fmt.Sprintf("Checkpoint %s is used to start new pods because rendering failed: %s: %s",
 		c.checksum, renderErr.reason, Truncate(renderErr.message, MaxNoteBytes/2))
-	if c.delta != nil {
-		text += fmt.Sprintf(". It is rebuilt from checkpoint %s and a server delta (changed servers: %d)", c.delta.Base.Checksum, c.delta.Changed)
-	}
 	if len(c.damaged) > 0 {
 		text += ". Damaged checkpoints that are not needed now: " + strings.Join(c.damaged, ", ")
 	}

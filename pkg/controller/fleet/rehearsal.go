@@ -30,7 +30,6 @@ const (
 // goroutine from Run, so that it never delays a deployment or a recovery.
 func (f *Fleet) Rehearse(ctx context.Context) {
 	defer f.metrics.Ready.Reset()
-	defer f.metrics.StaleEndpoints.Reset()
 	delay := minRehearsalInterval // use a timer for the first rehearsal, because an empty fleet never changes
 	for {
 		select {
@@ -54,7 +53,6 @@ func (f *Fleet) Rehearse(ctx context.Context) {
 func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	// 1. Determine what recovery would do with the current pods and stored objects.
 	fleet := f.observePods(ctx, f.rehearsalOptions())
-	frozen := f.countFrozenEndpoints(ctx, fleet)
 	result, err := f.dryRunRecovery(ctx, fleet)
 	refusal, refused := errors.AsType[*selection.Refusal](err)
 	if ctx.Err() != nil || err != nil && !refused {
@@ -74,7 +72,6 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 	result.Ignored = describeIgnored(fleet)
 	result.Since = time.Now().UTC().Truncate(time.Second)
 	result.Epoch = f.deps.Term.Epoch()
-	result.Frozen = frozen
 	if refused {
 		refusal.Remedy = f.rehearsalRemedy(refusal)
 		result.Answer = fencing.RehearsalFalse
@@ -101,9 +98,6 @@ func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
 		f.metrics.Ready.Reset()
 	}
 	f.deps.Sink.OnRehearsal(result)
-	if refused && refusal.Reason == checkpoint.ReasonIntentOutranCheckpoint && f.deployedRecently() {
-		return min(checkpointGrace, f.settings.DriftInterval) // the next intent's server delta may end this refusal
-	}
 	return f.settings.DriftInterval
 }
 
@@ -116,13 +110,6 @@ func (f *Fleet) rehearsalOptions() client.StateOptions {
 		options.MaxAge = f.settings.DriftInterval + callTimeout // the next check may be about to end
 	}
 	return options
-}
-
-// deployedRecently reports whether the checkpoint of the last deployment is not overdue yet.
-func (f *Fleet) deployedRecently() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return time.Since(f.deployedAt) < f.settings.PublishInterval+checkpointGrace
 }
 
 // untilOverdue returns how much longer a refusal may be attributed to a deployment in progress instead of being
@@ -166,9 +153,6 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 		readErr = errors.Join(readErr, err)
 	}
 	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
-	if delta := d.choice.Delta; delta != nil {
-		result.Checksum = delta.Base.Checksum // use the base's checksum, which stays the same while only servers change
-	}
 	caveat := ""
 	switch {
 	case refusal != nil:
@@ -182,11 +166,7 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 	case samplePod == "":
 		caveat = "; but no pod is running, so it is unknown whether pods can be created"
 	}
-	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name)
-	if d.choice.Delta != nil {
-		result.Message += " and the server delta"
-	}
-	result.Message += caveat
+	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name) + caveat
 	if pods, text := d.findVersionMismatch(fleet); len(pods) > 0 {
 		result.Reason = string(checkpoint.ReasonHAProxyDiffers)
 		result.Pods = pods
@@ -212,4 +192,36 @@ func (d *decision) findVersionMismatch(fleet []observation) (pods []string, text
 	pods = slices.Sorted(maps.Keys(podVersions))
 	return pods[:min(len(pods), maxListedPods)], fmt.Sprintf("%d of %d pods run a different HAProxy version than the controller, which validates outputs with %s: %s runs %s",
 		len(pods), len(fleet), controllerVersion, pods[0], podVersions[pods[0]])
+}
+
+// SetBlocked reports whether rendering is blocked. Unlike SetRenderError, it also applies to a term that has
+// deployed. A change triggers a rehearsal.
+func (f *Fleet) SetBlocked(blocked bool) {
+	if f.blocked.Swap(blocked) != blocked {
+		f.podsChanged.Raise()
+	}
+}
+
+// isBlocked is also true while a new leader searches for an invalid input.
+func (f *Fleet) isBlocked() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.blocked.Load() || f.renderErr != nil
+}
+
+// rehearsalRemedy returns the advice for a refused rehearsal. The remedy of a refusal assumes that rendering fails.
+// While rendering works, the leader resolves many refusals by itself.
+func (f *Fleet) rehearsalRemedy(refusal *selection.Refusal) string {
+	if f.isBlocked() {
+		return refusal.Remedy
+	}
+	switch refusal.Reason {
+	case checkpoint.ReasonNoIntent, checkpoint.ReasonNoCheckpoint, checkpoint.ReasonIntentOutranCheckpoint, checkpoint.ReasonCheckpointUnacknowledged:
+		return "The leader stores a checkpoint after a pod has applied the output. If this persists, check that a proxy pod is running, and check the template's Retained condition"
+	case checkpoint.ReasonCheckpointDamaged, checkpoint.ReasonCheckpointUnknown, checkpoint.ReasonPointerUntrusted:
+		return "The leader stores the checkpoint again. If this persists, check the template's Retained condition"
+	case checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodFilesDiffer, checkpoint.ReasonPodDisowned:
+		return "The leader applies the current output to the pod. If this persists, check the template's DeploymentFailed events"
+	}
+	return refusal.Remedy
 }

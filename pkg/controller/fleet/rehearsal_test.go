@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
 // runRehearsing runs a test during a term in which Fleet.Rehearse is running.
@@ -87,30 +86,6 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A server delta can make the fleet recoverable just after a promotion, and no signal announces that.
-func TestRehearsal_RepeatsSoonIfDeploymentsOutranTheCheckpoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		next, err := Prepare(siteOutput(t, "two"), 1, nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		env.add("a", bootstrapState())
-		env.intent = intentFor(next.Output)
-		no := "False IntentOutranCheckpoint " + next.Checksum() + " []"
-		env.runRehearsing(t, func(running *runningFleet) {
-			for sequence := range uint64(20) {
-				running.Deploy(next.WithSequence(sequence + 1))
-				env.advanceTime(time.Second)
-			}
-			env.wantRehearsals(t, "under steady deployments", no)
-			env.store.promote(t, publish(t, next.Output))
-			env.advanceTime(checkpointGrace)
-			env.wantRehearsals(t, "after the store has caught up", no, "True Recoverable "+next.Checksum()+" []")
-		})
-	})
 }
 
 func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
@@ -208,23 +183,6 @@ func TestRehearsal_RunsWithoutPods(t *testing.T) {
 	})
 }
 
-func TestOutputToCheck(t *testing.T) {
-	for _, tc := range []struct {
-		name, version string
-		priority      haproxycheck.Priority
-		wantBase      bool
-	}{
-		{"rehearsal", "one", haproxycheck.Rehearsal, true},
-		{"rehearsal of a change that needs validation", "two", haproxycheck.Rehearsal, false},
-		{"recovery", "one", haproxycheck.Recovery, false},
-	} {
-		choice := &selection.Choice{Base: siteOutput(t, "one"), Output: siteOutput(t, tc.version)}
-		if got := outputToCheck(choice, tc.priority) == choice.Base; got != tc.wantBase {
-			t.Errorf("%s: base is checked: %t, want %t", tc.name, got, tc.wantBase)
-		}
-	}
-}
-
 func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, siteOutput(t, "two")), publish(t, siteOutput(t, "one")))
@@ -233,4 +191,22 @@ func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 			t.Errorf("%d HAProxyCfgs were read, want one checkpoint and twice the pointers", env.store.reads)
 		}
 	})
+}
+
+func TestRehearsal_AdvisesToFixRenderingOnlyIfItFails(t *testing.T) {
+	for _, blocked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+			env.intent = intentFor(siteOutput(t, "two"))
+			env.runRehearsing(t, func(running *runningFleet) {
+				running.SetBlocked(blocked)
+				env.advanceTime(minRehearsalInterval)
+				env.with(func() {
+					if len(env.rehearsals) == 0 || strings.Contains(env.rehearsals[0].Message, "Fix rendering") != blocked {
+						t.Errorf("blocked = %t: the rehearsals are %+v", blocked, env.rehearsals)
+					}
+				})
+			})
+		})
+	}
 }

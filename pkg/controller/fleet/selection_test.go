@@ -188,7 +188,7 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			snap, intent := tc.make(t)
-			choice, refusal := selection.Choose(web, snap, intent)
+			choice, refusal := selection.Choose(web, snap, intent.Output())
 			if tc.want != "" {
 				if refusal == nil || refusal.Reason != tc.want || refusal.Checksum != intent.Checksum || !strings.Contains(refusal.Error(), tc.text) {
 					t.Errorf("refusal = %v, want %s that mentions %q and carries the intent's checksum", refusal, tc.want, tc.text)
@@ -214,7 +214,7 @@ func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
 	two := siteOutput(t, "two")
 	old := publish(t, one)
 	old.checkpoint.Spec.Content += "# more"
-	choice, refusal := selection.Choose(web, snapshot(t, publish(t, two), old), intentFor(two))
+	choice, refusal := selection.Choose(web, snapshot(t, publish(t, two), old), intentFor(two).Output())
 	if refusal != nil {
 		t.Fatal(refusal)
 	}
@@ -229,7 +229,7 @@ func TestChoose_IgnoresUnreadCheckpoint(t *testing.T) {
 	old := publish(t, one)
 	snap := snapshot(t, publish(t, two), old)
 	delete(snap.Checkpoints, old.checkpoint.Name)
-	choice, refusal := selection.Choose(web, snap, intentFor(two))
+	choice, refusal := selection.Choose(web, snap, intentFor(two).Output())
 	if refusal != nil || len(choice.Damaged) > 0 {
 		t.Errorf("selection.Choose() = %+v, %v, want the newest checkpoint and no damaged ones", choice, refusal)
 	}

@@ -22,7 +22,7 @@ import (
 type Served struct {
 	// Table is nil, which is the empty table, if nothing is served.
 	Table *routing.Table
-	// Checkpoint is the intent's checkpoint or base, or else the newest verified checkpoint. It is nil if there is none.
+	// Checkpoint is the intent's checkpoint, or else the newest verified checkpoint. It is nil if there is none.
 	Checkpoint *checkpoint.Output
 }
 
@@ -143,12 +143,8 @@ func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *plan.Plan {
 	return nil
 }
 
-// appliedPlan returns the plan that a pod has applied, or nil if the pod was never configured or
-// belongs to another template.
+// appliedPlan returns the plan that a pod has applied. r.state must not be nil.
 func (f *Fleet) appliedPlan(ctx context.Context, r *podReading) (*plan.Plan, error) {
-	if r.state == nil {
-		return nil, r.err
-	}
 	if cached := f.cachedPlan(r.state.AppliedPlanProof); cached != nil {
 		return cached, nil
 	}
@@ -180,9 +176,6 @@ func (f *Fleet) readStoredOutputs(ctx context.Context) (stored storedOutputs, er
 		return stored, err
 	}
 	want := intent.Output()
-	if intent.Delta != nil {
-		want = intent.Delta.Base
-	}
 	children, err := f.listChildren(ctx)
 	if err != nil {
 		return stored, err

@@ -310,8 +310,7 @@ func (e *testEnv) startFleet() *runningFleet {
 	metrics := NewMetrics(prometheus.NewRegistry())
 	running := &runningFleet{metrics: metrics, end: cancel, ended: make(chan struct{}), Fleet: New(Settings{Template: web}, Dependencies{
 		Agents: e, Term: e, Haptic: e.store.haptic, Core: e.store.core, Sink: e, Pods: e.discovered, Selector: labels.Everything, Check: e.checkOutput, Promoted: e.promoted,
-		Strict:    e.strict.Load,
-		Addresses: func(context.Context) *Addresses { return nil },
+		Strict: e.strict.Load,
 	}, metrics)}
 	go func() {
 		defer close(running.ended)

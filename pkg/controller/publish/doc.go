@@ -31,17 +31,6 @@
 // The current output and checkpoint are verified every minute, and repaired if another client has
 // modified them. A shorter driftPreventionInterval also applies to the ordinary output.
 //
-// # Server deltas
-//
-// While the intent has a server delta against the newest checkpoint, receipts wait. A new
-// checkpoint is written when changes pause for one interval, when the delta reaches half of its
-// limit, after five minutes, and in a drain. A base keeps its pointer for as long as the intent may
-// refer to it.
-//
-// The ordinary output and the pod entries also wait while only servers change, because each of
-// their writes stores the whole HAProxyCfg again. They are written when changes pause for one
-// interval, and otherwise after maxPacedAge. Errors, reloads and new pods are reported at once.
-//
 // # Pod entries
 //
 // A pod entry is an item of status.deployedToPods that shows what one pod runs. Entries are

@@ -70,7 +70,7 @@ func (r *runningPublisher) reload(o *checkpoint.Output, sequence int, pods []str
 	for _, pod := range pods {
 		status := fullStatus(o, pod, living[pod])
 		status.PodRuntimeID = fmt.Sprint("1767225600000000-", sequence)
-		r.EnqueuePodStatus(status, 0)
+		r.EnqueuePodStatus(status)
 		r.EnqueueReceipt(o, o.ID(), uint64(sequence), entryFor(o, pod))
 		time.Sleep(time.Millisecond)
 	}

@@ -67,7 +67,7 @@ func TestPodStatus_ThreeHundredPodsFitInObjects(t *testing.T) {
 		mapKey := ordinaryMapKey(api)
 		empty := map[objectKey]int{ordinaryKey: storedBytes(t, api, ordinaryKey), mapKey: storedBytes(t, api, mapKey)}
 		for _, pod := range names[:served] {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -120,7 +120,7 @@ func TestPodStatus_OmitsEntriesThatDoNotFit(t *testing.T) {
 		time.Sleep(time.Second)
 		r.Publisher.statuses.budget = 5 * entryBytes(fullStatus(o, names[0], living[names[0]]))
 		for _, pod := range names {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -137,7 +137,7 @@ func TestPodStatus_OmitsEntriesThatDoNotFit(t *testing.T) {
 		}
 		r.SetPods(living)
 		for _, pod := range names[5:] {
-			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]), 0)
+			r.EnqueuePodStatus(fullStatus(o, pod, living[pod]))
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()

@@ -38,22 +38,13 @@ const (
 // errApplyLimit means that entries remain after maxAppliesPerStep writes.
 var errApplyLimit = errors.New("reached the limit of pod entry writes per step")
 
-// syncPodStatuses writes the pod entries that are due and returns the delay until it should run
-// again.
-func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
-	p.mu.Lock()
-	due, delay := p.statuses.takeDue(p.entries, &p.series, time.Now())
-	p.mu.Unlock()
-	return min(delay, p.writePodStatuses(ctx, due))
-}
-
-// writePodStatuses applies new and pending entries and returns the delay until it should run again.
+// syncPodStatuses applies new and pending entries and returns the delay until it should run again.
 // In a resync, it also removes the entries of deleted pods and restores entries that differ from
 // what was applied. After a failure, the work stays pending.
 //
 // It also runs while rendering is blocked, because pods are still created and deleted. Flush can
 // interrupt it at any time.
-func (p *Publisher) writePodStatuses(ctx context.Context, entries map[string]v1alpha1.PodDeploymentStatus) time.Duration {
+func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := p.statuses
@@ -62,7 +53,8 @@ func (p *Publisher) writePodStatuses(ctx context.Context, entries map[string]v1a
 	flushing := p.flushing
 	wasPending := s.pending()
 	p.cancelEntryWrites = cancel
-	s.update(entries, p.pods)
+	s.update(p.entries, p.pods)
+	clear(p.entries)
 	p.mu.Unlock()
 	if s.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
 		p.statusThrottle.next = now.Add(entryBatchDelay)

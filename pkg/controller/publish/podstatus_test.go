@@ -44,7 +44,7 @@ func startWithPods(t *testing.T, pods ...string) (*runningPublisher, *checkpoint
 	r.SetPods(podUIDs(pods...))
 	r.deploy(a, 1)
 	for _, pod := range pods {
-		r.EnqueuePodStatus(statusFor(a, pod), 0)
+		r.EnqueuePodStatus(statusFor(a, pod))
 	}
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -76,7 +76,7 @@ func TestPodStatus_IdenticalReportUpdatesOnlyTheOutput(t *testing.T) {
 		r, a := startWithPods(t, "pod-1", "pod-2")
 		defer r.stop()
 		wantEntries(t, r.api, "pod-1", "pod-2")
-		r.EnqueuePodStatus(statusFor(a, "pod-1"), 0)
+		r.EnqueuePodStatus(statusFor(a, "pod-1"))
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if diff := cmp.Diff([]string{v1alpha1.KindCfg}, appliedKinds(r.api.takeRequests())); diff != "" {
@@ -168,8 +168,8 @@ func TestPodStatus_NewLeaderAppliesAllEntriesOnce(t *testing.T) {
 		next.SetPods(podUIDs("pod-1", "pod-2"))
 		next.deploy(a, 1)
 		for range 3 {
-			next.EnqueuePodStatus(statusFor(a, "pod-1"), 0)
-			next.EnqueuePodStatus(statusFor(a, "pod-2"), 0)
+			next.EnqueuePodStatus(statusFor(a, "pod-1"))
+			next.EnqueuePodStatus(statusFor(a, "pod-2"))
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
@@ -198,7 +198,7 @@ func TestPodStatus_RecreatedObjectGetsNoStaleEntries(t *testing.T) {
 		o.Status = v1alpha1.AuxiliaryFileStatus{}
 		r.api.create(o)
 		r.SetPods(podUIDs("pod-1", "pod-2"))
-		r.EnqueuePodStatus(statusFor(a, "pod-2"), 0)
+		r.EnqueuePodStatus(statusFor(a, "pod-2"))
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if got := read[v1alpha1.HAProxyMapFile](r.api, key).Status.DeployedToPods; len(got) > 0 {
@@ -223,7 +223,7 @@ func TestPodStatus_RemovesDeletedPodsButKeepsReceipts(t *testing.T) {
 			wantEntries(t, r.api, want...)
 		}
 		step(podUIDs("pod-2"), "pod-2")
-		r.EnqueuePodStatus(statusFor(a, "pod-1"), 0) // A report that was in flight when the pod was deleted.
+		r.EnqueuePodStatus(statusFor(a, "pod-1")) // A report that was in flight when the pod was deleted.
 		step(podUIDs("pod-2"), "pod-2")
 		step(map[string]string{"pod-2": "another-uid"})
 		cfg := read[v1alpha1.HAProxyCfg](r.api, checkpointKey(t, r.api, 0))
@@ -241,10 +241,10 @@ func TestPodStatus_RejectedEntryDoesNotBlockOthers(t *testing.T) {
 		bad := statusFor(a, "pod-0")
 		bad.Mode = "unheard-of"
 		r.SetPods(podUIDs("pod-0", "pod-1", "pod-2"))
-		r.EnqueuePodStatus(bad, 0)
-		r.EnqueuePodStatus(statusFor(a, "pod-2"), 0)
+		r.EnqueuePodStatus(bad)
+		r.EnqueuePodStatus(statusFor(a, "pod-2"))
 		time.Sleep(3 * time.Minute)
-		r.EnqueuePodStatus(bad, 0)
+		r.EnqueuePodStatus(bad)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		refused := 0
@@ -289,7 +289,7 @@ func TestPodStatus_NotAppliedWhenFenced(t *testing.T) {
 		f.set(func(f *fakeFence) { f.endAt = 1 })
 		r.api.takeRequests()
 		r.SetPods(podUIDs("pod-1"))
-		r.EnqueuePodStatus(statusFor(sampleOutput(t, "a"), "pod-1"), 0)
+		r.EnqueuePodStatus(statusFor(sampleOutput(t, "a"), "pod-1"))
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		for _, q := range r.api.takeRequests() {
@@ -365,7 +365,7 @@ func TestPodStatus_FailedReadAppliesUnverified(t *testing.T) {
 				r.api.takeRequests()
 				failed := statusFor(a, pods[0])
 				failed.LastError = "new error"
-				r.EnqueuePodStatus(failed, 0)
+				r.EnqueuePodStatus(failed)
 				time.Sleep(2 * entryBatchDelay)
 				synctest.Wait()
 				if got := read[v1alpha1.HAProxyCfg](r.api, ordinaryKey).Status.DeployedToPods; !slices.ContainsFunc(got, func(e v1alpha1.PodDeploymentStatus) bool {

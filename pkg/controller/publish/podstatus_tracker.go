@@ -21,8 +21,6 @@ type podStatusTracker struct {
 	// to the ordinary output.
 	entries map[string]v1alpha1.PodDeploymentStatus
 	dirty   map[string]bool
-	// taken holds each pod's last entry that was taken from the queue, even if update ignored it.
-	taken map[string]takenEntry
 	// pods maps pod names to UIDs, and is nil until the fleet is known. fleetChanged is true if it
 	// has changed since the last resync.
 	pods         map[string]string
@@ -83,24 +81,6 @@ func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject)
 	return files
 }
 
-// takeDue removes the entries that must be written from the queue and returns them. delay is the
-// time until the first of the remaining entries is due, at most verifyInterval.
-func (s *podStatusTracker) takeDue(queue map[string]queuedEntry, series *serverSeries, now time.Time) (due map[string]v1alpha1.PodDeploymentStatus, delay time.Duration) {
-	due = map[string]v1alpha1.PodDeploymentStatus{}
-	delay = verifyInterval
-	for pod, next := range queue {
-		shown := s.taken[pod]
-		if until := series.deferEntryUntil(&shown, &next, len(s.entries)); until.After(now) {
-			delay = min(delay, until.Sub(now))
-			continue
-		}
-		due[pod] = next.status
-		s.taken[pod] = takenEntry{queuedEntry: next, at: now}
-		delete(queue, pod)
-	}
-	return due, delay
-}
-
 // update merges newly reported entries and forgets the pods that are not in pods. A nil pods map
 // means that the fleet is not known yet.
 func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatus, pods map[string]string) {
@@ -124,7 +104,6 @@ func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatu
 		s.fleetChanged = true
 	}
 	maps.DeleteFunc(s.entries, func(_ string, entry v1alpha1.PodDeploymentStatus) bool { return isGone(entry, pods) })
-	maps.DeleteFunc(s.taken, func(_ string, entry takenEntry) bool { return isGone(entry.status, pods) })
 	maps.DeleteFunc(s.dirty, func(pod string, _ bool) bool { _, known := s.entries[pod]; return !known })
 	maps.DeleteFunc(s.applied, func(_ appliedKey, was appliedEntry) bool { return isGone(was.entry, pods) })
 }

@@ -30,13 +30,9 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	others := slices.DeleteFunc(slices.Clone(previous), func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
 	p.mu.Lock()
 	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
-	keep.Bases = maps.Clone(p.bases.pinned)
-	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.bases.promotedAt) >= retiredSecretGrace
+	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
 	keep.DropPredecessor = settled && p.hasRetiredSecrets(pub)
-	if intent.Delta != nil {
-		keep.Bases[intent.Delta.Base.Checksum] = true
-	}
 	kept, dropped := checkpoint.NextPointers(all[0], all[1:], keep)
 	if changed = !slices.Equal(kept, previous); changed {
 		if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
@@ -52,11 +48,11 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	p.metrics.Pointers.Set(float64(len(kept)))
 	p.mu.Lock()
+	if kept[0] == pointer && p.receipts.newest != pub.receipt.key {
+		p.promotedAt = time.Now()
+	}
 	p.receipts.markPromoted(pub.receipt, cfg.Name, kept)
 	p.pointers = kept
-	if kept[0] == pointer {
-		p.setNewestBase(pub.receipt)
-	}
 	p.mu.Unlock()
 	p.reportRepair(ctx, pub)
 	if !p.gcPending {
@@ -94,7 +90,7 @@ func (p *Publisher) reportedChecksums(entries []checkpoint.PodEntry) map[string]
 		reported[entry.Checksum] = true
 	}
 	for _, queued := range p.entries {
-		reported[queued.status.Checksum] = true
+		reported[queued.Checksum] = true
 	}
 	return reported
 }

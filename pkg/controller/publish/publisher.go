@@ -28,9 +28,6 @@ type Publisher struct {
 	// Promoted receives a signal when the pointer list changes. It buffers one signal, and further
 	// signals are dropped while that one is pending.
 	Promoted chan struct{}
-	// BaseChanged receives a signal when PinNewestBase would return another checkpoint. It buffers
-	// one signal.
-	BaseChanged chan struct{}
 
 	settings Settings
 	clients  Clients
@@ -49,11 +46,9 @@ type Publisher struct {
 	// accepted is the newest accepted output in render order.
 	accepted *acceptedOutput
 	receipts receiptQueue
-	bases    baseState
-	series   serverSeries
 	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
-	entries  map[string]queuedEntry
+	entries  map[string]v1alpha1.PodDeploymentStatus
 	// pods maps pod names to UIDs. It is nil until SetPods is called.
 	pods    map[string]string
 	blocked bool
@@ -67,14 +62,12 @@ type Publisher struct {
 	// The remaining fields are guarded by busy.
 	statuses                                           *podStatusTracker
 	outputThrottle, checkpointThrottle, statusThrottle throttle
-	// baseThrottle paces the verification of the newest checkpoint while it is the base of a delta.
-	baseThrottle throttle
 	// publishedOutput is the output that was last published successfully. rejectedOutput is the
 	// last output that was rejected permanently.
 	publishedOutput *acceptedOutput
 	rejectedOutput  checkpoint.OutputID
-	// publishedAt is when publishedOutput was first published.
-	publishedAt time.Time
+	// promotedAt is when the newest checkpoint became the first in the pointer list.
+	promotedAt time.Time
 	// encodings holds the encoding that the ordinary output and the checkpoint each used last, so
 	// that a periodic verification does not encode again.
 	encodings map[string]*encodedOutput
@@ -114,13 +107,12 @@ type Sink interface {
 func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Metrics) *Publisher {
 	return &Publisher{
 		settings: settings, clients: clients, fence: fence, sink: sink, metrics: metrics,
-		Promoted: make(chan struct{}, 1), BaseChanged: make(chan struct{}, 1), bases: baseState{pinned: map[string]bool{}},
-		wake: make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
+		Promoted: make(chan struct{}, 1),
+		wake:     make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
 		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
-		entries: map[string]queuedEntry{}, encodings: map[string]*encodedOutput{},
+		entries: map[string]v1alpha1.PodDeploymentStatus{}, encodings: map[string]*encodedOutput{},
 		ordinarySecrets: secretVersions{maxAge: settings.refreshInterval()}, sharedSecrets: secretVersions{maxAge: verifyInterval},
 		statuses: &podStatusTracker{
-			taken:  map[string]takenEntry{},
 			budget: reservedPodEntryBytes, entries: map[string]v1alpha1.PodDeploymentStatus{}, dirty: map[string]bool{}, applied: map[appliedKey]appliedEntry{},
 		},
 		// Run garbage collection once at the start, because an earlier term may have left
@@ -140,11 +132,6 @@ func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID,
 				since = last.since // A burst of outputs must not extend the wait.
 			}
 			p.accepted = &acceptedOutput{output: o, key: key, sequence: sequence, since: since}
-			if until := p.bases.deferUntil(time.Now(), p.settings.Interval); !until.IsZero() {
-				p.bases.deferredSequence = sequence
-				p.bases.deferredUntil = until
-			}
-			p.series.add(sequence, key, &p.bases, time.Now().Add(p.settings.Interval))
 			p.receipts.intended = key
 		}
 	})
@@ -181,12 +168,8 @@ func (p *Publisher) Outcomes() map[string]fencing.DeploymentOutcome {
 
 // EnqueuePodStatus queues a pod's entry for status.deployedToPods. The entry may describe a failed
 // deployment. Long errors and reasons are truncated.
-//
-// If the entry is a receipt, sequence is the position of its output in render order. Otherwise it
-// is 0.
-func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus, sequence uint64) {
-	queued := queuedEntry{status: truncateEntry(entry), sequence: sequence}
-	p.updateAndWake(func() { p.entries[entry.PodName] = queued })
+func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus) {
+	p.updateAndWake(func() { p.entries[entry.PodName] = truncateEntry(entry) })
 }
 
 // SetPods sets the complete fleet, as a map from pod name to UID. The entries of all other pods

@@ -78,16 +78,11 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	accepted := p.accepted
 	blocked := p.blocked
-	series := p.series
 	receipts := p.receipts.latest() != nil
 	fresh := p.receipts.hasUnstored()
 	wait := time.Duration(0)
 	if accepted != nil && p.receipts.index(accepted.key) < 0 {
 		wait = accepted.since.Add(receiptWait).Sub(now)
-	}
-	deferred := time.Duration(0)
-	if receipts && fresh && p.receipts.latest().sequence <= p.bases.deferredSequence && p.checkpointThrottle.failures == 0 && p.baseThrottle.failures == 0 {
-		deferred = p.bases.deferredUntil.Sub(now)
 	}
 	p.mu.Unlock()
 	delay := verifyInterval
@@ -95,30 +90,13 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 		if wait > 0 {
 			delay = wait
 		} else if accepted != nil && accepted.key != p.rejectedOutput {
-			// While only servers change, keep the published output and only verify it, instead of publishing the
-			// newest one.
-			shown := accepted
-			if published := p.publishedOutput; published != nil && published != accepted {
-				if until := series.deferUntil(published.sequence, p.publishedAt, maxPacedAge); until.After(now) {
-					shown = published
-					delay = min(delay, until.Sub(now))
-				}
-			}
-			delay = min(delay, p.runIfDue(now, &p.outputThrottle, shown != p.publishedOutput, p.settings.refreshInterval(), func() error {
-				return p.syncOutput(ctx, shown)
+			delay = min(delay, p.runIfDue(now, &p.outputThrottle, accepted != p.publishedOutput, p.settings.refreshInterval(), func() error {
+				return p.syncOutput(ctx, accepted)
 			}))
 		}
-		if deferred > 0 {
-			delay = min(delay, deferred, p.runIfDue(now, &p.baseThrottle, false, verifyInterval, func() error { return p.verifyBase(ctx) }))
-			if p.baseThrottle.failures > 0 {
-				delay = 0 // The base may be unusable, so the newest receipt needs its own checkpoint.
-			}
-		} else if receipts {
+		if receipts {
 			delay = min(delay, p.runIfDue(now, &p.checkpointThrottle, fresh, verifyInterval, func() error {
 				err := p.syncCheckpoints(ctx)
-				if err == nil {
-					p.baseThrottle.record(time.Now(), nil, p.settings.Interval)
-				}
 				p.reportCheckpointResult(ctx, now, err)
 				return err
 			}))
@@ -165,9 +143,6 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 
 func (p *Publisher) syncOutput(ctx context.Context, accepted *acceptedOutput) error {
 	err := p.attempt(ctx, whatOutput, accepted.output, p.publishOrdinary)
-	if accepted != p.publishedOutput {
-		p.publishedAt = time.Now()
-	}
 	p.publishedOutput = nil
 	switch {
 	case err == nil:

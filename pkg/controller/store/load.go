@@ -19,8 +19,7 @@ import (
 
 // Inherited is what a term takes over from its predecessor.
 type Inherited struct {
-	// Intent is the predecessor's intent. If it is not authentic, it has no input references, no
-	// canary and no server delta.
+	// Intent is the predecessor's intent. If it is not authentic, it has no input references and no canary.
 	Intent fencing.Intent
 	// State lacks the parts that are missing or damaged. If such a part belongs to the quarantine
 	// list, State.ResourceVersions is nil.

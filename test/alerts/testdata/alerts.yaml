@@ -39,7 +39,7 @@ tests:
     - exp_labels: {severity: critical, template_namespace: edge, template: web}
       exp_annotations:
         summary: Ready proxies of edge/web do not run the intended configuration
-        description: 'These proxies serve outdated routes and endpoints. For the cause, run: kubectl retained status -n edge'
+        description: 'These proxies serve outdated routes or endpoints. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotserving
   - {eval_time: 5m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
 - name: changes are not deployed across a change of leader and reason, or only briefly
@@ -61,7 +61,7 @@ tests:
     - exp_labels: {severity: critical, template_namespace: edge, template: web}
       exp_annotations:
         summary: Changes do not reach the proxies of edge/web
-        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n edge'
+        description: 'The proxies keep serving, but some or all configuration changes are not deployed. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
   - {eval_time: 17m, alertname: HAProxyNotRendering, exp_alerts: []}
   - {eval_time: 17m, alertname: HAProxyVerdictUnknown, exp_alerts: []}
@@ -85,7 +85,7 @@ tests:
     - exp_labels: {severity: critical, template_namespace: edge, template: web}
       exp_annotations:
         summary: Changes do not reach the proxies of edge/web
-        description: 'The proxies keep serving, but some or all route and endpoint changes are not deployed. For the cause, run: kubectl retained status -n edge'
+        description: 'The proxies keep serving, but some or all configuration changes are not deployed. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
 - name: the leader's report is missing, and HAPTIC has none
   interval: 1m
@@ -246,17 +246,17 @@ tests:
     values: 1x60
   alert_rule_test:
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationUnusable, exp_alerts: []}
-- name: stale endpoints are served across a leader change, only briefly, or not at all
+- name: one proxy loses its senders for long, only briefly, or not at all
   interval: 1m
   input_series:
-  - series: holdfast_controller_stale_endpoints{namespace="edge",pod="c-0"}
-    values: 0 4 4 stale
-  - series: holdfast_controller_stale_endpoints{namespace="edge",pod="c-1"}
-    values: _x4 4x10
-  - series: holdfast_controller_stale_endpoints{namespace="passing",pod="c-0"}
-    values: 0 0 2 stale
-  - series: holdfast_controller_stale_endpoints{namespace="unchanged",pod="c-0"}
-    values: 0x15
+  - series: holdfast_agent_endpoints_age_seconds{namespace="edge",pod="p-0"}
+    values: 1 0+60x10
+  - series: holdfast_agent_endpoints_age_seconds{namespace="edge",pod="p-1"}
+    values: 1x10
+  - series: holdfast_agent_endpoints_age_seconds{namespace="passing",pod="p-0"}
+    values: 1 1 1 1 40 100 1
+  - series: holdfast_agent_endpoints_age_seconds{namespace="current",pod="p-0"}
+    values: 15x10
   alert_rule_test:
   - {eval_time: 3m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
   - eval_time: 5m
@@ -264,8 +264,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: The proxies in edge serve 4 addresses that are no longer endpoints
-        description: 'No configuration can be rendered, so requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n edge'
+        summary: The endpoints of a proxy in edge are 4m 0s old
+        description: 'Requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
 - name: the last known good template is used across a leader change
   interval: 1m

@@ -116,11 +116,8 @@ func supersedes(ctx context.Context, before *views.RetainedCheckpoint) error {
 	return wantCondition(now.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue)
 }
 
-// recoverable returns an error unless the newest checkpoint is recoverable without a server delta.
+// recoverable returns an error unless the newest checkpoint is recoverable.
 func recoverable(ctx context.Context) error {
-	if err := noServerDelta(ctx); err != nil {
-		return err
-	}
 	found, err := newest(ctx)
 	if err != nil {
 		return err

@@ -78,16 +78,6 @@ func newest(ctx context.Context) (*views.RetainedCheckpoint, error) {
 	return nil, fmt.Errorf("none of %d checkpoints is the newest", len(items))
 }
 
-// noServerDelta returns an error while the intent has a server delta. The newest checkpoint is then
-// recoverable, but it is replaced as soon as the endpoints stop changing.
-func noServerDelta(ctx context.Context) error {
-	delta, err := tryKube(ctx, "-n", fleet, "get", "deploymentintents", "-o", "jsonpath={.items[*].status.intent.serverDelta}")
-	if err == nil && delta != "" {
-		return fmt.Errorf("the intent has the server delta %s", delta)
-	}
-	return err
-}
-
 // verdictsKnown returns an error while the API server is still verifying a checkpoint. After a
 // restart, it serves before it has all verdicts.
 func verdictsKnown(ctx context.Context) error {
@@ -100,10 +90,9 @@ func verdictsKnown(ctx context.Context) error {
 	return err
 }
 
-// mustNewest returns the newest checkpoint, after earlier endpoint changes have been stored in it.
+// mustNewest returns the newest checkpoint, once it has been verified.
 func mustNewest(t *testing.T) *views.RetainedCheckpoint {
 	t.Helper()
-	eventually(t, "the intent has no server delta", noServerDelta)
 	eventually(t, "all verdicts are known", verdictsKnown)
 	found, err := newest(t.Context())
 	if err != nil {

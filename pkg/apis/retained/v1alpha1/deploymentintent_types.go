@@ -103,10 +103,6 @@ type DeploymentIntentStatus struct {
 	// LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.
 	// +optional
 	StartFrom string `json:"startFrom,omitempty"`
-	// frozenEndpoints compares the served addresses with the current endpoints. It is set only while
-	// the leader cannot render.
-	// +optional
-	FrozenEndpoints *FrozenEndpoints `json:"frozenEndpoints,omitempty"`
 	// override is the value of the template's override annotation that would lift the current refusal
 	// by the gate or the canary. It is empty if there is no such refusal.
 	// +optional
@@ -240,14 +236,6 @@ type Warning struct {
 	Message string `json:"message"`
 }
 
-// FrozenEndpoints counts the endpoint addresses in an output that is no longer updated.
-type FrozenEndpoints struct {
-	// served is the number of distinct addresses to which the proxies send requests.
-	Served int32 `json:"served"`
-	// stale is the number of served addresses that are no longer endpoints.
-	Stale int32 `json:"stale"`
-}
-
 // Intent identifies the output that the fleet should run.
 type Intent struct {
 	// planID identifies the output's plan, which describes the structure of the configuration.
@@ -264,21 +252,6 @@ type Intent struct {
 	// random writer token. It distinguishes claims without revealing the token.
 	// +optional
 	ClaimFingerprint string `json:"claimFingerprint,omitempty"`
-	// serverDelta is set if the output has no checkpoint of its own, but differs from an earlier
-	// checkpoint only in servers. Recovery then rebuilds the output from that checkpoint.
-	// +optional
-	ServerDelta *ServerDelta `json:"serverDelta,omitempty"`
-}
-
-// ServerDelta summarizes how the intended output differs from a checkpoint, its base. It does not
-// show the addresses of servers.
-type ServerDelta struct {
-	// basePlanID is the plan ID of the base.
-	BasePlanID string `json:"basePlanID"`
-	// baseChecksum is the content checksum of the base.
-	BaseChecksum string `json:"baseChecksum"`
-	// changedServers is the number of servers that were added, modified or removed since the base.
-	ChangedServers int32 `json:"changedServers"`
 }
 
 // LeaseReference identifies a Lease in the same namespace.

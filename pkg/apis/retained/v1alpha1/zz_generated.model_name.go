@@ -98,11 +98,6 @@ func (in Envelope) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in FrozenEndpoints) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.FrozenEndpoints"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in HeldInput) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.HeldInput"
 }
@@ -190,11 +185,6 @@ func (in Routing) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RoutingDiff) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.RoutingDiff"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServerDelta) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServerDelta"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
