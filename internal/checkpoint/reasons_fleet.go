@@ -34,6 +34,19 @@ const (
 	// ReasonProxiesUnverified means that the leader has not been able to ask a Ready proxy what it runs.
 	ReasonProxiesUnverified Reason = "ProxiesUnverified"
 
+	// ReasonEndpointsStale means that the endpoints of a Ready proxy have been unconfirmed or unapplied for more than
+	// 30 seconds.
+	ReasonEndpointsStale Reason = "EndpointsStale"
+	// ReasonEndpointsUnverified means that a Ready proxy has not recently told the leader how current its endpoints
+	// are.
+	ReasonEndpointsUnverified Reason = "EndpointsUnverified"
+	// ReasonNamespacesUnreadable means that the endpoints of some namespaces cannot be read, so their backends keep
+	// their servers.
+	ReasonNamespacesUnreadable Reason = "NamespacesUnreadable"
+	// ReasonNamespacesLimited means that some namespaces exceed their limit on endpoints, so some of their pods get no
+	// requests.
+	ReasonNamespacesLimited Reason = "NamespacesLimited"
+
 	// ReasonPodsCannotStart means that Kubernetes cannot start the newest proxy pods, for example because an image
 	// or a Secret is missing.
 	ReasonPodsCannotStart Reason = "PodsCannotStart"

@@ -82,6 +82,9 @@ const (
 	// ReasonPodNotStarted means that applying the checkpoint failed for another reason, or that
 	// the result is unknown.
 	ReasonPodNotStarted Reason = "PodNotStarted"
+	// ReasonEndpointsUnavailable means that the checkpoint names Services, and no sender can give their endpoints to a
+	// new pod.
+	ReasonEndpointsUnavailable Reason = "EndpointsUnavailable"
 	// ReasonEpochOutranked means that a bootstrap pod has already been contacted by a leader with a
 	// higher epoch.
 	ReasonEpochOutranked Reason = "EpochOutranked"

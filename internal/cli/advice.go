@@ -32,6 +32,11 @@ var remedies = map[checkpoint.Reason]string{
 	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD.",
 	checkpoint.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
+	checkpoint.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
+	checkpoint.ReasonEndpointsUnverified:  "Check the network between the leader and these pods.",
+	checkpoint.ReasonNamespacesUnreadable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
+	checkpoint.ReasonNamespacesLimited:    "Raise namespaceLimits, or reduce the replicas in these namespaces.",
+
 	"TemplateInvalid":   "Fix the template.",
 	"RenderFailed":      "Fix the template.",
 	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",

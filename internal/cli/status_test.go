@@ -209,6 +209,10 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			"Ready False for 10m (RenderFailed) Rendering False", "Recoverable True why RenderFailed: a typo do Fix the template. held back certificates web/tls for 60m",
 			"1 of them started from the checkpoint",
 		}},
+		{"stale endpoints", func(e *fixture) {
+			e.report.UnknownNamespaces = []string{"shop", "blog", "shop"}
+			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent, Endpoints: fleetstatus.EndpointsUnconfirmed})
+		}, Unhealthy, []string{"Serving False", "why EndpointsStale: for more than 30s", "do Pause rollouts", "warning NamespacesUnreadable", "updated: blog, shop do Check"}},
 		{"a long error ends with a suggestion", func(e *fixture) { e.freeze("line 3:" + strings.Repeat(" and so on", 200) + " Did you mean 'deny'?") }, Unhealthy,
 			[]string{"line 3:", "Did you mean 'deny'?"}},
 		{"1,500 objects are quarantined", func(e *fixture) {

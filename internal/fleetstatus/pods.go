@@ -55,9 +55,10 @@ type Pod struct {
 	Progress
 }
 
-// Progress is what a controller knows about the output of a pod.
+// Progress is what a controller knows about the output and the endpoints of a pod.
 type Progress struct {
-	State PodState `json:"state,omitempty"`
+	State     PodState      `json:"state,omitempty"`
+	Endpoints EndpointState `json:"endpoints,omitempty"`
 	// Checksum identifies the output that the pod runs. It is empty if that is not known.
 	Checksum string `json:"checksum,omitempty"`
 	// Recovered means that the pod was started from a checkpoint and still runs it.
@@ -104,13 +105,16 @@ func containerError(pod *corev1.Pod) (text string, crashes bool) {
 	return "", false
 }
 
-// Serving is True if a pod is Ready, and all Ready pods follow the intent. Other pods receive no traffic, so their
-// state does not matter. A Ready pod without a state counts as current: it is newer than the report, and a pod becomes
-// Ready only after a leader has configured it.
+// Serving is True if a pod is Ready, and all Ready pods follow the intent and their endpoints. Other pods receive no
+// traffic, so their state does not matter. A Ready pod without a state counts as current: it is newer than the report, and
+// a pod becomes Ready only after a leader has configured it.
 func Serving(pods []Pod) Verdict {
 	ready := filter(pods, func(p Pod) bool { return p.Ready })
 	overdue := filter(ready, func(p Pod) bool { return p.State == PodOverdue })
 	unverified := filter(ready, func(p Pod) bool { return p.State == PodUnverified })
+	unconfirmed := filter(ready, func(p Pod) bool { return p.Endpoints == EndpointsUnconfirmed })
+	unapplied := filter(ready, func(p Pod) bool { return p.Endpoints == EndpointsUnapplied })
+	unreported := filter(ready, func(p Pod) bool { return p.Endpoints == EndpointsUnverified })
 	stuck := filter(pods, isStuck)
 	switch {
 	case len(pods) == 0:
@@ -119,10 +123,16 @@ func Serving(pods []Pod) Verdict {
 		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready; pod %s: %s", stuck[0].Name, stuck[0].StartError)
 	case len(ready) == 0:
 		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready")
+	case len(unconfirmed) > 0:
+		return False(checkpoint.ReasonEndpointsStale, "for more than %s, no sender has confirmed the endpoints of these Ready proxies: %s", Deadline, describePods(unconfirmed))
+	case len(unapplied) > 0:
+		return False(checkpoint.ReasonEndpointsStale, "for more than %s, these Ready proxies have not applied an endpoint change: %s", Deadline, describePods(unapplied))
 	case len(overdue) > 0:
 		return False(checkpoint.ReasonProxiesOverdue, "Ready proxies do not run the intended output: %s", describePods(overdue))
 	case len(unverified) > 0:
 		return Unknown(checkpoint.ReasonProxiesUnverified, "it is not known which output these Ready proxies run: %s", describePods(unverified))
+	case len(unreported) > 0:
+		return Unknown(checkpoint.ReasonEndpointsUnverified, "it is not known whether these Ready proxies have current endpoints: %s", describePods(unreported))
 	}
 	return True(checkpoint.ReasonProxiesCurrent, "all Ready proxies follow the intent")
 }
@@ -170,7 +180,9 @@ func Count(pods []Pod) (ready, total int) {
 // SortPods sorts pods so that a bounded list keeps those that decide the verdicts, and then by name.
 func SortPods(pods []Pod) {
 	rank := func(p Pod) int {
-		return slices.Index([]bool{p.Ready && p.State == PodOverdue, p.Ready && p.State == PodUnverified, isStuck(p), !p.Terminating, true}, true)
+		outdated := p.State == PodOverdue || p.Endpoints.IsStale()
+		unverified := p.State == PodUnverified || p.Endpoints == EndpointsUnverified
+		return slices.Index([]bool{p.Ready && outdated, p.Ready && unverified, isStuck(p), !p.Terminating, true}, true)
 	}
 	slices.SortFunc(pods, func(a, b Pod) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name)) })
 }

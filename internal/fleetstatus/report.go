@@ -61,6 +61,11 @@ type Report struct {
 	HeldBack        []HeldInput `json:"heldBack,omitempty"`
 	OmittedHeldBack int         `json:"omittedHeldBack,omitempty"`
 
+	// UnknownNamespaces and LimitedNamespaces combine the lists in the endpoints.Status of all Ready pods. They can
+	// follow from endpoint changes, so they wait for the next periodic report.
+	UnknownNamespaces []string `json:"unknownNamespaces,omitempty"`
+	LimitedNamespaces []string `json:"limitedNamespaces,omitempty"`
+
 	// Drift lists the recent findings of the agents, oldest first.
 	Drift []Drift `json:"drift,omitempty"`
 
@@ -183,6 +188,8 @@ func (r *Report) bound() {
 	r.Pods = slices.Clone(r.Pods[:min(len(r.Pods), MaxListed)])
 	r.OmittedHeldBack += max(0, len(r.HeldBack)-MaxListed)
 	r.HeldBack = slices.Clone(r.HeldBack[:min(len(r.HeldBack), MaxListed)])
+	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
+	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	for _, v := range r.verdicts() {
 		v.Message = truncate(v.Message, maxMessageBytes)
 	}

@@ -35,6 +35,7 @@ type fleetReporter struct {
 	holder, podName string
 	pods            *fleet.Discovery
 	fleet           *fleet.Fleet
+	sender          endpointSender
 	writer          status.ReportWriter
 	status          *status.TemplateWriter
 	changed         fleet.Signal
@@ -77,6 +78,7 @@ func (r *fleetReporter) setRehearsal(result fencing.Rehearsal) {
 func (r *fleetReporter) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		report, state := r.compose()
+		r.fleet.SetEndpointsProblem(endpointsProblem(report.Pods, r.sender))
 		r.status.Set(readiness{
 			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report),
 			awaitsCanaryPod: state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
@@ -193,6 +195,7 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 			pod.Checksum = progress[pod.UID].Checksum
 			pod.Error = progress[pod.UID].Error
 		}
+		reportEndpoints(&report, &pod, progress[pod.UID].NamesServices, r.sender)
 		if pod.StartError == "" && fleet.IsStuckInPending(selected) {
 			pod.StartError = fleet.MessageStuckInPending
 		}

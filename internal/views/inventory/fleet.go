@@ -138,11 +138,11 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 	}
 	switch report := in.freshReport(); {
 	case !l.Expired.IsZero():
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes and endpoints are not updated", l.ElectionName), l.Expired)
+		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
 	case report == nil && l.Absence == checkpoint.Missing && in.leaderless():
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes and endpoints are not updated", l.ElectionName), in.lastChanged())
+		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
 	case report == nil:
 		return in.unreported()
 	case report.Rendering.IsTrue() && !in.Template.Standalone && report.Holder != l.Election.Holder:
@@ -251,6 +251,7 @@ func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Sou
 	}
 	preventsEveryStart := slices.Contains([]checkpoint.Reason{
 		checkpoint.ReasonReplicaFailure, checkpoint.ReasonQuotaExceeded, checkpoint.ReasonPodRejected, checkpoint.ReasonPodsCannotStart,
+		checkpoint.ReasonEndpointsUnavailable,
 	}, recoverable.Reason)
 	if in.leaderless() || preventsEveryStart || source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue() {
 		return ""

@@ -68,6 +68,8 @@ func TestIntentView_Verdicts(t *testing.T) {
 		notReady    = func(f *testFleet) { f.pod.Ready = false }
 		noVolume    = func(f *testFleet) { f.report.Pods[0].StartError = "waiting for its volumes" }
 		overdue     = func(f *testFleet) { f.report.Pods[0].State = fleetstatus.PodOverdue }
+		unreadable  = func(f *testFleet) { f.report.UnknownNamespaces = []string{"shop"} }
+		limited     = func(f *testFleet) { f.report.LimitedNamespaces = []string{"shop"} }
 		forbidden   = func(f *testFleet) { f.podAbsence = checkpoint.Forbidden }
 		unlabeled   = func(f *testFleet) { f.report.UnlabeledPods = true }
 		empty       = func(f *testFleet) { f.report.Routing.BackendsWithoutEndpoints = 3 }
@@ -79,6 +81,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 	quarantined := func(f *testFleet) {
 		f.Template.Conditions = []metav1.Condition{{Type: "InputsAccepted", Status: metav1.ConditionFalse, Reason: "Quarantined"}}
 	}
+	endpoints := func(s fleetstatus.EndpointState) change { return func(f *testFleet) { f.report.Pods[0].Endpoints = s } }
 	after := func(d time.Duration) change { return func(f *testFleet) { f.now = recorded.Add(d) } }
 	haptic := func(status metav1.ConditionStatus, reason string) change {
 		return func(f *testFleet) {
@@ -104,6 +107,12 @@ func TestIntentView_Verdicts(t *testing.T) {
 		"pods cannot start":            {[]change{stuck}, "False True False Unrecoverable NoReadyProxy"},
 		"a volume is missing":          {[]change{notReady, noVolume}, "False True False Unrecoverable NoReadyProxy"},
 		"a pod is overdue":             {[]change{overdue}, "False True False Recoverable ProxiesOverdue"},
+		"endpoints are current":        {[]change{endpoints(fleetstatus.EndpointsCurrent)}, "True True True Recoverable"},
+		"endpoints are unconfirmed":    {[]change{endpoints(fleetstatus.EndpointsUnconfirmed), overdue}, "False True False Recoverable EndpointsStale"},
+		"endpoints are unapplied":      {[]change{endpoints(fleetstatus.EndpointsUnapplied)}, "False True False Recoverable EndpointsStale"},
+		"endpoints are unreported":     {[]change{endpoints(fleetstatus.EndpointsUnverified)}, "Unknown True Unknown Recoverable EndpointsUnverified"},
+		"a namespace is unreadable":    {[]change{unreadable, limited}, "True True True Recoverable NamespacesUnreadable"},
+		"a namespace is limited":       {[]change{limited}, "True True True Recoverable NamespacesLimited"},
 		"pods are forbidden":           {[]change{noPod, forbidden}, "True True True Recoverable"},
 		"pods are not labeled":         {[]change{noPod, unlabeled}, "True True True Recoverable"},
 		"most backends are empty":      {[]change{empty, quarantined}, "True True True Recoverable MostBackendsEmpty"},

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/selection"
@@ -82,6 +83,10 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	if r := status.Routing; r != nil && r.BackendsWithoutEndpoints > r.Backends/2 {
 		add(checkpoint.ReasonMostBackendsEmpty, fmt.Sprintf("%d of %d backends have no ready endpoints, so their routes respond with 503", r.BackendsWithoutEndpoints, r.Backends))
 	}
+	report := in.freshReport()
+	if report != nil && len(report.UnknownNamespaces) > 0 {
+		add(checkpoint.ReasonNamespacesUnreadable, "the endpoints of these namespaces cannot be read, so their servers are not updated: "+listNamespaces(report.UnknownNamespaces))
+	}
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
@@ -89,6 +94,9 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged &&
 		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(checkpoint.ReasonNotVerified) {
 		add(checkpoint.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
+	}
+	if report != nil && len(report.LimitedNamespaces) > 0 {
+		add(checkpoint.ReasonNamespacesLimited, "these namespaces exceed their limit on endpoints, so some pods get no requests: "+listNamespaces(report.LimitedNamespaces))
 	}
 	for _, conditionType := range warningConditions {
 		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && status.Controller != views.ControllerHAPTIC {
@@ -105,6 +113,15 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		add(checkpoint.ReasonOtherLeaseUnreadable, in.Intent.Problem.Error())
 	}
 	return warnings
+}
+
+// listNamespaces formats a list of the report, which is cut at endpoints.MaxListedNamespaces.
+func listNamespaces(names []string) string {
+	text := strings.Join(names, ", ")
+	if len(names) == endpoints.MaxListedNamespaces {
+		text += " and possibly more"
+	}
+	return text
 }
 
 // worstReason returns the reason of the worst problem, or "" if there is none. Problems that affect traffic come first,

@@ -262,6 +262,9 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 		return notStarted(errors.New("a pod has loaded the intended output in the meantime"))
 	}
 	o := run.Output
+	if err := o.checkStreams(state); err != nil {
+		return f.postponeCanary(pod, err)
+	}
 	target := f.target(pod)
 	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
@@ -276,6 +279,9 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	if err == nil {
 		run.reverted = !response.OK && response.InvariantViolation == ""
 		return o.canaryResult(pod, response)
+	}
+	if lacksEndpoints(err) {
+		return f.postponeCanary(pod, err)
 	}
 	if !mayHaveBegun(err) {
 		if floor, outranked := f.floorFromError(err, request.Manifest.Token.LeaderEpoch); outranked {

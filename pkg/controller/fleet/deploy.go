@@ -224,6 +224,9 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		m.repairAttempted = m.repairAttempted || violated
 
 		// 2. Apply the output. The agent treats the request as a compare-and-swap on its state.
+		if err := o.checkStreams(state); err != nil {
+			return applyResult{}, err
+		}
 		if err := f.verifyTakeover(ctx, state, target); err != nil {
 			return applyResult{}, err
 		}
@@ -337,10 +340,10 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	report.Scheduled = m.scheduled
 	_, report.Rejected = errors.AsType[*rejectedError](err)
 	m.responded = err == nil || report.Rejected || errors.Is(err, errInvariantViolated)
-	if !m.scheduled {
+	if !m.scheduled && !lacksEndpoints(err) {
 		f.noteResult(m, report.Output, err)
 	}
-	delay := f.settings.DriftInterval
+	var delay time.Duration
 	switch {
 	case m.confirmed:
 		m.failures = 0
@@ -350,17 +353,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	case m.scheduled:
 		delay = nextFollowUp(time.Until(result.loadsAt))
 	default:
-		// Every new output causes an immediate attempt. A burst of them counts once, so that a
-		// pod that is just starting does not look broken.
-		if isRetry || m.failures == 0 || time.Since(m.failedAt) >= initialRetryDelay {
-			m.failures = m.failures + 1
-			m.failedAt = time.Now()
-		}
-		// Do not retry a rejection or an invariant violation before the next drift check. The same
-		// output would fail again and might cost a reload.
-		if !m.responded {
-			delay = f.retryDelay(m.failures)
-		}
+		delay = f.countFailure(m, err, isRetry)
 		report.Failures = m.failures
 		// Keep the pod's last receipt and add the error.
 		report.Entry = checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
@@ -377,6 +370,30 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	m.progress.lastError = report.Entry.LastError
 	m.nextSync = time.Now().Add(delay)
 	return report, delay
+}
+
+// countFailure updates the pod's failures, and returns the time until the next attempt. The caller must hold f.mu.
+func (f *Fleet) countFailure(m *member, err error, isRetry bool) time.Duration {
+	// Every new output causes an immediate attempt. A burst of them counts once, so that a
+	// pod that is just starting does not look broken.
+	counts := isRetry || time.Since(m.failedAt) >= initialRetryDelay
+	if lacksEndpoints(err) {
+		// Each new count is written to the pod's status, so counting backs off although the attempts do not.
+		counts = time.Since(m.failedAt) >= f.retryDelay(m.failures)
+	}
+	if counts || m.failures == 0 {
+		m.failures++
+		m.failedAt = time.Now()
+	}
+	switch {
+	case lacksEndpoints(err):
+		return endpointsRetryDelay
+	case m.responded:
+		// Do not retry a rejection or an invariant violation before the next drift check. The same
+		// output would fail again and might cost a reload.
+		return f.settings.DriftInterval
+	}
+	return f.retryDelay(m.failures)
 }
 
 // nextFollowUp returns how long to wait before polling a pod whose reload is due after the given

@@ -83,6 +83,8 @@ type Fleet struct {
 	draining bool
 	// renderErr is the reason why rendering fails. It is nil while no recovery is needed.
 	renderErr *renderError
+	// endpointsProblem is the last argument of SetEndpointsProblem.
+	endpointsProblem error
 	// strict is the last seen value of Dependencies.Strict. A change triggers a rehearsal.
 	strict bool
 

@@ -116,6 +116,9 @@ func (f *Fleet) launchStart(ctx context.Context, o observation, d *decision) boo
 // If the apply gets no response or schedules a reload, startPod polls the pod until the result is
 // known, because no new intent may be recorded until then.
 func (f *Fleet) startPod(ctx context.Context, observed observation, d *decision) error {
+	if err := d.checkStreams(observed.state); err != nil {
+		return err
+	}
 	request := f.newApplyRequest(d.Prepared, observed.state, d.epoch)
 	request.Manifest.ExpectedPhase = api.PhaseBootstrap
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
@@ -185,6 +188,9 @@ func (f *Fleet) handleStartResult(ctx context.Context, pod Pod, d *decision, err
 	case errors.As(err, &rejected):
 		outcome = "rejected"
 		refusal = d.rejectionRefusal(pod, rejected)
+	case lacksEndpoints(err):
+		refusal.Reason = checkpoint.ReasonEndpointsUnavailable
+		refusal.Remedy = remedyEndpoints
 	case outranked:
 		refusal = pod.newRefusal(checkpoint.ReasonEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
 			"expected an epoch of at most %d, found %d", f.deps.Term.Epoch(), floor)

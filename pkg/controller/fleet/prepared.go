@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
 // errTooLarge means that the output exceeds the limits of the agent API.
@@ -31,6 +32,8 @@ type Prepared struct {
 	files     []api.File
 	states    map[string]api.FileState
 	parts     map[string][]byte
+	// namesServices means that some backends get their servers from endpoint streams.
+	namesServices bool
 	// operations and patches lead to this output from others.
 	operations *perBase[operations]
 	patches    *perBase[*api.Patch]
@@ -62,7 +65,7 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		Output: output, Sequence: sequence, digests: digests, redact: redact,
 		blob: blob, planProof: digests.Plan.FileChecksum(), files: make([]api.File, 0, len(output.Plan.Files)),
 		parts: make(map[string][]byte, len(output.Plan.Files)), states: make(map[string]api.FileState, len(output.Plan.Files)),
-		operations: &perBase[operations]{}, patches: &perBase[*api.Patch]{},
+		operations: &perBase[operations]{}, patches: &perBase[*api.Patch]{}, namesServices: endpoints.HasReferences(output.Configuration),
 	}
 	o.parts[api.ConfigPath] = output.Configuration
 	for _, a := range output.Artifacts {
@@ -209,7 +212,7 @@ func (o *Prepared) fileDifference(held map[string]api.FileState) string {
 // redactError redacts text, which describes an error of applying the output. Only a response of the
 // agent can quote the output.
 func (o *Prepared) redactError(err error, text string) string {
-	if _, ok := errors.AsType[*client.NoResponseError](err); ok {
+	if _, ok := errors.AsType[*client.NoResponseError](err); ok || errors.Is(err, errNoStreams) {
 		return text
 	}
 	return o.redact(text)

@@ -25,6 +25,8 @@ type progress struct {
 	// empty if the pod did not respond. recovered means that it got that plan from a checkpoint.
 	observedPlan string
 	recovered    bool
+	// namesServices means that the output that the pod was last seen to run has streamed endpoints.
+	namesServices bool
 }
 
 type unmetDeployment struct {
@@ -44,6 +46,7 @@ func (p *progress) expect(o *Prepared) {
 // meet notes that the pod has loaded an output, which replaces all earlier ones.
 func (p *progress) meet(o *Prepared) {
 	p.running = o.OutputID()
+	p.namesServices = o.namesServices
 	p.unmet = slices.DeleteFunc(p.unmet, func(d unmetDeployment) bool { return d.sequence <= o.Sequence })
 }
 
@@ -64,6 +67,7 @@ func (f *Fleet) noteObservations(fleet []observation) {
 		if o.state != nil && o.state.RunningPlanID != "" {
 			m.progress.observedPlan = cmp.Or(o.state.WorkerOpsPlanID, o.state.RunningPlanID)
 			m.progress.recovered = o.state.AppliedToken.RenderSeq == 0
+			m.progress.namesServices = o.state.Endpoints != nil && o.state.Endpoints.Subscribed > 0
 		}
 	}
 }
@@ -73,6 +77,8 @@ type PodProgress struct {
 	fleetstatus.Progress
 	// Loaded is the sequence of the pod's last output with a receipt, or 0.
 	Loaded uint64
+	// NamesServices means that the pod depends on endpoint streams.
+	NamesServices bool
 }
 
 // Progress returns the progress of each discovered pod, by UID. Until the term has deployed, the pods are compared
@@ -91,7 +97,7 @@ func (f *Fleet) Progress(inherited checkpoint.OutputID) map[string]PodProgress {
 		default:
 			p.State = f.stateOf(m)
 		}
-		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded}
+		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded, NamesServices: m.progress.namesServices}
 	}
 	return all
 }

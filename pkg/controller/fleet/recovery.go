@@ -228,6 +228,8 @@ func retryDelayFor(refusal *selection.Refusal) time.Duration {
 		return transientRetryDelay
 	case refusal.Reason == checkpoint.ReasonPodRejected:
 		return rejectedRetryDelay
+	case refusal.Reason == checkpoint.ReasonEndpointsUnavailable:
+		return endpointsRetryDelay
 	}
 	return recoveryRetryDelay
 }

@@ -133,6 +133,9 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 	if err != nil {
 		return fencing.Rehearsal{}, err
 	}
+	if refusal := f.checkSenders(d.Prepared); refusal != nil {
+		return fencing.Rehearsal{}, refusal
+	}
 	fleet = slices.DeleteFunc(slices.Clone(fleet), func(o observation) bool { return o.state == nil }) // ignored pods
 	samplePod := ""                                                                                    // any pod can serve as a model for the replacement
 	for _, o := range fleet {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +37,8 @@ type testEnv struct {
 	agents   map[string]*fakeAgent // by address
 	excluded []string
 	strict   atomic.Bool
+	// withoutSender makes all agents postpone their applies.
+	withoutSender atomic.Bool
 
 	epoch    uint64
 	fenced   bool
@@ -146,6 +149,13 @@ func (e *testEnv) Announce(ctx context.Context, target client.Target, epoch uint
 		e.note("announce %s %d", target.PodName, epoch)
 	}
 	return floor, err
+}
+
+func (e *testEnv) Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
+	if e.withoutSender.Load() {
+		return nil, &client.StatusError{Status: http.StatusServiceUnavailable, Detail: api.ErrorDetail{Stage: api.StageEndpoints, Message: "no sender"}}
+	}
+	return e.Client.Apply(ctx, target, request)
 }
 
 func (e *testEnv) termError() error {

@@ -55,9 +55,8 @@ type Agent struct {
 	// Fence is the highest token that the pod has seen, and Term the term that sent it.
 	Fence api.Token
 	Term  string
-	// Applied is the output that State describes, and AppliedTerm the term that sent it.
-	Applied     Output
-	AppliedTerm string
+	// Applied is the output that State describes.
+	Applied Output
 	// CanaryPlan is the plan of the last canary that the pod committed.
 	CanaryPlan string
 

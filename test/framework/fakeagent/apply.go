@@ -29,7 +29,6 @@ type appliedSet struct {
 	Output
 	proof    string
 	token    api.Token
-	term     string
 	plan     []byte
 	declared map[string]api.FileState
 }
@@ -156,7 +155,7 @@ func (a *Agent) readUpload(target client.Target, request *client.ApplyRequest) (
 	}
 	up := &upload{manifest: m, target: target, onLoad: a.OnLoad, appliedSet: appliedSet{
 		Output: Output{PlanID: m.PlanID, Files: map[string][]byte{}, Declared: m.Files},
-		proof:  m.PlanProof, token: m.Token, term: target.Term, plan: request.Plan, declared: map[string]api.FileState{},
+		proof:  m.PlanProof, token: m.Token, plan: request.Plan, declared: map[string]api.FileState{},
 	}}
 	for _, f := range m.Files {
 		content, found := request.Parts[f.Path]
@@ -247,7 +246,7 @@ func (a *Agent) runCanary(up *upload) (*api.Result, error) {
 func (a *Agent) scheduleReload(up *upload, wait time.Duration) *api.Result {
 	s := a.State
 	if s.ReloadPendingAt == nil {
-		a.beforeSchedule = appliedSet{Output: a.Applied, proof: s.AppliedPlanProof, token: s.AppliedToken, term: a.AppliedTerm, plan: s.AppliedPlan, declared: s.Files}
+		a.beforeSchedule = appliedSet{Output: a.Applied, proof: s.AppliedPlanProof, token: s.AppliedToken, plan: s.AppliedPlan, declared: s.Files}
 		a.beforeSchedule.PlanID = s.AppliedPlanID
 	}
 	a.store(up.appliedSet)
@@ -278,7 +277,6 @@ func (a *Agent) scheduleReload(up *upload, wait time.Duration) *api.Result {
 func (a *Agent) store(set appliedSet) {
 	s := a.State
 	a.Applied = set.Output
-	a.AppliedTerm = set.term
 	s.Phase = api.PhaseConfigured
 	if set.PlanID == "" {
 		s.Phase = api.PhaseBootstrap

@@ -31,7 +31,7 @@ const (
 	// waited for more than 30 seconds. Using last known good inputs still counts.
 	ConditionRendering = "Rendering"
 	// ConditionServing is True if at least one proxy is Ready, and no Ready proxy has been behind
-	// the intent for more than 30 seconds.
+	// the intent or its endpoints for more than 30 seconds.
 	ConditionServing = "Serving"
 	// ConditionRehearsed is True if the leader's dry run showed that it could start a replacement
 	// pod from a checkpoint if rendering failed. It is Unknown without a leader, and until a

@@ -1,0 +1,69 @@
+package fleet
+
+import (
+	"errors"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/selection"
+)
+
+// The fleet sends no endpoints. This file handles pods that cannot get them from a sender.
+
+// endpointsRetryDelay is the retry delay for a pod that lacks endpoints. It does not grow, because nothing tells the
+// fleet when a sender is back.
+const endpointsRetryDelay = 2 * time.Second
+
+// eventCanaryPostponed means that a canary is tried again later, because its pod cannot get the endpoints of the output.
+const eventCanaryPostponed = "CanaryPostponed"
+
+const remedyEndpoints = "Check that a controller reaches the pods, and that it may list and watch Services and EndpointSlices"
+
+// errNoStreams means that an apply was not sent, because the pod would serve backends without servers.
+var errNoStreams = errors.New("the output names Services, but the pod's agent does not accept endpoint streams; upgrade the agent's image")
+
+// checkStreams returns errNoStreams if the output needs endpoint streams and the agent has none.
+func (o *Prepared) checkStreams(state *api.State) error {
+	if o.namesServices && state.Endpoints == nil {
+		return errNoStreams
+	}
+	return nil
+}
+
+// lacksEndpoints reports whether an agent postponed an apply until it has endpoints. That says nothing about the output.
+func lacksEndpoints(err error) bool {
+	refused, ok := errors.AsType[*client.StatusError](err)
+	return ok && refused.Detail.Stage == api.StageEndpoints
+}
+
+// postponeCanary reports why a canary's pod gets no endpoints. No verdict shows that if the pod's own output needs none.
+func (f *Fleet) postponeCanary(pod Pod, err error) fencing.CanaryResult {
+	result := notStarted(err)
+	f.deps.Sink.Event(eventCanaryPostponed, "The canary cannot start on pod "+pod.Name+": "+result.Detail)
+	return result
+}
+
+// SetEndpointsProblem reports why no sender can read endpoints, or nil if one can. The beginning and the end of a
+// problem trigger a rehearsal. Recovery itself ignores it, and lets each pod try.
+func (f *Fleet) SetEndpointsProblem(problem error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if (problem == nil) != (f.endpointsProblem == nil) {
+		f.podsChanged.Raise()
+	}
+	f.endpointsProblem = problem
+}
+
+// checkSenders returns a refusal if a new pod would get no endpoints for the output.
+func (f *Fleet) checkSenders(o *Prepared) *selection.Refusal {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !o.namesServices || f.endpointsProblem == nil {
+		return nil
+	}
+	return &selection.Refusal{Reason: checkpoint.ReasonEndpointsUnavailable, Checksum: o.Checksum(), Remedy: remedyEndpoints,
+		Message: "the output names Services, but no sender can read their endpoints: " + Truncate(f.endpointsProblem.Error(), maxVerdictBytes)}
+}
