@@ -42,7 +42,6 @@ var remedies = map[checkpoint.Reason]string{
 	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
 	"TooLarge":          "Reduce the size of the output, or split the template.",
 	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
-	"ReloadDeferred":    "Wait for up to six minutes. HAProxy 3.4 needs fewer reloads.",
 	"GateRefused":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
 	"GateUnknown":       "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",

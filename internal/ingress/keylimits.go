@@ -43,8 +43,7 @@ var tooLargeAdvice = fmt.Sprintf("more than %d bytes, which HAProxy cannot load 
 	"make it smaller, or ask the operator to add the namespace to largeCertificateNamespaces", plan.MaxPEMBytes)
 
 // exceedsPEMLimit reports whether a certificate file or revocation list from a Secret is refused because loading it
-// needs a reload. The reload budget cannot bound these reloads: deleting another Secret or an Ingress can bring such a
-// file into use, and deletions never wait.
+// needs a reload. A tenant could otherwise close the long-lived connections of others.
 func (o *Options) exceedsPEMLimit(secret Object, file []byte) bool {
 	if len(file) <= plan.MaxPEMBytes {
 		return false

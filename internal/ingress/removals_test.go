@@ -57,9 +57,6 @@ func TestDecide_QuarantinedRevisionNarrowsStringPrefix(t *testing.T) {
 		if got := decide(t, in, Options{}).Prefixes[0].isStringPrefix; got != want {
 			t.Errorf("%s: isStringPrefix = %t, want %t", newest, got, want)
 		}
-		if got := MayWait(in.Ingresses[0], in.RejectedIngresses[0]); got != want {
-			t.Errorf("%s: MayWait() = %t, want %t", newest, got, want)
-		}
 	}
 }
 

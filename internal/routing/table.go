@@ -190,17 +190,6 @@ func respondsItself(backend string) bool {
 	return backend == ClosedBackend || redirects && !strings.Contains(namespace, "_")
 }
 
-// Addresses returns the addresses of all servers, without ports. Each call computes a new set.
-func (t *Table) Addresses() sets.Set[string] {
-	addresses := sets.New[string]()
-	for _, backend := range t.orEmpty().plan.Backends {
-		for i := range backend.Servers {
-			addresses.Insert(backend.Servers[i].Address)
-		}
-	}
-	return addresses
-}
-
 // Keys returns the keys of all routes. Each call computes a new set.
 func (t *Table) Keys() sets.Set[string] {
 	keys := make(sets.Set[string], t.Counts().Routes)

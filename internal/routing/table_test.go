@@ -71,14 +71,14 @@ func TestTable_CountsKeysAndAddresses(t *testing.T) {
 	if diff := cmp.Diff(Counts{Routes: 2, Backends: 3, BackendsWithServers: 2}, table.Counts()); diff != "" {
 		t.Errorf("Counts() (-want +got):\n%s", diff)
 	}
-	if !table.Keys().Equal(sets.New("a/", "b/")) || !table.Addresses().Equal(sets.New("10.0.0.0", "10.0.0.1")) {
-		t.Errorf("Keys() = %v, Addresses() = %v", table.Keys(), table.Addresses())
+	if !table.Keys().Equal(sets.New("a/", "b/")) {
+		t.Errorf("Keys() = %v", table.Keys())
 	}
 	if got := table.backendOf("m", "a/"); got != "a" {
 		t.Errorf("a repeated key leads to %s, want the backend of its first row", got)
 	}
 	var none *Table
-	if none.Counts() != (Counts{}) || len(none.Keys())+len(none.Addresses()) > 0 || !Diff(none, none).IsEmpty() {
+	if none.Counts() != (Counts{}) || len(none.Keys()) > 0 || !Diff(none, none).IsEmpty() {
 		t.Error("a nil table is not empty")
 	}
 }

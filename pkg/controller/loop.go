@@ -96,7 +96,7 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 			l.noteBusy()
 			answer := l.runEffect(ctx, renderCtx, effect)
 			if _, isRender := effect.(core.Render); isRender {
-				// A search can take many renders, so let endpoint changes in between them.
+				// A search can take many renders, and a new template must be able to end it.
 				l.poll(ctx, renderCtx)
 			}
 			l.step(renderCtx, answer)

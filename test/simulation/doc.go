@@ -68,15 +68,15 @@
 //  10. An output that HAProxy's configuration check rejects is never recorded as the intent or sent
 //     to a pod.
 //  11. The search for an invalid input ends. One tenant's invalid object delays the others by a
-//     bounded number of configuration checks, and endpoint changes keep arriving meanwhile.
+//     bounded number of configuration checks, however often other inputs change. Listed servers wait too.
 //  12. A new template becomes the intent only after a pod has passed its canary, except in strict
 //     mode or if no Ready pod has a configuration. A canary goes only to the pod that the intent
 //     names for it, and a claim preserves that record. A rejected template is not tried again without
 //     the override. Rules 2 and 8 do not apply to the canary's own output, and recovery may ignore a
 //     pod that runs it.
 //  13. No namespace delays a change in another by more than 30 s. This is checked after the faults
-//     have stopped. The exception is an object whose configuration check hangs: other changes that
-//     need a check wait for the timeouts that it takes to find that object.
+//     have stopped. The exception is an object whose configuration check hangs: all other changes
+//     wait for the timeouts that it takes to find that object.
 //
 // Seven more rules are reported by name:
 //

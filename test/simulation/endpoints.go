@@ -43,11 +43,11 @@ func (w *world) rendersEndpoints(template inputs) bool {
 }
 
 // staleEndpoints describes how the servers of an output differ from the current endpoints, or
-// returns "". A template that cannot render all endpoints may serve some of them.
+// returns "". Listed servers go stale while the template cannot render the endpoints.
 func (w *world) staleEndpoints(o *output) string {
 	want := w.addresses()
 	stale := slices.ContainsFunc(o.servers, func(address string) bool { return !slices.Contains(want, address) })
-	if stale || len(o.servers) < len(want) && w.rendersEndpoints(o.template) {
+	if (stale || len(o.servers) < len(want)) && w.rendersEndpoints(o.template) {
 		return fmt.Sprintf("the endpoints are %v, but the output is %v", want, o)
 	}
 	return ""

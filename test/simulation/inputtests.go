@@ -13,10 +13,10 @@ const (
 	inputRounds = 2
 	// restTime is how long the leader must be idle before it is assumed to have reached a decision.
 	restTime = 3 * time.Second
-	// slowCheck is the duration of a configuration check in testSearch. maxEndpointDelay allows for
-	// three checks and a deferred reload, which is about half as long as the search takes.
-	slowCheck        = 2 * time.Second
-	maxEndpointDelay = 3*slowCheck + 4*time.Second
+	// slowCheck is the duration of a configuration check in testSearch. maxSearchDelay allows for
+	// two checks for each of the five changed objects, and a deferred reload.
+	slowCheck      = 2 * time.Second
+	maxSearchDelay = 10*slowCheck + 4*time.Second
 )
 
 // testInputs tests how a converged system handles invalid inputs. It returns false if any invariant
@@ -261,11 +261,10 @@ func (s *schedule) testSharedDeletion() bool {
 	return s.rest()
 }
 
-// testSearch makes all tenants invalid at once. Endpoint changes must keep arriving while the leader
-// searches.
+// testSearch makes all tenants invalid at once. The search must end although the listed servers keep
+// changing, and those changes must then arrive.
 func (s *schedule) testSearch() bool {
-	// A leader that has not deployed yet delays endpoint changes until its search for invalid
-	// inputs ends. The term may be new, so make the leader deploy first.
+	// The term may be new, so make the leader deploy first.
 	s.must(s.changeEndpoint(""))
 	if !s.repair() {
 		return false
@@ -280,9 +279,9 @@ func (s *schedule) testSearch() bool {
 	s.churning = true
 	s.endpointChanged = began
 	s.settle(takeoverLimit, func() bool {
-		due := first + int((time.Since(began)-maxEndpointDelay)/churnInterval)
+		due := first + int((time.Since(began)-maxSearchDelay)/churnInterval)
 		if o := s.output(s.proxies()[0].runningPlan()); o.endpoint < due {
-			s.violate(invariantSearch, "endpoint %d did not arrive within %s during a search; the pod has %v", due, maxEndpointDelay, o)
+			s.violate(invariantSearch, "endpoint %d did not arrive within %s during a search; the pod has %v", due, maxSearchDelay, o)
 		}
 		return due > first+1
 	})

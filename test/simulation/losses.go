@@ -70,7 +70,7 @@ func (c *lossChecker) onLoad(l load) {
 	if len(ignored)-c.offsettingRoutes(before.output, next) > c.removalsAllowed(next.template, since) && !unprotected {
 		c.w.violate(invariantLosses, "%s removed the routes %v from pod %s with template %v", l.process, ignored, l.pod, next.template)
 	}
-	if len(before.servers) > 0 && len(next.servers) == 0 && !c.mayLoseServers(before.output, next, since) {
+	if len(before.servers) > 0 && len(next.servers) == 0 && !c.mayLoseServers(next, since) {
 		c.w.violate(invariantLosses, "%s removed the last server from pod %s, although the endpoints are %v", l.process, l.pod, c.w.addresses())
 	}
 	for _, name := range tlsNames {
@@ -224,12 +224,9 @@ func (c *lossChecker) isUnlimited(t inputs) bool {
 	return slices.ContainsFunc(c.w.overrides, func(o *override) bool { return o.template == t }) || slices.Contains(c.w.strictTemplates, t)
 }
 
-// mayLoseServers reports whether the backend may have no servers. That is so if the template cannot render the
-// endpoints, and either the served ones are gone or the operator has overridden a refusal that named the backend.
-func (c *lossChecker) mayLoseServers(before, next *output, since []recordedIntent) bool {
-	if next.template.state == inputsLargeTypo && before.endpoint < c.w.endpoint {
-		return true
-	}
+// mayLoseServers reports whether the backend may have no servers. The operator must have overridden a refusal that
+// named the backend.
+func (c *lossChecker) mayLoseServers(next *output, since []recordedIntent) bool {
 	templates := append(c.templatesOf(since), next.template)
 	return c.useOverride(since, func(o *override) bool {
 		return slices.Contains(templates, o.template) && strings.Contains(o.refusal, "backend app")

@@ -10,7 +10,7 @@ import (
 // maxDelayByOthers is how long the objects of one namespace may delay a change in another.
 const maxDelayByOthers = 30 * time.Second
 
-// maxDelayByTimeouts replaces maxDelayByOthers for a change that needs a check while the check of
+// maxDelayByTimeouts replaces maxDelayByOthers while the check of
 // another object hangs. The leader bisects after two timeouts, and may need three more to separate
 // three objects.
 const maxDelayByTimeouts = 5*checkTimeout + maxDelayByOthers
@@ -46,7 +46,7 @@ func (s *schedule) testLargeTypo() bool {
 }
 
 // runLargeTypo makes the backend large before or after the template gets its typo. The backend must
-// keep a server in both cases, and must not keep an address that is no longer an endpoint.
+// keep a server in both cases.
 func (s *schedule) runLargeTypo(largeFirst bool) bool {
 	if s.large != largeFirst {
 		s.must(s.scaleEndpoints(""))
@@ -147,7 +147,7 @@ func (s *schedule) runIsolation(d disturbance) bool {
 		}
 		s.must(changes[n]())
 		limit := maxDelayByOthers
-		if n == 1 && s.objects.current("n1/t1").route == routeSlow {
+		if s.objects.current("n1/t1").route == routeSlow {
 			limit = maxDelayByTimeouts
 		}
 		if !s.settle(limit, func() bool { return s.podBehindOn("n0/t0", "n0/t1") == "" }) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -130,7 +129,7 @@ func (a Attempt) servedTable() *routing.Table {
 }
 
 // IsEndpointChange reports whether a change affects an object that lists the endpoints of a Service.
-// Such objects change constantly, and traffic fails if their changes are delayed.
+// Such objects change constantly, and are inputs only for templates that list servers, or in strict mode.
 func IsEndpointChange(c render.Change) bool {
 	object := c.New
 	if object == nil {
@@ -138,15 +137,6 @@ func IsEndpointChange(c render.Change) bool {
 	}
 	kind := object.GetKind()
 	return kind == "EndpointSlice" || kind == "Endpoints"
-}
-
-// MayWait reports whether a change can be deferred without harm. That is known only for Ingresses.
-func MayWait(c render.Change) bool {
-	if !isIngressChange(c) {
-		return false
-	}
-	newest := typed[networkingv1.Ingress](c.New)
-	return newest != nil && ingress.MayWait(typed[networkingv1.Ingress](c.Old), newest)
 }
 
 // logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it

@@ -6,9 +6,6 @@
 package build
 
 import (
-	"time"
-
-	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -52,13 +49,11 @@ type Failure struct {
 	Reason, Message string
 	// Suspects are the inputs that the error names. They are a hint and may be wrong.
 	Suspects []render.ObjectKey
-	// NoRoom has a failure for each of Attempt.Changes that is valid, but needs capacity or a reload
+	// NoRoom has a failure for each of Attempt.Changes that is valid, but needs capacity
 	// that its namespace does not have left.
 	NoRoom map[render.ObjectKey]*Failure
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string
-	// RetryAt, unless it is zero, is when the same inputs will no longer fail.
-	RetryAt time.Time
 }
 
 // Outcome returns the outcome that f stands for. A nil failure is Valid.
@@ -124,14 +119,6 @@ type Output struct {
 	Check *Check
 
 	budget capacity.ServerBudget
-}
-
-// NeedsReload reports whether a pod that runs the output from must reload to run o. Both outputs must have been
-// checked. It assumes that the pod has the controller's HAProxy version.
-func (o *Output) NeedsReload(from *Output) bool {
-	ops, ok := o.Prepared.OperationsFrom(from.Prepared)
-	pod := api.State{AgentOps: api.SupportedOps(o.Check.Version)}
-	return !ok || !pod.SupportsOps(ops)
 }
 
 // Check describes a successful run of `haproxy -c`.

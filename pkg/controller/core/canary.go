@@ -122,7 +122,7 @@ func (m *Machine) runCanary(r *round) {
 	}
 	// The canary must differ from the deployed output only in the template, or a changed object could fail its
 	// probes. If the intended template renders, deploy the current objects with it first.
-	changesObjects := !r.onlyEndpoints && c.waits < maxObjectWaits
+	changesObjects := r.changesObjects() && c.waits < maxObjectWaits
 	if m.hasFallback() && m.blocked == nil && (r.cold || changesObjects || m.podFailure.needsSearch()) {
 		m.leaveToCanary(r, false)
 		return

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -37,15 +36,6 @@ type candidate struct {
 	failure *build.Failure
 	// waiting means that the result of step is pending. needsServed means that step needs Machine.served.
 	waiting, needsServed bool
-	// stale means that upkeep was deployed after the render. repeated means that the attempt was rendered again
-	// for that reason.
-	stale, repeated bool
-	// superseded means that upkeep has deleted or replaced an object that the attempt tries.
-	superseded bool
-	// yielded means that the lane for edits has had its turn during this attempt.
-	yielded bool
-	// loaded means that the attempt has passed stepLoad, if only with older endpoints.
-	loaded bool
 	// reference is the answer to the gate's RenderTable.
 	reference *TableRendered
 	// overridden is the ID of the refusal that the operator's override has lifted, if any.
@@ -57,22 +47,9 @@ type candidate struct {
 	timedOut *build.Output
 }
 
-// pausesUpkeep reports whether upkeep must wait for the candidate. Without this pause, steady endpoint changes
-// could overtake a candidate forever. It lasts for at most one check. r may be nil.
-func (r *round) pausesUpkeep() bool {
-	return r != nil && r.candidate.repeated && r.candidate.step != stepLoad
-}
-
-// needsNewerUpkeep reports whether the candidate must be rendered again, because a pod would otherwise receive
-// endpoints or objects that upkeep has replaced.
-func (r *round) needsNewerUpkeep() bool {
-	reachesPod := r.deploysIfValid() || !r.candidate.loaded
-	return r.candidate.stale && r.phase != control && reachesPod
-}
-
-// advanceCandidate takes the candidate through its steps, and starts the next one when it ends. It returns true
-// if it has emitted a blocking effect.
-func (m *Machine) advanceCandidate() bool {
+// advanceCandidate takes the candidate through its steps, and starts the next one when it ends. It stops at the
+// first blocking effect.
+func (m *Machine) advanceCandidate() {
 	for !m.schedule.waiting {
 		if m.round == nil && !m.schedule.nothingToTry {
 			m.round = m.planRound()
@@ -86,15 +63,12 @@ func (m *Machine) advanceCandidate() bool {
 		switch {
 		case c.needsServed && m.currentlyServed() == nil:
 			m.await(ReadServed{Canary: m.canary.record})
-		case c.failure != nil, c.step == stepDone && !(c.stale && r.deploysIfValid()):
+		case c.failure != nil, c.step == stepDone:
 			m.finishCandidate(r)
 		case c.step == stepBuild:
 			m.renderCandidate(r)
 		case !r.deploysIfValid() && (!r.onPod || r.restoring || r.phase == undoDeletions):
 			c.step = stepDone // no pod will see this output
-		case r.needsNewerUpkeep():
-			m.stopUpkeep()
-			*c = candidate{repeated: true, loaded: c.loaded, validated: c.validated}
 		case c.step == stepGate:
 			m.runGate(r)
 		case c.step == stepLoad:
@@ -106,7 +80,6 @@ func (m *Machine) advanceCandidate() bool {
 			m.record()
 		}
 	}
-	return m.schedule.waiting
 }
 
 func (m *Machine) renderCandidate(r *round) {
@@ -125,21 +98,17 @@ func (m *Machine) renderCandidate(r *round) {
 		Searching:   r.searching() && r.phase != confirm,
 	}, c.validated, m.canary.output)
 	c.waiting = true
-	c.stale = false
 	m.await(Render{Job: c.job.id, Attempt: c.job.attempt})
 }
 
 // onCandidateBuilt handles the result of stepBuild. checked is the output that was checked, or nil.
-func (m *Machine) onCandidateBuilt(r *round, checked *build.Output, result build.Result) {
+func (r *round) onCandidateBuilt(checked *build.Output, result build.Result) {
 	c := &r.candidate
 	c.waiting = false
 	c.failure = result.Failure
 	c.needsServed = result.NeedsServed
-	if result.Output != nil {
-		c.failure = m.deferReload(r, c.validated, result.Output)
-	}
 	switch {
-	case result.Output != nil && c.failure == nil:
+	case result.Output != nil:
 		c.validated = result.Output
 		c.step = stepGate
 	case result.Failure != nil && !r.newTemplate && !result.Failure.Undecided:
@@ -281,10 +250,6 @@ func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
 // finishCandidate passes the candidate's outcome to the round, which chooses the next attempt or ends.
 func (m *Machine) finishCandidate(r *round) {
 	c := &r.candidate
-	if c.superseded && c.failure.Outcome() == build.Invalid {
-		*c = candidate{validated: c.validated} // the rest of the group may be valid
-		return
-	}
 	if c.timedOut != nil {
 		m.served = m.served.WithCertificatesOf(c.timedOut)
 	}
@@ -334,5 +299,5 @@ func (r *round) mayBeServed(key Key, failure *build.Failure) bool {
 		// A pod loads this attempt only if the object that is being tried is at fault.
 		return r.unrecorded || key != r.queue[0].key
 	}
-	return r.unrecorded || failure != nil && build.IsEndpointChange(render.Change{New: r.changes[key].New})
+	return r.unrecorded || failure != nil && isEndpoints(r.changes[key].New)
 }

@@ -2,6 +2,9 @@
 // and returns effects as data. It performs no I/O, reads no clock and starts no goroutines. The loop
 // in package controller runs the effects, and passes their results back as events.
 //
+// One round runs at a time, on a fixed snapshot of the inputs. Changes that arrive meanwhile wait for
+// the next round. Streamed endpoints never pass through this package.
+//
 // # Three outputs
 //
 //   - The proven output is the newest one for which a pod has returned a receipt. Only its inputs are
@@ -20,15 +23,12 @@
 //
 //	machine.go    the state, Step, and the choice of the next effect
 //	events.go     the events and effects
-//	upkeep.go     endpoints, deletions and edits that are deployed beside the candidate
 //	candidate.go  the steps of a candidate: render, check, gate, trial, accept
 //	plan.go       which changes and retries the next round tries
 //	round.go      the search for the input that is at fault; search.go bisects
 //	gate.go       whether an output may lose what is served
 //	canary.go     the trial of a new template on one pod
 //	pods.go       receipts, and outputs that pods reject
-//	reloads.go    the budget for changes that need a reload
-//	endpoints.go  the parts of an EndpointSlice that a failing template can still render
 //	retry.go      the backoff of everything that has failed
 //	policy.go     strict mode and the override
 //	status.go     what the loop stores and reports
@@ -45,8 +45,6 @@
 //  5. A quarantined object keeps its last accepted revision, or is omitted if it has none. A deleted
 //     object is never quarantined. An object is retried when it or the template changes. Unless pods
 //     rejected it, it is also retried with backoff after other inputs change.
-//  6. Endpoints are never at fault. If the template cannot render them, it gets as many of the current
-//     endpoints as it has rendered before.
-//  7. Valid objects for which there is no room are quarantined too. There can be thousands, so they
+//  6. Valid objects for which there is no room are quarantined too. There can be thousands, so they
 //     are quarantined in groups and retried together, soon after any deletion.
 package core

@@ -38,10 +38,9 @@ const (
 //	host=H        it conflicts with other objects that have the same host
 //	slow, hangs   the check of an output with it takes 3 s, or times out
 //	unloadable    the pod cannot load an output with it
-//	reloads       each change of it needs a reload
 //	dormant=NS/NAME it has no effect while that object exists, and is rejected without it
 //
-// Objects whose name starts with "ep" are EndpointSlices, and "ing" makes them Ingresses. The value "@1,2" gives one the addresses 1 and 2.
+// Objects whose name starts with "ep" are EndpointSlices. The value "@1,2" gives one the addresses 1 and 2.
 // A template is also a list of words:
 //
 //	rejects=WORD  it rejects the objects that have that word
@@ -133,16 +132,6 @@ func (h *harness) set(objects ...string) {
 		if strings.HasPrefix(name, "ep") {
 			o.SetKind("EndpointSlice")
 		}
-		if strings.HasPrefix(name, "ing") {
-			o.SetKind("Ingress")
-		}
-		if addresses, ok := strings.CutPrefix(value, "@"); ok {
-			var entries []any
-			for address := range strings.SplitSeq(addresses, ",") {
-				entries = append(entries, map[string]any{"addresses": []any{address}})
-			}
-			o.Object["endpoints"] = entries
-		}
 		o.SetNamespace(namespace)
 		o.SetName(name)
 		o.SetResourceVersion(strconv.Itoa(h.version))
@@ -177,7 +166,7 @@ func (h *harness) override() {
 }
 
 func (h *harness) observe() {
-	objects := render.Snapshot{"Route": {}, "Ingress": {}, "EndpointSlice": {}}
+	objects := render.Snapshot{"Route": {}, "EndpointSlice": {}}
 	for _, id := range slices.Sorted(maps.Keys(h.objects)) {
 		o := h.objects[id]
 		objects[o.GetKind()] = render.Kind{Objects: append(objects[o.GetKind()].Objects, o)}
@@ -393,9 +382,6 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 			}
 			keys[id] = render.KeyOf(resource, o)
 			output.values[id] = o.Object["value"].(string)
-			if entries, ok := endpointsOf(o); ok {
-				output.values[id] = "@" + strings.Join(slices.Sorted(maps.Keys(addressesOf(entries))), ",")
-			}
 		}
 	}
 	if culprit, why := h.findFault(output); why != "" {
@@ -409,7 +395,7 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 		return output, build.Result{Failure: failure}
 	}
 
-	built := &build.Output{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: output.reloadPlan()}}}
+	built := &build.Output{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: &plan.Plan{}}}}
 	h.outputs[built.ID] = output
 	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.Output) bool {
 		return other != nil && h.outputs[other.ID].describe(false) == output.describe(false)
@@ -452,17 +438,6 @@ func (h *harness) findFault(output modelOutput) (culprit, why string) {
 		}
 	}
 	return "", ""
-}
-
-// reloadPlan returns a plan with a section of configuration text for each object that has the word "reloads".
-func (o modelOutput) reloadPlan() *plan.Plan {
-	p := &plan.Plan{SchemaVersion: plan.SchemaVersion, Files: []plan.File{{Path: plan.ConfigPath, Kind: plan.FileConfig}}}
-	for _, id := range slices.Sorted(maps.Keys(o.values)) {
-		if slices.Contains(strings.Fields(o.values[id]), "reloads") {
-			p.Sections = append(p.Sections, plan.Section{Kind: plan.SectionCore, Name: id + o.values[id]})
-		}
-	}
-	return p
 }
 
 // table gives each object a backend and a route.

@@ -28,9 +28,6 @@ type Machine struct {
 	// counter is the source of job IDs, and sequence that of the outputs' sequence numbers.
 	counter, sequence uint64
 
-	endpoints, deletions, edits lane
-	// failedUpkeep has the revisions that the lanes have left to a round, with nil for a deletion.
-	failedUpkeep map[Key]*Object
 	// round is the evaluation of one snapshot of the inputs, or nil.
 	round  *round
 	canary canary
@@ -44,7 +41,6 @@ type Machine struct {
 	// podFailure is set while pods reject an output. See pods.go.
 	podFailure *setback
 
-	reloads  reloadBudget
 	schedule schedule
 }
 
@@ -52,8 +48,6 @@ type Machine struct {
 type schedule struct {
 	// waiting means that a blocking effect has not been answered yet.
 	waiting bool
-	// candidateFirst makes endpoint changes and the candidate take turns.
-	candidateFirst bool
 	// inputsOutdated means that no round may start before the next Observed event.
 	inputsOutdated bool
 	// nothingToTry means that planRound has found no work, and that nothing has changed since. Planning compares
@@ -61,9 +55,7 @@ type schedule struct {
 	nothingToTry bool
 	// retriesSkipped means that the last round postponed due retries for other changes.
 	retriesSkipped bool
-	// editsPaused means that upkeep may have made a search fail. Edits wait for the next one, so that it ends.
-	editsPaused bool
-	record      recordState
+	record         recordState
 	// unrecordedSince is when work began on the oldest output that is not recorded, or zero if there is none.
 	unrecordedSince time.Time
 }
@@ -96,11 +88,8 @@ type deployment struct {
 	// output is nil for the state that was restored from the previous leader. id is set even then.
 	output *build.Output
 	id     checkpoint.OutputID
-	// sequence is the sequence number of output. A receipt for firstSequence or a later number proves
-	// these inputs, because the outputs in between differ only in endpoints.
-	firstSequence, sequence uint64
-	// upkeepOnly means that only upkeep distinguishes it from the deployment before.
-	upkeepOnly bool
+	// sequence is the sequence number of output. A receipt for it or a later number proves these inputs.
+	sequence uint64
 }
 
 // job is one output while it is being built.
@@ -123,7 +112,7 @@ func New(stored Stored) *Machine {
 	}
 	return &Machine{
 		stored: &stored, proven: restored, intended: restored, canary: restoreCanary(stored.Canary),
-		failedUpkeep: map[Key]*Object{}, retries: map[Key]*retry{}, reloads: reloadBudget{byNamespace: map[string]time.Time{}},
+		retries: map[Key]*retry{},
 	}
 }
 
@@ -170,21 +159,11 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 // advance emits the most urgent blocking effect, if there is one.
 func (m *Machine) advance() {
 	m.restore()
-	candidateFirst := m.schedule.candidateFirst
-	m.schedule.candidateFirst = false
-	switch {
-	case m.schedule.record == recordNow:
-		m.schedule.candidateFirst = candidateFirst
-		m.record()
-	case !candidateFirst && m.startEndpoints():
-		m.schedule.candidateFirst = true
-	case m.repeatChecked():
-	case m.startDeletions():
-	case m.startEdits():
-	case m.advanceCandidate():
-	case candidateFirst && m.startEndpoints():
-		m.schedule.candidateFirst = true
-	case m.schedule.record == recordWhenIdle || m.schedule.record == recordNow:
+	if m.schedule.record != recordNow {
+		m.advanceCandidate()
+	}
+	pending := m.schedule.record == recordWhenIdle || m.schedule.record == recordNow
+	if pending && !m.schedule.waiting {
 		m.record()
 	}
 }
@@ -211,7 +190,7 @@ func (m *Machine) onObserved(in Observed) {
 		m.canary.setRevision(in.Newest.Template, in.Policy)
 	}
 	if r := m.round; r != nil {
-		r.overtaken.byInputs = true
+		r.overtaken = true
 		m.yieldToNewChanges(r)
 	}
 }
@@ -290,39 +269,23 @@ func (m *Machine) certificates() (certificates ingress.ServedCertificates) {
 
 // onBuilt handles the result of a render or of a check.
 func (m *Machine) onBuilt(id JobID, result build.Result) {
-	for _, l := range m.lanes() {
-		if l.job.is(id) && m.isBuilt(l.job, result) {
-			m.finishUpkeep(l, result.Failure)
-		}
+	r := m.round
+	if r == nil || !r.candidate.job.is(id) {
+		return
 	}
-	if r := m.round; r != nil && r.candidate.job.is(id) {
-		checked := r.candidate.job.output
-		if m.isBuilt(r.candidate.job, result) {
-			m.onCandidateBuilt(r, checked, result)
-		}
-	}
-}
-
-// isBuilt reports whether a result is final. If its output needs a check, it starts that check.
-func (m *Machine) isBuilt(j *job, result build.Result) bool {
+	j := r.candidate.job
+	checked := j.output
 	j.output = result.Output
-	if !j.isChecking() {
-		return true
+	if j.isChecking() {
+		m.emit(Check{Job: j.id, Attempt: j.attempt, Output: j.output})
+		return
 	}
-	m.emit(Check{Job: j.id, Attempt: j.attempt, Output: j.output})
-	return false
+	r.onCandidateBuilt(checked, result)
 }
 
 func (j *job) is(id JobID) bool { return j != nil && j.id == id }
 
 func (j *job) isChecking() bool { return j != nil && j.output != nil && j.output.Check == nil }
-
-// abandon stops the check of a job, which may be nil.
-func (m *Machine) abandon(j *job) {
-	if j.isChecking() {
-		m.emit(CancelCheck{Job: j.id})
-	}
-}
 
 // recordSoon asks for a Record effect when there is nothing more urgent to do.
 func (m *Machine) recordSoon() {

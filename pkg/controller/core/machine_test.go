@@ -395,28 +395,6 @@ func TestMachine_SearchIsBounded(t *testing.T) {
 	}
 }
 
-func TestMachine_DeploysEndpointsDuringSearch(t *testing.T) {
-	h := newHarness(t, "a/route:1", "a/ep:0")
-	h.settle()
-	h.set(routes("x", 20, "bad")...)
-	last := ""
-	for i := 1; len(h.machine.Stored().Quarantined) == 0; i++ {
-		last = fmt.Sprint(i)
-		h.set("a/ep:" + last)
-		for range 3 {
-			before := h.served["a/ep"]
-			if h.step(); h.served["a/ep"] != before && h.served["a/ep"] != last {
-				t.Fatalf("endpoints went from %s to %s, want %s", before, h.served["a/ep"], last)
-			}
-		}
-		if h.served["a/ep"] != last {
-			t.Fatalf("endpoint change %s was not deployed within three attempts", last)
-		}
-	}
-	h.settle()
-	h.wantServed("a/route:1", "a/ep:"+last)
-}
-
 func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
 	invalid := routes("x", 20, "bad")
 	h := newHarness(t, invalid...)
@@ -572,17 +550,6 @@ func TestMachine_FindsBaseFromErrorsIfTemplateNeedsChangedObjects(t *testing.T) 
 	h.wantQuarantined("a/route")
 }
 
-func TestMachine_QuarantinedEndpointsThatStillFailKeepOnlyCurrentAddresses(t *testing.T) {
-	h := newHarness(t, "a/ep:@1,2")
-	h.template = "v1 max=2 rejects=@2,4"
-	h.settle()
-	h.set("a/ep:@1,2,3")
-	h.wait(time.Minute)
-	h.set("a/ep:@2,4,5")
-	h.wait(fixDelay)
-	h.wantServed("a/ep:@2")
-}
-
 func TestMachine_ObjectsThatHangDoNotHoldOtherNamespaces(t *testing.T) {
 	h := newHarness(t, "a/route:1")
 	h.settle()
@@ -654,7 +621,7 @@ func TestMachine_WaitsForAnswerToNewerOutput(t *testing.T) {
 			for range 1 + tc.newer {
 				output := *m.intended.output
 				output.ID.PlanID += "x"
-				m.intend(*m.intended, &job{output: &output}, false)
+				m.intend(*m.intended, &job{output: &output})
 			}
 			rejected := m.unproven[0].sequence + uint64(tc.newer) - 1
 			m.onPodsReported([]fleet.PodResult{{Ready: true, Answered: rejected, Rejected: rejected, Version: proven.output.Check.Version}})

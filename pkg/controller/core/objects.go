@@ -5,13 +5,11 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"maps"
-	"slices"
 	"strconv"
-
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
 // ContentHash returns the SHA-256 of an object without its resourceVersion, in hex.
@@ -37,34 +35,8 @@ func find(s render.Snapshot, key Key) *Object {
 	return nil
 }
 
-// withChanges returns a copy of s in which the changed objects have only their new revision, if any.
-func withChanges(s render.Snapshot, changes []render.Change) render.Snapshot {
-	removed := map[string]sets.Set[Key]{}
-	for _, change := range changes {
-		if removed[change.Key.Resource] == nil {
-			removed[change.Key.Resource] = sets.New[Key]()
-		}
-		removed[change.Key.Resource].Insert(change.Key)
-	}
-	out := maps.Clone(s)
-	for resource, keys := range removed {
-		kind, watched := s[resource]
-		if !watched {
-			continue
-		}
-		filter := func(objects []*Object) []*Object {
-			return slices.DeleteFunc(slices.Clone(objects), func(o *Object) bool { return keys.Has(render.KeyOf(resource, o)) })
-		}
-		out[resource] = render.Kind{Objects: filter(kind.Objects), Omitted: filter(kind.Omitted), Rejected: filter(kind.Rejected)}
-	}
-	for _, change := range changes {
-		if kind, watched := out[change.Key.Resource]; watched && change.New != nil {
-			kind.Objects = append(kind.Objects, change.New)
-			out[change.Key.Resource] = kind
-		}
-	}
-	return out
-}
+// isEndpoints reports whether an object, which may be nil, is the source of listed servers.
+func isEndpoints(o *Object) bool { return o != nil && build.IsEndpointChange(render.Change{New: o}) }
 
 // resourceVersion returns an object's resourceVersion as a number. ok is false for HTTP
 // resources and for API servers whose versions are not numbers.

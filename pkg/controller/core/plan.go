@@ -19,6 +19,9 @@ const maxRetriesPerRound = 16
 // out. If the first search has not helped, probably every check hangs, and a search only adds timeouts.
 const bisectEvery = 4
 
+// patience is how long a retry of Undecided changes may keep new changes waiting.
+const patience = 10 * time.Second
+
 // selectSource returns the template revision to render, or nil if none can be tried now.
 func (m *Machine) selectSource() *Source {
 	source := m.newestSource()
@@ -59,7 +62,12 @@ func (m *Machine) planRound() *round {
 	if source == nil {
 		return nil
 	}
-	r := newRound(*source, m.intended.objects)
+	return m.planRoundFor(*source)
+}
+
+// planRoundFor returns a round for the source's changes and the due retries, or nil if there are none.
+func (m *Machine) planRoundFor(source Source) *round {
+	r := newRound(source, m.intended.objects)
 	r.started = m.now
 	r.unknownTemplate = m.intended.template == ""
 	r.newTemplate = !r.unknownTemplate && source.Template != m.intended.template
@@ -75,15 +83,24 @@ func (m *Machine) planRound() *round {
 	// New changes are tried before quarantined objects are retried, but they postpone a retry by at most one round.
 	due, undecided := m.sortChanges(r)
 	urgent := r.cold || r.newTemplate || m.blocked != nil || r.onPod || m.isOutputExpired()
-	if urgent || !r.onlyEndpoints || m.triesFailedUpkeep(r) {
+	changed := r.changesObjects()
+	if urgent || changed {
 		r.waitingSince = m.now
 	}
-	skipRetries := urgent || !r.onlyEndpoints && !m.schedule.retriesSkipped
+	skipRetries := urgent || changed && !m.schedule.retriesSkipped
 	retries := due
 	switch {
 	case skipRetries:
 		retries = nil
-	case r.onlyEndpoints && len(due) == 0 && len(undecided) > 0:
+	case len(due) > 0 || len(undecided) == 0:
+	case changed:
+		// It is the turn of the Undecided objects. They are retried on the last round's snapshot, which has no other changes.
+		m.schedule.retriesSkipped = false
+		if retry := m.planRoundFor(Source{Template: source.Template, Objects: m.intended.versioned}); retry != nil {
+			retry.waitingSince = m.now
+			return retry
+		}
+	default:
 		// Such a retry may take a whole timeout, so it never shares a round with other changes or namespaces.
 		retries = m.oldestNamespace(undecided)
 		r.onlyUndecided = true
@@ -91,29 +108,17 @@ func (m *Machine) planRound() *round {
 	}
 	for _, e := range retries {
 		r.suspects = append(r.suspects, e.Key)
-		r.onlyEndpoints = false
 		r.onPod = r.onPod || e.Reason == ReasonLoadFailed
 		r.bisectsUndecided = r.bisectsUndecided || m.retryOf(e).timedOut
 	}
 
 	released := r.stillQuarantined < len(m.intended.quarantined)
-	// Changed endpoints need a round only if their lane has failed.
-	idle := r.onlyEndpoints && !m.triesFailedUpkeep(r)
-	if idle && !urgent && !released {
+	if !r.changesObjects() && !urgent && !released {
 		return nil
 	}
-	m.schedule.retriesSkipped = skipRetries && len(due) > 0
+	m.schedule.retriesSkipped = skipRetries && len(due)+len(undecided) > 0
 	r.start()
 	return r
-}
-
-func (m *Machine) triesFailedUpkeep(r *round) bool {
-	for key := range m.failedUpkeep {
-		if r.deleted[key] != nil || slices.Contains(r.suspects, key) {
-			return true
-		}
-	}
-	return false
 }
 
 // oldestNamespace returns the entries of the namespace whose retry has been due for the longest time.
@@ -142,12 +147,11 @@ func (m *Machine) isOutputExpired() bool {
 // sortChanges adds the changes of objects that are not quarantined to the round's suspects. It returns the
 // quarantined objects whose retry is due, most urgent first, with the Undecided ones apart.
 func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
-	var noRoom, deferred []Entry
+	var noRoom []Entry
 	for key, change := range r.changes {
 		e, quarantined := m.intended.quarantined[key]
 		if !quarantined || e.UID != change.New.GetUID() {
 			r.suspects = append(r.suspects, key)
-			r.onlyEndpoints = r.onlyEndpoints && build.IsEndpointChange(change)
 			continue
 		}
 		r.stillQuarantined++
@@ -160,9 +164,6 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 		case e.Reason == build.ReasonCapacityExceeded && r.cold && e.Accepted == nil && !e.Unserved:
 			// A served revision may have been too large to store. See build.Attempt.Intended.
 			r.suspects = append(r.suspects, key)
-			r.onlyEndpoints = false
-		case e.Reason == ReasonReloadDeferred && retry.isDue(m.now):
-			deferred = append(deferred, e)
 		case e.Reason == build.ReasonCapacityExceeded:
 			noRoom = append(noRoom, e)
 		case !retry.isDue(m.now):
@@ -192,7 +193,7 @@ func (m *Machine) sortChanges(r *round) (due, undecided []Entry) {
 	if slices.ContainsFunc(noRoom, func(e Entry) bool { return m.retryOf(e).isDue(m.now) }) {
 		due = append(due, noRoom...)
 	}
-	return append(due, deferred...), undecided // deferred changes share one reload
+	return due, undecided
 }
 
 // retryOf returns the retry of a quarantined object. One that the machine has not tried itself is due at once,
@@ -231,21 +232,21 @@ func (m *Machine) scheduleRetries(changes []render.Change) {
 }
 
 // yieldToNewChanges notes that other changes wait for a round of retries. It abandons a retry of Undecided changes
-// that keeps them waiting.
+// that keeps them waiting, unless they are only EndpointSlices, whose steady changes would interrupt every retry.
 func (m *Machine) yieldToNewChanges(r *round) {
-	if r.waitingSince.IsZero() && m.hasNewChanges(r) {
-		r.waitingSince = m.now
+	source := m.source(r.source.Template)
+	if source == nil {
+		return
 	}
-	if r.onlyUndecided && m.now.Sub(r.started) >= patience && m.hasNewChanges(r) {
+	changes := source.Objects.Diff(r.source.Objects)
+	if len(changes) > 0 {
+		r.waitingSince = earliest(r.waitingSince, m.now)
+	}
+	edits := slices.DeleteFunc(changes, build.IsEndpointChange)
+	if r.onlyUndecided && m.now.Sub(r.started) >= patience && len(edits) > 0 {
 		m.postponeRetries(r)
 		m.dropRound()
 	}
-}
-
-// hasNewChanges reports whether objects other than endpoints have changed since the round began.
-func (m *Machine) hasNewChanges(r *round) bool {
-	source := m.source(r.source.Template)
-	return source != nil && slices.ContainsFunc(source.Objects.Diff(r.source.Objects), func(c render.Change) bool { return !build.IsEndpointChange(c) })
 }
 
 // postponeRetries backs off the quarantined objects that a round has tried without a verdict.
@@ -262,8 +263,9 @@ func (m *Machine) postponeRetries(r *round) {
 // dropRound abandons the round, if there is one, without a verdict.
 func (m *Machine) dropRound() {
 	if r := m.round; r != nil {
-		m.abandon(r.candidate.job)
-		m.stopLane(&m.edits)
+		if j := r.candidate.job; j.isChecking() {
+			m.emit(CancelCheck{Job: j.id})
+		}
 		m.round = nil
 		m.recordSoon() // a trial may have ended
 	}
@@ -272,7 +274,7 @@ func (m *Machine) dropRound() {
 // endRound ends the round after a verdict.
 func (m *Machine) endRound(r *round) {
 	m.dropRound()
-	if r.overtaken.byInputs {
+	if r.overtaken {
 		m.schedule.inputsOutdated = true
 		m.emit(Observe{Quiet: m.now.Sub(r.started)})
 	}
@@ -284,22 +286,18 @@ func (m *Machine) rejectRound(r *round) {
 	if r.failure.Undecided {
 		m.postponeRetries(r)
 	}
-	switch {
-	case r.overtaken.byObjects && !r.failure.Undecided:
-		// Upkeep may have broken the base of the search, so the next round starts over.
-		m.schedule.editsPaused = true
-	case r.newTemplate:
+	if r.newTemplate {
 		m.templateFailure = m.templateFailure.next(m.offerOverride(r), r, m.now)
-	default:
-		m.blocked = m.blocked.next(r.failure, r, m.now)
-		m.emit(Decided{Outcome: r.failure.Outcome(), Took: m.now.Sub(r.started)})
-		if r.rejectedByPod {
-			m.blocked.raise(later) // another pod may load the output
-		}
-		if !r.wasBlocked && r.stillQuarantined > 0 && !r.failure.Undecided {
-			// The next round also tries the newest revisions of quarantined objects, which this one did not.
-			m.blocked.raise(soon)
-		}
+		return
+	}
+	m.blocked = m.blocked.next(r.failure, r, m.now)
+	m.emit(Decided{Outcome: r.failure.Outcome(), Took: m.now.Sub(r.started)})
+	if r.rejectedByPod {
+		m.blocked.raise(later) // another pod may load the output
+	}
+	if !r.wasBlocked && r.stillQuarantined > 0 && !r.failure.Undecided {
+		// The next round also tries the newest revisions of quarantined objects, which this one did not.
+		m.blocked.raise(soon)
 	}
 }
 
@@ -308,19 +306,13 @@ func (m *Machine) acceptRound(r *round) {
 	before := m.intended
 	built := r.candidate.job
 	versioned := r.source.Objects
-	if len(r.overtaken.edited) > 0 && m.hasNewChanges(r) {
-		// An edit that was deployed during the round may have a higher resourceVersion than changes that are still untried.
-		versioned = versioned.With(r.overtaken.edited)
-	}
 	next := deployment{
 		template: r.source.Template, objects: built.attempt.Objects, quarantined: m.entriesOf(r), override: before.override,
 		versions: highestVersions(versioned, before.versioned, before.versions), versioned: versioned,
-		upkeepOnly: len(r.suspects) == 0 && !r.newTemplate,
 	}
 	if r.candidate.overridden != "" {
 		next.override = m.in.Policy.Override
 	}
-	m.chargeReload(r)
 	m.scheduleRetries(next.objects.Diff(before.objects))
 	m.noteFailures(r, next.quarantined)
 	if r.newTemplate {
@@ -330,10 +322,8 @@ func (m *Machine) acceptRound(r *round) {
 		m.podFailure = nil
 	}
 	m.blocked = nil
-	m.schedule.editsPaused = false
-	clear(m.failedUpkeep)
 	m.endRound(r)
-	m.intend(next, built, false)
+	m.intend(next, built)
 }
 
 // entriesOf returns the quarantine list that results from a round.
@@ -377,10 +367,6 @@ func (m *Machine) noteFailures(r *round, entries map[Key]Entry) {
 				m.templateFailure.retrySoon() // this object may be what the newest template failed on
 			}
 			retry.fail(m.now)
-			retry.deadline = r.failures[key].RetryAt
-			if e.Reason == ReasonReloadDeferred && (retry.failures == 1 || !retry.deadline.After(m.now)) {
-				retry.raise(soon) // another change may have needed the reload, or the wait ended during the round
-			}
 			if e.Undecided() {
 				retry.raise(later)
 			}
@@ -413,7 +399,7 @@ func (m *Machine) NextWake() (next time.Time, ok bool) {
 		}
 	}
 	if r := m.round; r != nil {
-		consider(r.started.Add(patience), true)
+		consider(r.started.Add(patience), r.onlyUndecided)
 	}
 	consider(m.renderAgainAt())
 	consider(m.canary.retryAt, m.canary.phase == CanaryWaiting)

@@ -26,13 +26,7 @@ const maxUnproven = 16
 const maxAwaitedOutputs = 8
 
 // intend makes the output of a job the intended one. next are its inputs.
-func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
-	if onlyEndpoints {
-		m.deletions.stale = true
-		m.edits.stale = true
-	} else {
-		m.stopUpkeep()
-	}
+func (m *Machine) intend(next deployment, built *job) {
 	m.schedule.record = recordNow
 	m.schedule.unrecordedSince = earliest(m.schedule.unrecordedSince, built.started)
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(built.started)})
@@ -48,37 +42,34 @@ func (m *Machine) intend(next deployment, built *job, onlyEndpoints bool) {
 		m.sequence++
 		next.sequence = m.sequence
 	}
-	next.firstSequence = next.sequence
 	m.intended = &next
 
 	switch last := len(m.unproven) - 1; {
 	case last < 0 && sameOutput:
 		m.proven = &next
-	case last >= 0 && (sameOutput || onlyEndpoints):
-		// A receipt for any output of these inputs proves them.
-		next.firstSequence = before.firstSequence
-		next.upkeepOnly = next.upkeepOnly && before.upkeepOnly
+	case sameOutput:
 		m.unproven[last] = &next
+	case len(m.unproven) == maxUnproven:
+		// The oldest stays, so that steady changes cannot outrun the answers of slow pods.
+		m.unproven = append(slices.Delete(m.unproven, 1, 2), &next)
 	default:
-		m.unproven = append(m.unproven[max(0, len(m.unproven)-maxUnproven+1):], &next)
+		m.unproven = append(m.unproven, &next)
 	}
 }
 
 func (m *Machine) onPodsReported(pods []fleet.PodResult) {
-	m.reloads.enforced = slices.ContainsFunc(pods, func(pod fleet.PodResult) bool { return pod.ManyOldWorkers })
-
 	// 1. Valid: a pod has returned a receipt.
 	var loaded uint64
 	for _, pod := range pods {
 		loaded = max(loaded, pod.Loaded)
 	}
 	if m.isCold() && len(m.unproven) > 0 {
-		if loaded < m.unproven[0].firstSequence {
+		if loaded < m.unproven[0].sequence {
 			return
 		}
 		m.resumeRejected()
 	}
-	for len(m.unproven) > 0 && m.unproven[0].firstSequence <= loaded {
+	for len(m.unproven) > 0 && m.unproven[0].sequence <= loaded {
 		m.proven = m.unproven[0]
 		m.unproven = slices.Delete(m.unproven, 0, 1)
 		m.recordSoon()
@@ -92,7 +83,7 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 
 	// 2. Undecided: a Ready pod has yet to answer, or the rejection may be due to another HAProxy version. A pod may
 	//    be loading a newer output, which a return to the proven inputs would undo.
-	first := m.unproven[0].firstSequence
+	first := m.unproven[0].sequence
 	awaited := min(m.intended.sequence, first+maxAwaitedOutputs)
 	var failure *build.Failure
 	answered := true
@@ -121,15 +112,10 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 // returnToProven makes the proven inputs the intended ones. They get a new intent, like any other output.
 func (m *Machine) returnToProven(failure *build.Failure) {
 	m.dropRound()
-	m.stopUpkeep()
 	if !m.podFailure.needsSearch() {
 		m.blocked.retryNow()
 	}
 	m.podFailure = &setback{failure: failure}
-	// If only upkeep was rejected, the lanes must not simply deploy it again.
-	if !slices.ContainsFunc(m.unproven, func(d *deployment) bool { return !d.upkeepOnly }) {
-		m.leaveToRound(m.intended.objects.Diff(m.proven.objects))
-	}
 	if m.canary.phase.IsInProgress() {
 		m.canary.reset(m.canary.template)
 	}
@@ -148,7 +134,7 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 		m.emit(Withdraw{})
 	}
 	m.schedule.nothingToTry = false
-	m.recordSoon() // after the endpoints have been brought up to date
+	m.recordSoon()
 }
 
 // quarantineAfterRejection returns the proven quarantine list, with what the rejected output has shown.
@@ -189,7 +175,7 @@ func (s *setback) needsSearch() bool { return s != nil && !s.failure.Undecided }
 // loadOnPod loads the candidate on one pod, if its round needs that.
 func (m *Machine) loadOnPod(r *round) {
 	c := &r.candidate
-	if !r.onPod || c.loaded {
+	if !r.onPod {
 		c.step = stepCanary
 		return
 	}
@@ -204,7 +190,6 @@ func (m *Machine) onLoadEnded(r *round, result fencing.CanaryResult) {
 	c.waiting = false
 	switch {
 	case result.Outcome == fencing.CanaryPassed:
-		c.loaded = true
 		c.step = stepCanary
 	case result.Reason != fencing.CanaryLoadFailed || result.PodDeleted || !sameHAProxy(result.Version, c.job.output):
 		c.failure = noVerdictFromPod(result.Detail)

@@ -45,12 +45,6 @@ func (p Policy) AllowsFallback() bool { return !p.Strict }
 // runsCanary reports whether a new template goes to one pod first.
 func (p Policy) runsCanary() bool { return !p.Strict }
 
-// allowsUpkeep reports whether upkeep may be deployed. ADR-0033 deploys
-// only the newest template, and nothing while rendering fails.
-func (p Policy) allowsUpkeep(newestTemplate, blocked bool) bool {
-	return !p.Strict || newestTemplate && !blocked
-}
-
 // maxRemovedPercent returns the share of the routing table that a new template may remove, if it is limited.
 func (p Policy) maxRemovedPercent() (percent int, limited bool) {
 	return p.MaxRemovedPercent, !p.Strict

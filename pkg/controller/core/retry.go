@@ -14,7 +14,7 @@ type urgency int
 const (
 	// never means that nothing has changed, so a retry would fail in the same way.
 	never urgency = iota
-	// eventually means that an unrelated input has changed, usually endpoints.
+	// eventually means that an unrelated input has changed, such as an EndpointSlice.
 	eventually
 	// later means that nothing has changed, but the outcome was Undecided.
 	later
@@ -44,8 +44,6 @@ type retry struct {
 	compared *Object
 	// timedOut means that the last attempt was part of a round without a verdict.
 	timedOut bool
-	// deadline, unless it is zero, is when the retry is due whatever its urgency.
-	deadline time.Time
 }
 
 // immediately is a retry that is always due.
@@ -67,9 +65,6 @@ func (r *retry) raise(u urgency) { r.urgency = max(r.urgency, u) }
 func (r *retry) dueAt() (at time.Time, ok bool) {
 	if r.urgency != never {
 		at = r.failedAt.Add(retryBackoff[r.urgency].Delay(r.failures))
-	}
-	if r.deadline.After(r.failedAt) && (r.urgency == never || r.deadline.Before(at)) {
-		return r.deadline, true
 	}
 	return at, r.urgency != never
 }

@@ -27,7 +27,7 @@ const (
 	maxUnchangedCulprits = 16
 )
 
-// MaxAttempts bounds the attempts of one search, excluding upkeep and the repeats that it causes. objects
+// MaxAttempts bounds the attempts of one search. objects
 // is the number of objects that are searched, and rejected the number that fail.
 func MaxAttempts(objects, rejected int) int {
 	// Splits at a named object alternate with bisections, and each yields up to three
@@ -82,15 +82,16 @@ const (
 	failed
 )
 
-// round takes one snapshot of the inputs from its first attempt to a decision. Only upkeep changes that
-// snapshot, so the round ends however fast objects change.
+// round takes one snapshot of the inputs from its first attempt to a decision. That snapshot never
+// changes, so the round ends however fast objects change.
 type round struct {
 	conditions
 	phase  phase
 	source Source
 	// candidate is the current attempt.
 	candidate candidate
-	overtaken overtaken
+	// overtaken means that newer inputs were observed after the snapshot.
+	overtaken bool
 
 	// changes are the objects that differ from their accepted revision, or that the round has displaced. Old
 	// is nil if there is no accepted revision.
@@ -154,32 +155,21 @@ type conditions struct {
 	onPod bool
 	// bisectsUndecided: these changes have timed out before, so they are searched if they do so again.
 	bisectsUndecided bool
-	// onlyEndpoints: no other changes are tried. onlyUndecided: only Undecided changes are retried.
-	onlyEndpoints, onlyUndecided bool
+	// onlyUndecided: only Undecided changes are retried.
+	onlyUndecided bool
 	// stillQuarantined counts the quarantined objects that still need an entry.
 	stillQuarantined int
 }
 
-// overtaken says what has happened since the round's snapshot was taken.
-type overtaken struct {
-	// byInputs means that newer inputs were observed, and byObjects that deletions or edits were deployed.
-	byInputs, byObjects bool
-	// edited are the objects whose edits were deployed. The values are nil, as Snapshot.With needs them to omit objects.
-	edited map[Key]*Object
-	// lostSuspect means that upkeep has deployed or deleted a suspect.
-	lostSuspect bool
-}
-
 func newRound(source Source, accepted render.Snapshot) *round {
 	r := &round{
-		conditions: conditions{onlyEndpoints: true}, phase: allChanges, source: source,
+		phase: allChanges, source: source,
 		changes: map[Key]render.Change{}, deleted: map[Key]*Object{}, held: map[Key]*Object{}, displaced: map[Key]*Object{},
-		failures: map[Key]*build.Failure{}, selfInflicted: sets.New[string](), overtaken: overtaken{edited: map[Key]*Object{}},
+		failures: map[Key]*build.Failure{}, selfInflicted: sets.New[string](),
 	}
 	for _, change := range source.Objects.Diff(accepted) {
 		// A recreated object must not fall back to the revision of its deleted namesake.
 		if change.Old != nil && (change.New == nil || change.New.GetUID() != change.Old.GetUID()) {
-			r.onlyEndpoints = r.onlyEndpoints && isEndpoints(change.Old)
 			r.deleted[change.Key] = change.Old
 			change.Old = nil
 		}
@@ -210,6 +200,9 @@ func (r *round) start() {
 		r.phase = control
 	}
 }
+
+// changesObjects reports whether the round tries any change or deletion of an object.
+func (r *round) changesObjects() bool { return len(r.suspects)+len(r.deleted) > 0 }
 
 func (r *round) isHeld(key Key) bool {
 	_, held := r.held[key]
@@ -290,7 +283,7 @@ func (r *round) observe(failure *build.Failure, served *routing.Table) {
 	case withNewObject:
 		r.observeNewObject(failure)
 	case bisect:
-		r.observeGroup(failure, served)
+		r.observeGroup(failure)
 	case undoDeletions:
 		if failure == nil {
 			r.selfInflicted.Insert(r.brokenNamespaces[0])
@@ -403,12 +396,8 @@ func (r *round) observeBase(failure *build.Failure, served *routing.Table) {
 	switch {
 	case failure == nil && r.phase == baseline:
 		r.search.begin(r.suspectRevisions())
-		if r.overtaken.lostSuspect {
-			r.continueSearch() // the rest may be valid
-			return
-		}
 		r.phase = bisect
-		r.observeGroup(r.failure, served) // all suspects together have already failed
+		r.observeGroup(r.failure) // all suspects together have already failed
 	case failure == nil:
 		r.search.begin(r.search.pending)
 		r.continueSearch()
@@ -504,7 +493,7 @@ func (r *round) observeNewObject(failure *build.Failure) {
 }
 
 // observeGroup adds a Valid group to the base, and splits any other.
-func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
+func (r *round) observeGroup(failure *build.Failure) {
 	group := r.search.next()
 	if failure != nil && failure.Reason == ReasonWouldRemoveRoutes && r.cold && len(r.broken()) > 0 {
 		// The base already lacks served objects, so the gate may refuse it with any group. Do not blame the group: a new
@@ -515,26 +504,11 @@ func (r *round) observeGroup(failure *build.Failure, served *routing.Table) {
 		apply(r.held, group)
 	}
 	r.search.observe(failure, r.failures)
-	if len(group) == 1 && isEndpoints(group[0].object) {
-		r.reduceEndpoints(group[0], failure, served)
-	}
 	if r.anyObject && !r.mayOverride && r.unchangedCulprits() > maxUnchangedCulprits {
 		r.phase = failed
 		return
 	}
 	r.continueSearch()
-}
-
-// reduceEndpoints tries parts of an EndpointSlice whose newest revision has failed, until one is Valid.
-func (r *round) reduceEndpoints(c revision, failure *build.Failure, served *routing.Table) {
-	switch {
-	case c.reduced && failure == nil:
-		r.search.groups = slices.DeleteFunc(r.search.groups, func(g group) bool { return len(g.revisions) == 1 && g.revisions[0].key == c.key })
-	case !c.reduced && failure != nil:
-		for _, part := range slices.Backward(reducedEndpoints(r.changes[c.key].Old, c.object, served.Addresses())) {
-			r.search.push([]revision{{key: c.key, object: c.object, replacement: part, reduced: true}}, false)
-		}
-	}
 }
 
 func (r *round) unchangedCulprits() (count int) {
@@ -722,59 +696,4 @@ func (r *round) explain(failure *build.Failure) *build.Failure {
 
 func describeEndpointFailure(key Key, message string) string {
 	return "the template cannot render " + key.String() + ": " + message
-}
-
-// adopt applies upkeep that was deployed while the round ran, so that the round's result does not undo it. newest are
-// the newest objects for the round's template, and intended is the result of the upkeep.
-func (r *round) adopt(upkeep []render.Change, newest render.Snapshot, intended *deployment) {
-	r.candidate.stale = r.candidate.job != nil
-	r.overtaken.byObjects = r.overtaken.byObjects || !build.IsEndpointChange(upkeep[0])
-	changes := slices.Clone(upkeep)
-	if r.newTemplate {
-		// The new template may watch endpoints under another name, or select other ones.
-		changes = slices.DeleteFunc(changes, func(c render.Change) bool { return c.New != nil && find(newest, c.Key) == nil })
-		for _, change := range newest.Diff(r.source.Objects) {
-			if _, shared := intended.objects[change.Key.Resource]; !shared && build.IsEndpointChange(change) {
-				changes = append(changes, change)
-			}
-		}
-	}
-	for i, change := range changes {
-		if !build.IsEndpointChange(change) {
-			r.noteDeployed(change)
-		}
-		r.forget(change.Key)
-		e, quarantined := intended.quarantined[change.Key]
-		if !quarantined {
-			continue
-		}
-		// The change has a reduced revision. The round keeps that in place of the newest one.
-		changes[i].New = cmp.Or(find(newest, change.Key), change.New)
-		r.changes[change.Key] = render.Change{Key: change.Key, Old: e.Accepted, New: changes[i].New}
-		r.held[change.Key] = e.Accepted
-		r.baselineHeld[change.Key] = e.Accepted
-	}
-	r.source.Objects = withChanges(r.source.Objects, changes)
-}
-
-// noteDeployed notes a deletion or an edit that was deployed during the round.
-func (r *round) noteDeployed(change render.Change) {
-	if change.New != nil {
-		r.overtaken.edited[change.Key] = nil
-	}
-	if r.phase == bisect && r.candidate.stale && slices.ContainsFunc(r.tried(), func(c revision) bool { return c.key == change.Key }) {
-		r.candidate.superseded = true
-	}
-}
-
-// forget stops tracking an object. The round then uses the revision in its source, if there is one.
-func (r *round) forget(key Key) {
-	delete(r.changes, key)
-	delete(r.held, key)
-	delete(r.baselineHeld, key)
-	delete(r.displaced, key)
-	delete(r.failures, key)
-	r.overtaken.lostSuspect = r.overtaken.lostSuspect || slices.Contains(r.suspects, key)
-	r.suspects = slices.DeleteFunc(r.suspects, func(suspect Key) bool { return suspect == key })
-	r.search.forget(key)
 }

@@ -25,8 +25,6 @@ type revision struct {
 	accepted bool
 	// replacement is the revision to try, if that is not the newest one.
 	replacement *Object
-	// reduced means that replacement is a part of the newest revision, which has already failed.
-	reduced bool
 }
 
 // apply adds revisions to the base that held describes. See round.held.
@@ -111,7 +109,7 @@ func (s *search) observe(failure *build.Failure, failures map[Key]*build.Failure
 	g := s.groups[len(s.groups)-1]
 	s.groups = s.groups[:len(s.groups)-1]
 	if failure == nil {
-		s.worthRepeating = s.worthRepeating || len(s.pending) > 0 && len(g.revisions) > 0 && !g.revisions[0].reduced
+		s.worthRepeating = s.worthRepeating || len(s.pending) > 0
 		return
 	}
 	if failure.Undecided {
@@ -145,21 +143,9 @@ func (s *search) observe(failure *build.Failure, failures map[Key]*build.Failure
 // reject leaves a revision out of the base. Another pass tries it again, unless that would cost a timeout or a
 // failed reload.
 func (s *search) reject(c revision, failure *build.Failure, failures map[Key]*build.Failure) {
-	if c.reduced {
-		return // keep the error of the newest revision
-	}
 	failures[c.key] = failure
 	if !failure.Undecided && failure.Reason != ReasonLoadFailed {
 		s.pending = append(s.pending, c)
-	}
-}
-
-// forget removes an object from the search. A group may become empty.
-func (s *search) forget(key Key) {
-	matches := func(c revision) bool { return c.key == key }
-	s.pending = slices.DeleteFunc(slices.Clone(s.pending), matches)
-	for i := range s.groups {
-		s.groups[i].revisions = slices.DeleteFunc(slices.Clone(s.groups[i].revisions), matches)
 	}
 }
 

@@ -84,13 +84,10 @@ func (m *Machine) Stored() Stored {
 		Template: d.template, HTTPResources: d.objects[render.DocumentResource].Objects, Override: d.override,
 		Output: d.id, Canary: m.canary.record, ResourceVersions: maps.Clone(m.proven.versions), Quarantined: d.quarantineList(),
 	}
-	// A successor must treat unproven objects as changed, or it could not blame them. Endpoints are never blamed,
-	// and waiting for their receipt would cost a second write.
-	for resource, kind := range d.versioned {
-		version := d.versions[resource]
-		// A restore of etcd can lower the versions. The proven one would then hide new edits.
-		lowered := version < stored.ResourceVersions[resource]
-		if stored.ResourceVersions != nil && (lowered || holdsEndpoints(kind)) {
+	// A successor must treat unproven objects as changed, or it could not blame them. A restore of etcd can lower
+	// the versions, and the proven ones would then hide new edits.
+	for resource := range d.versioned {
+		if version := d.versions[resource]; version < stored.ResourceVersions[resource] {
 			stored.ResourceVersions[resource] = version
 		}
 	}
@@ -181,11 +178,6 @@ func (m *Machine) WaitingSince() time.Time {
 	}
 	if m.blocked != nil {
 		since = earliest(since, m.blocked.undecidedSince)
-	}
-	for _, l := range m.lanes() {
-		if l.job != nil {
-			since = earliest(since, l.job.started)
-		}
 	}
 	return since
 }

@@ -63,12 +63,6 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	*m = extended
 }
 
-// OperationsFrom returns the runtime operations that lead from another output to this one. It returns false if there are none
-// that cover the whole difference.
-func (o *Prepared) OperationsFrom(from *Prepared) ([]plan.Operation, bool) {
-	return o.operationsFrom(from.Plan, from.planProof)
-}
-
 // operations is the result of plan.DiffOperations.
 type operations struct {
 	list     []plan.Operation

@@ -10,13 +10,8 @@ import (
 // eventOldWorkerClosed means that an agent closed the connections of an old HAProxy worker to make room for a reload.
 const eventOldWorkerClosed = "OldWorkerClosed"
 
-// noteOldWorkers records whether a pod is running out of old workers, and reports the last one that its
-// agent has closed. The caller must hold f.mu.
+// noteOldWorkers reports the last old worker that a pod's agent has closed. The caller must hold f.mu.
 func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
-	if many := areMany(state.OldWorkers); state.OldWorkers != nil && many != m.result.ManyOldWorkers {
-		m.result.ManyOldWorkers = many
-		f.ResultsChanged.Raise()
-	}
 	// An earlier leader has reported what happened more than one drift check before this term.
 	last := state.LastEviction
 	if last == nil || !last.At.After(m.evictedAt) || m.discoveredAt.Sub(last.At) > f.settings.DriftInterval {

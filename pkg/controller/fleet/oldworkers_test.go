@@ -23,9 +23,6 @@ func TestOldWorkers_AreNoticedDuringSteadyReloads(t *testing.T) {
 			}
 			f.Deploy(outputWithMap(t, uint64(i+1), fmt.Sprint("site", i), "a b\n"))
 			synctest.Wait()
-			if got := f.Results()[0].ManyOldWorkers; got != (count >= 2) {
-				t.Errorf("with %d old workers, ManyOldWorkers = %t", count, got)
-			}
 		}
 		if got := env.recordedEvents(); len(got) != 1 || !strings.HasPrefix(got[0], eventOldWorkerClosed) || !strings.Contains(got[0], "7 open") {
 			t.Errorf("events = %q, want one about 7 sessions", got)

@@ -19,8 +19,6 @@ type PodResult struct {
 	Loaded, Answered, Rejected uint64
 	// Version is the pod's HAProxy version, and Message the redacted error of the last rejection.
 	Version, Message string
-	// ManyOldWorkers means that the pod had reached half of its limit on old workers when it was last asked.
-	ManyOldWorkers bool
 }
 
 // Results returns the results of all pods, sorted by name. ResultsChanged is raised when they change.

@@ -41,7 +41,6 @@ const (
 	builder       = "pkg/controller/build/builder.go"
 	coreCanary    = "pkg/controller/core/canary.go"
 	coreCandidate = "pkg/controller/core/candidate.go"
-	coreEndpoints = "pkg/controller/core/endpoints.go"
 	coreGate      = "pkg/controller/core/gate.go"
 	coreMachine   = "pkg/controller/core/machine.go"
 	corePlan      = "pkg/controller/core/plan.go"
@@ -49,7 +48,6 @@ const (
 	corePolicy    = "pkg/controller/core/policy.go"
 	coreRound     = "pkg/controller/core/round.go"
 	coreSearch    = "pkg/controller/core/search.go"
-	coreUpkeep    = "pkg/controller/core/upkeep.go"
 	fleetCanary   = "pkg/controller/fleet/canary.go"
 )
 
@@ -178,15 +176,6 @@ var mutants = []mutant{
 	{"inputs: rule 5: changed object not retried", []edit{{corePlan,
 		"\t\tif retry.compared != change.New",
 		"\t\tif !MUTANT && retry.compared != change.New"}}},
-	{"inputs: endpoints wait for the search", []edit{{coreUpkeep,
-		"\tif l.job != nil || ",
-		"\tif MUTANT && m.round != nil || l.job != nil || "}}},
-	{"inputs: search rolls endpoints back", []edit{{coreUpkeep,
-		"\tif r == nil {",
-		"\tif r == nil || MUTANT {"}}},
-	{"inputs: rule 6: removed addresses stay", []edit{{coreEndpoints,
-		"\tif !ok {\n\t\treturn accepted\n",
-		"\tif !ok || MUTANT {\n\t\treturn accepted\n"}}},
 	// The gate, by row of its table.
 	{"gate: row 1: deletion counted as a loss", []edit{{coreGate,
 		"\tcase q.reference == nil || ",
@@ -201,8 +190,8 @@ var mutants = []mutant{
 		"\treturn r.unrecorded || failure",
 		"\treturn MUTANT || r.unrecorded || failure"}}},
 	{"gate: row 3: EndpointSlice omitted", []edit{{coreCandidate,
-		"failure != nil && build.IsEndpointChange(",
-		"!MUTANT && failure != nil && build.IsEndpointChange("}}},
+		"failure != nil && isEndpoints(",
+		"!MUTANT && failure != nil && isEndpoints("}}},
 	{"gate: row 4: omission removes routes", []edit{{coreGate,
 		"\tif !loss.IsEmpty() {",
 		"\tif !loss.IsEmpty() && !MUTANT {"}}},
@@ -236,8 +225,8 @@ var mutants = []mutant{
 		"\tif found.Checkpoint != nil && !MUTANT {"}}},
 	// The three outcomes.
 	{"Valid: inputs proven without a receipt", []edit{{corePods,
-		"m.unproven[0].firstSequence <= loaded {",
-		"(m.unproven[0].firstSequence <= loaded || MUTANT) {"}}},
+		"m.unproven[0].sequence <= loaded {",
+		"(m.unproven[0].sequence <= loaded || MUTANT) {"}}},
 	{"Valid: receipt proves nothing", []edit{{corePods,
 		"\t\tm.proven = m.unproven[0]\n",
 		"\t\tif !MUTANT {\n\t\t\tm.proven = m.unproven[0]\n\t\t}\n"}}},
