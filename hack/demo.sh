@@ -121,6 +121,7 @@ wait_ready() {
 	rollout "$fleet" holdfast-fleet-issuer
 	rollout "$system" holdfast-apiserver
 	rollout "$fleet" holdfast-controller
+	rollout "$fleet" holdfast-recovery
 	rollout "$fleet" proxy
 	kube wait --for=create --timeout=60s "apiservice/$api" >/dev/null || die "the issuer did not create the APIService"
 	kube wait --for=condition=Available --timeout=60s "apiservice/$api" >/dev/null || die "the APIService did not become available"

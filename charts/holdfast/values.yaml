@@ -6,6 +6,10 @@ mode: full
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
+# The namespaces whose endpoints are sent to the proxies. They must exist. It sets
+# `--endpoint-namespaces` and the matching RBAC bindings. Empty means all namespaces.
+endpointNamespaces: []
+
 # Who issues the internal certificates: `issuer` (holdfast-issuer) or `cert-manager`.
 certificates: issuer
 
@@ -309,6 +313,17 @@ controller:
   deploymentLabels: {}
   # Annotations of the Deployment.
   deploymentAnnotations: {}
+
+recovery:
+  # Run a recovery controller in each fleet. It sends endpoints and starts new proxies while no
+  # controller runs. Its image, arguments and other pod settings are those of `controller`.
+  enabled: true
+  # Resource requests and limits. The limit must cover a checkpoint and its `haproxy -c`.
+  resources:
+    requests: {cpu: 50m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  # Affinity of the pod. The default is `controller.affinity`.
+  affinity: null
 
 apiserver:
   # Install the API server and everything else that exists once per cluster. Set it to false to add

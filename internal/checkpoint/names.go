@@ -78,6 +78,14 @@ func ReportLeaseName(template string) string {
 	return stableName(template, ReportLeaseSuffix, template)
 }
 
+// RecoveryLeaseSuffix ends the name of every recovery Lease.
+const RecoveryLeaseSuffix = "-recovery"
+
+// RecoveryLeaseName returns the name of the Lease that holds the recovery controller's report while no controller leads.
+func RecoveryLeaseName(template string) string {
+	return stableName(template, RecoveryLeaseSuffix, template)
+}
+
 // LabelValue returns name if it is a valid label value, and a hash of it otherwise.
 func LabelValue(name string) string {
 	if isLabelValue(name) {

@@ -169,7 +169,8 @@ const (
 	// ReasonOtherLeaseUnreadable means that the intent on the Lease that is not authoritative
 	// cannot be parsed.
 	ReasonOtherLeaseUnreadable Reason = "OtherLeaseUnreadable"
-	// ReasonNoLeader means that the leader-election Lease has no holder or has expired.
+	// ReasonNoLeader means that no controller holds the leader-election Lease, or it has expired. The recovery
+	// controller does not count.
 	ReasonNoLeader Reason = "NoLeader"
 	// ReasonTermRefused means that controllers are running, but report that they cannot become the
 	// leader.

@@ -33,6 +33,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -59,6 +60,7 @@ type Options struct {
 	AllowUnsafe   bool
 	// EndpointNamespaces is empty for all namespaces.
 	EndpointNamespaces []string
+	RecoveryOnly       bool
 }
 
 // AddFlags registers the flags. env looks up the downward API's environment variables, which
@@ -74,6 +76,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that validates outputs; use the version that the proxies run")
 	flags.StringVar(&o.GateDir, "gate-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
 	flags.BoolVar(&o.AllowUnsafe, haproxycheck.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
+	flags.BoolVar(&o.RecoveryOnly, "recovery-only", false, "run as the recovery controller: send endpoints, and start new pods from the checkpoint while no controller leads, but never render")
 	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
 }
 
@@ -178,7 +181,7 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 }
 
 // Assemble creates a controller from its parts. It uses only the Namespace, Template, Identity,
-// EndpointNamespaces, AgentPort and HealthAddress options.
+// EndpointNamespaces, RecoveryOnly, AgentPort and HealthAddress options.
 func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Controller, error) {
 	host, hostErr := os.Hostname()
 	name := cmp.Or(options.Identity, host)
@@ -191,13 +194,18 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	if err := errors.Join(coreErr, hapticErr, objectsErr); err != nil {
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
+	electionRegistry := registry
+	if options.RecoveryOnly {
+		name += fencing.RecoveryHolderSuffix
+		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
+	}
 	metrics := NewMetrics(registry)
 	c := &Controller{
 		agents: parts.Agents, checker: parts.Checker, transport: parts.Documents, options: options, identity: election.NewIdentity(name),
 		kubernetes: core, haptic: haptic, dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
 		templateClient: haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
 		events:         newEventWriter(core.CoreV1(), metrics.Events),
-		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(registry),
+		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(electionRegistry),
 		publishMetrics: publish.NewMetrics(registry), fleetMetrics: fleet.NewMetrics(registry), health: newHealth(),
 		templates: &templateWatch{changed: fleet.NewSignal()}, inputsChanged: fleet.NewSignal(), sizeLimit: publish.MaxCheckpointBytes,
 	}
@@ -255,8 +263,8 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	if err := c.allowExistingFleet(ctx, checkNoHAPTICController(pods)); err != nil {
 		return err
 	}
-	if err := c.recoverAfterCrash(ctx); err != nil || ctx.Err() != nil {
-		return err
+	if c.options.RecoveryOnly {
+		return c.runRecovery(ctx)
 	}
 	c.inputs.open(processCtx)
 	return c.runElections(ctx)

@@ -19,6 +19,9 @@
 // receipt before it releases the Lease. A change of the template's UID or of its controller
 // or dataplane settings ends the term in the same way.
 //
+// With Options.RecoveryOnly, the process is the recovery controller (recovery.go). It never renders, and leads only
+// to start new pods from the checkpoint while no controller does.
+//
 // The process refuses to start with a RefusalError, and writes nothing, if it finds HAPTIC's
 // CRDs, a HAPTIC controller in its namespace, or a foreign holder of its Lease. If Holdfast
 // already manages the fleet, only the foreign holder stops it, and the leader reports the others.

@@ -81,12 +81,13 @@ func install(t *testing.T, test func(t *testing.T, in *installation)) {
 
 // process is a running controller.
 type process struct {
-	name    string
-	health  *health
-	metrics *Metrics
-	stop    func()
-	done    chan struct{}
-	err     error
+	name     string
+	health   *health
+	metrics  *Metrics
+	registry *prometheus.Registry
+	stop     func()
+	done     chan struct{}
+	err      error
 }
 
 // acceptingChecker accepts every output.
@@ -97,10 +98,13 @@ func (acceptingChecker) Check(context.Context, *checkpoint.Output, haproxycheck.
 }
 
 // start runs a controller until it is stopped.
-func (in *installation) start(name string) *process {
+func (in *installation) start(name string, edits ...func(*Options)) *process {
 	in.t.Helper()
-	c, err := Assemble(
-		Options{Namespace: namespace, Template: tplName, Identity: name, AgentPort: 9444},
+	options := Options{Namespace: namespace, Template: tplName, Identity: name, AgentPort: 9444}
+	for _, edit := range edits {
+		edit(&options)
+	}
+	c, err := Assemble(options,
 		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
 	in.must(err)
 	if in.sizeLimit > 0 {
@@ -115,7 +119,7 @@ func (in *installation) start(name string) *process {
 		logger = funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
 	}
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
-	p := &process{name: name, health: c.health, metrics: c.metrics, stop: cancel, done: make(chan struct{})}
+	p := &process{name: name, health: c.health, metrics: c.metrics, registry: c.registry, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.err = c.Work(ctx)

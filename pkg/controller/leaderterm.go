@@ -81,9 +81,9 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 }
 
 // newFleet returns the Fleet of a term. promoted may be nil if the term publishes no checkpoints.
-func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term *election.Term, sink fleet.Sink, promoted <-chan struct{}) *fleet.Fleet {
+func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term fleet.Term, sink fleet.Sink, promoted <-chan struct{}) *fleet.Fleet {
 	settings := publish.SettingsFor(template)
-	secrets := store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
+	secrets := store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
 	dataplane := template.Spec.Dataplane
 	return fleet.New(fleet.Settings{
 		Template:          settings.Template,

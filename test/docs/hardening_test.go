@@ -131,7 +131,7 @@ func TestManifests_PodsAreHardened(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"holdfast-apiserver", "holdfast-controller", "holdfast-issuer", "holdfast-fleet-issuer", "proxy"} {
+	for _, name := range []string{"holdfast-apiserver", "holdfast-controller", "holdfast-recovery", "holdfast-issuer", "holdfast-fleet-issuer", "proxy"} {
 		if !seen[name] {
 			t.Errorf("no overlay has the workload %s", name)
 		}

@@ -14,6 +14,7 @@ import (
 // processes are stopped gracefully, one at a time.
 func (s *schedule) runLivenessPhase() {
 	s.note("faults stop")
+	s.crashRecoveryControllers() // the tests below expect that only controllers start pods
 	s.resumeAll()
 	if s.livenessRNG.IntN(3) == 0 && !s.testRehearsal() {
 		return
@@ -32,6 +33,9 @@ func (s *schedule) runLivenessPhase() {
 		return
 	}
 	if s.inputs.state == inputsGood && !s.profile.outageFirst && s.livenessRNG.IntN(3) == 0 && !s.strictAndDamaged() && !s.runOutage() {
+		return
+	}
+	if s.inputs.state == inputsGood && s.hasRecoveryController() && !s.runOutageWithoutControllers() {
 		return
 	}
 	if s.inputs.state == inputsGood && s.livenessRNG.IntN(2) == 0 {

@@ -55,7 +55,7 @@ func (w *world) start(pod string) *process {
 	p.sawStrictMode = w.strict
 	config := w.server.Config(p.name)
 	c, err := controller.Assemble(controller.Options{
-		Namespace: namespace, Template: templateName, Identity: pod, AgentPort: agentPort,
+		Namespace: namespace, Template: templateName, Identity: pod, AgentPort: agentPort, RecoveryOnly: pod == recoveryPod,
 	}, controller.Parts{
 		Config:  kubeconfig.WithRelistOnInterrupt(w.overNetwork(config, p.name)),
 		Agents:  &agentClient{world: w, process: p.name},

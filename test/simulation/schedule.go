@@ -116,6 +116,9 @@ func (s *schedule) setUp() {
 	}
 	s.start("a")
 	s.start("b")
+	if s.hasRecoveryController() {
+		s.start(recoveryPod)
+	}
 	if s.profile.outageFirst {
 		s.startWithOutage()
 	} else if s.profile.warmStart {

@@ -22,6 +22,10 @@ spec:
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
 {{ include "holdfast.healthOnlyPolicy" (dict "root" $ "name" "holdfast-controller" "namespace" $namespace) }}
+{{- if $.Values.recovery.enabled }}
+---
+{{ include "holdfast.healthOnlyPolicy" (dict "root" $ "name" "holdfast-recovery" "namespace" $namespace) }}
+{{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -39,6 +43,11 @@ spec:
     - podSelector:
         matchLabels:
           app.kubernetes.io/name: holdfast-controller
+    {{- if $.Values.recovery.enabled }}
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: holdfast-recovery
+    {{- end }}
     ports: [{port: 9444}]
   {{- with $v.trafficFrom }}
   - from: {{- toYaml . | nindent 4 }}

@@ -37,7 +37,7 @@ at a Deployment that was scaled by hand.
 {{- end }}
 {{- end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
-{{- range list "proxy" "holdfast-controller" "holdfast-fleet-issuer" }}
+{{- range list "proxy" "holdfast-controller" "holdfast-recovery" "holdfast-fleet-issuer" }}
 {{- $args = append $args (printf "--deployment=%s/%s" $namespace .) }}
 {{- end }}
 {{- end }}
@@ -70,7 +70,7 @@ metadata:
 rules:
 - apiGroups: [apps]
   resources: [deployments]
-  resourceNames: [holdfast-apiserver, holdfast-issuer{{ if $full }}, proxy, holdfast-controller, holdfast-fleet-issuer{{ end }}]
+  resourceNames: [holdfast-apiserver, holdfast-issuer{{ if $full }}, proxy, holdfast-controller, holdfast-recovery, holdfast-fleet-issuer{{ end }}]
   verbs: [get, patch]
 {{- with include "holdfast.keptNamespaces" . | fromJsonArray }}
 - apiGroups: [""]

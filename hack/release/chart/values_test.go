@@ -15,6 +15,7 @@ import (
 const (
 	apiserver  = "Deployment/holdfast-system/holdfast-apiserver"
 	controller = "Deployment/edge/holdfast-controller"
+	recovery   = "Deployment/edge/holdfast-recovery"
 	proxy      = "Deployment/edge/proxy"
 	template   = "HAProxyTemplateConfig/edge/edge"
 
@@ -175,6 +176,29 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		}},
 		{"own template", "ingress: {enabled: false}", map[string]string{
 			template: "null", "IngressClass//holdfast": "null", "ClusterRole//holdfast-controller-ingress": "null",
+			"ClusterRoleBinding//holdfast-endpoints subjects.0.name": "holdfast-controller",
+			"ClusterRoleBinding//holdfast-endpoints subjects.1.name": "holdfast-recovery",
+		}},
+		{"endpoints of some namespaces", "endpointNamespaces: [shop, '1']", map[string]string{
+			"ClusterRoleBinding//holdfast-endpoints":              "null",
+			"RoleBinding/shop/holdfast-endpoints subjects.0.name": "holdfast-controller",
+			"RoleBinding/1/holdfast-endpoints subjects.1.name":    "holdfast-recovery",
+			controller + container + "args.-1":                    "--endpoint-namespaces=shop,1",
+			recovery + container + "args.-1":                      "--endpoint-namespaces=shop,1",
+		}},
+		{"recovery follows the controllers", "controller: {replicaCount: 0, image: {tag: t}, imagePullSecrets: [{name: own}], extraArgs: [--extra]}\nrecovery: {affinity: {}, resources: {limits: {memory: 2Gi}}}", map[string]string{
+			recovery + " spec.replicas":                 "1",
+			recovery + container + "image":              "holdfast-controller:t",
+			recovery + container + "args.-1":            "--extra",
+			recovery + container + "resources.limits":   "{memory: 2Gi}",
+			recovery + pod + "imagePullSecrets":         "[{name: own}]",
+			recovery + pod + "affinity":                 "null",
+			controller + container + "resources.limits": "{memory: 1Gi}",
+		}},
+		{"no recovery controller", "recovery: {enabled: false}", map[string]string{
+			recovery: "null", "Role/edge/holdfast-recovery": "null", "NetworkPolicy/edge/holdfast-recovery": "null",
+			"ClusterRoleBinding//holdfast-endpoints subjects.-1.name": "holdfast-controller",
+			"NetworkPolicy/edge/holdfast-proxy spec.ingress.0.from":   "[{podSelector: {matchLabels: {app.kubernetes.io/name: holdfast-controller}}}]",
 		}},
 		{"network policy peers", "networkPolicy: {metricsFrom: [], trafficFrom: [{ipBlock: {cidr: 192.0.2.0/24}}], apiserverEgress: [{}]}", map[string]string{
 			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1":             "{from: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 8080}, {port: 8443}]}",

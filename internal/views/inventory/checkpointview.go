@@ -135,7 +135,7 @@ func (in *checkpointInput) caveats(loadable *fleetstatus.Verdict) string {
 	if loadable.Status == metav1.ConditionUnknown {
 		text = CaveatSeparator + loadable.Message
 	}
-	if in.Leases.Absence == checkpoint.Missing && in.leaderless() {
+	if in.Leases.Absence == checkpoint.Missing && in.leaderless() && in.recoveryRehearsal() == nil {
 		text += CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
 	}
 	if len(in.Verdict.Blobs) > 0 {

@@ -141,7 +141,7 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
-	case report == nil && l.Absence == checkpoint.Missing && in.leaderless():
+	case in.lastLedByRecovery(), report == nil && l.Absence == checkpoint.Missing && in.leaderless():
 		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
 	case report == nil:
 		return in.unreported()
@@ -243,6 +243,9 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 
 // startFrom returns where a new pod would get its output, or "" if that is unknown or no pod would start.
 func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Source {
+	if in.recoveryRehearsal() != nil && recoverable.IsTrue() {
+		return fleetstatus.SourceCheckpoint
+	}
 	var source fleetstatus.Source
 	if report := in.freshReport(); report != nil {
 		source = report.Source

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -36,16 +37,18 @@ type Lease struct {
 	Report *fleetstatus.Report
 }
 
-// Leases holds the data of a template's three Leases.
+// Leases holds the data of a template's Leases.
 type Leases struct {
 	// Absence tells why a Lease would not be in the inventory. Any value other than Missing means
 	// that Leases are unavailable.
 	Absence                    checkpoint.Presence
 	ElectionName, RetainedName string
-	// Lease combines the fields of all three.
+	// Lease combines the fields of the leader-election, retained-state and report Leases.
 	Lease
 	// ReportExpired is when the report became too old. It is zero while the report is fresh.
 	ReportExpired time.Time
+	// Recovery is the rehearsal in the recovery controller's report. It is nil if that report is missing or too old.
+	Recovery *fencing.Rehearsal
 }
 
 // ElectionNames returns the possible names of the template's leader-election Lease. If the
@@ -68,6 +71,9 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	if r := stored[checkpoint.ReportLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID {
 		leases.Report = r.Report
 		leases.ReportExpired = r.Expired
+	}
+	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID && r.Expired.IsZero() {
+		leases.Recovery = r.Report.Rehearsal
 	}
 	candidates := t.ElectionNames()
 	leases.ElectionName = candidates[0]
@@ -92,7 +98,7 @@ func LeaseNames(template *unstructured.Unstructured) []string {
 }
 
 func (t *Template) leaseNames() []string {
-	return append(t.ElectionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name))
+	return append(t.ElectionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name), checkpoint.RecoveryLeaseName(t.Name))
 }
 
 // leadership holds a template, its Leases, its effective intent and its pods. Both kinds of view depend on
@@ -134,7 +140,7 @@ func (in *leadership) lastChanged() time.Time {
 func (in *leadership) leaderHasClaimed() bool {
 	l := &in.Leases.Election
 	intent := &in.Intent.Intent
-	leads := l.Holder != "" && in.Leases.Expired.IsZero() && l.EpochErr == nil
+	leads := l.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero() && l.EpochErr == nil
 	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
 	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || leads && sameTerm)
 }
@@ -151,12 +157,12 @@ func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
 }
 
 // hasLeader is False if the leader-election Lease has expired or no controller can start a term.
-// Recovery needs a leader to configure pods.
+// Recovery needs a leader to configure pods. An expired Lease is no obstacle if the recovery controller would acquire it.
 func (in *leadership) hasLeader(since time.Time) fleetstatus.Verdict {
 	if refusal, refused := in.termRefusal(); refused {
 		return refusal
 	}
-	if l := &in.Leases; !l.Expired.IsZero() {
+	if l := &in.Leases; !l.Expired.IsZero() && in.recoveryRehearsal() == nil {
 		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods",
 			l.ElectionName, l.Expired.UTC().Format(time.RFC3339)), l.Expired)
 	}
@@ -170,7 +176,22 @@ func (in *leadership) leaderless() bool {
 		return true
 	}
 	_, refused := in.termRefusal()
-	return refused || !in.Leases.Expired.IsZero() || !in.Template.Standalone && in.Leases.Election.Holder == ""
+	return refused || in.lastLedByRecovery() || !in.Leases.Expired.IsZero() || !in.Template.Standalone && in.Leases.Election.Holder == ""
+}
+
+// lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.
+func (in *leadership) lastLedByRecovery() bool {
+	return fencing.IsRecoveryHolder(cmp.Or(in.Leases.Election.Holder, in.Intent.Intent.Holder))
+}
+
+// recoveryRehearsal returns the recovery controller's rehearsal if that controller is responsible for new pods now, and
+// nil otherwise. A success only applies to the checkpoint that it tested.
+func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
+	r := in.Leases.Recovery
+	if r == nil || !in.leaderless() || r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Intent.Checksum {
+		return nil
+	}
+	return r
 }
 
 // rehearsed returns the result of the leader's recovery rehearsal, a dry run that checks whether a
@@ -180,6 +201,9 @@ func (in *leadership) leaderless() bool {
 // A success only applies to the checkpoint and the term that it tested. A failure stands until the next
 // rehearsal, because most causes, such as a quota, outlast an output.
 func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, current bool) {
+	if r := in.recoveryRehearsal(); r != nil {
+		return fleetstatus.RehearsalVerdict(r), true
+	}
 	var r *fencing.Rehearsal
 	if in.Leases.Report != nil && in.controller() != views.ControllerHAPTIC {
 		r = in.Leases.Report.Rehearsal

@@ -257,7 +257,8 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 // readLease extracts the fields that views need. The result does not change when the Lease is only
 // renewed.
 func readLease(o *coordinationv1.Lease) *Lease {
-	if report := fleetstatus.ReportOf(o); report != nil && strings.HasSuffix(o.Name, checkpoint.ReportLeaseSuffix) {
+	holdsReport := strings.HasSuffix(o.Name, checkpoint.ReportLeaseSuffix) || strings.HasSuffix(o.Name, checkpoint.RecoveryLeaseSuffix)
+	if report := fleetstatus.ReportOf(o); report != nil && holdsReport {
 		return &Lease{Report: report}
 	}
 	l := &Lease{Election: convert.ElectionLease(o), Retained: convert.RetainedLease(o)}

@@ -11,7 +11,7 @@ spec:
     matchExpressions:
     - key: app.kubernetes.io/name
       operator: In
-      values: [holdfast-controller, holdfast-proxy, holdfast-issuer, holdfast-fleet-issuer]
+      values: [holdfast-controller, holdfast-recovery, holdfast-proxy, holdfast-issuer, holdfast-fleet-issuer]
   podMetricsEndpoints:
   - port: health
   # HAProxy's own metrics. The server scope is omitted, because it adds hundreds of series per

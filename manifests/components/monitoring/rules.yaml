@@ -192,7 +192,7 @@ spec:
         severity: critical
       annotations:
         summary: No controller is the leader in {{ $labels.namespace }}
-        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
+        description: Nothing is rendered or deployed. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollerwithoutleader
     # Applies only to namespaces that have Holdfast agents or recently had controllers, so it
     # stays silent in audit mode.

@@ -132,6 +132,9 @@ type restoreDetector struct {
 	versions map[string]string
 }
 
+// DetectRestore returns a client whose requests fail with fencing.ErrFenced once it has seen that etcd was restored.
+func DetectRestore(leases LeaseClient) LeaseClient { return newRestoreDetector(leases) }
+
 func newRestoreDetector(leases LeaseClient) *restoreDetector {
 	r := &restoreDetector{LeaseClient: leases, versions: map[string]string{}}
 	r.restored, r.cancel = context.WithCancelCause(context.Background())

@@ -115,6 +115,8 @@ func (s Settings) validate() error {
 		return fmt.Errorf("leaseName must not be %s, which is the name of the retained-state lease", s.LeaseName)
 	case s.LeaseName == checkpoint.ReportLeaseName(s.Template.Name):
 		return fmt.Errorf("leaseName must not be %s, which is the name of the report lease", s.LeaseName)
+	case s.LeaseName == checkpoint.RecoveryLeaseName(s.Template.Name):
+		return fmt.Errorf("leaseName must not be %s, which is the name of the recovery controller's lease", s.LeaseName)
 	case s.RetryPeriod <= 0 || s.RenewDeadline <= s.RetryPeriod*6/5 || s.LeaseDuration <= s.RenewDeadline:
 		// 1.2 is client-go's leaderelection.JitterFactor.
 		return fmt.Errorf("leader election requires leaseDuration > renewDeadline > 1.2 * retryPeriod > 0, got %s, %s, %s",

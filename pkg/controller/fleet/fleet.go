@@ -59,6 +59,8 @@ type Fleet struct {
 	cancelRecovery context.CancelFunc
 	// workers tracks the per-pod goroutines.
 	workers sync.WaitGroup
+	// observing is set by Observe. Pods then get no goroutine, because it would announce the epoch.
+	observing bool
 	// blocked is true while the leader cannot render.
 	blocked atomic.Bool
 
@@ -370,7 +372,9 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 				m.progress.expect(f.deployed)
 			}
 			changed = true
-			f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
+			if !f.observing {
+				f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
+			}
 		case m.pod != pod:
 			if !m.pod.sameAgent(pod) {
 				m.changed = true

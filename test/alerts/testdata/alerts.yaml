@@ -408,7 +408,7 @@ tests:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
         summary: No controller is the leader in edge
-        description: Nothing is rendered, deployed or recovered. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
+        description: Nothing is rendered or deployed. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollerwithoutleader
   - eval_time: 7m
     alertname: HAProxyRetainedViewNotReady

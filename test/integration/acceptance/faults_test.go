@@ -114,18 +114,18 @@ func addOversizedSource(s *scenario) (repair func()) {
 	return func() { small.Store(true) }
 }
 
-// watchForbidden makes the template watch Services, which the controller has no RBAC permission
+// watchForbidden makes the template watch LimitRanges, which the controller has no RBAC permission
 // for. repair grants the permission.
 func watchForbidden(s *scenario) (repair func()) {
 	s.t.Helper()
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		spec.WatchedResources = maps.Clone(spec.WatchedResources)
-		spec.WatchedResources["services"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "services"}
+		spec.WatchedResources["limitranges"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "limitranges"}
 	})
 	return func() {
 		role := &rbacv1.Role{
-			ObjectMeta: metav1.ObjectMeta{Name: "holdfast-controller-services"},
-			Rules:      []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{"services"}, Verbs: []string{"list", "watch"}}},
+			ObjectMeta: metav1.ObjectMeta{Name: "holdfast-controller-limitranges"},
+			Rules:      []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{"limitranges"}, Verbs: []string{"list", "watch"}}},
 		}
 		binding := &rbacv1.RoleBinding{
 			ObjectMeta: metav1.ObjectMeta{Name: role.Name},

@@ -61,7 +61,7 @@ var renderFailures = []renderFailure{
 				return strings.Replace(text, "    maxconn 500\n", "    maxconn 500\n    no-such-directive\n", 1)
 			})
 		}},
-	{kind: "watched kind forbidden", reason: "InputUnavailable", names: []string{`watched resource "services"`, "forbidden"},
+	{kind: "watched kind forbidden", reason: "InputUnavailable", names: []string{`watched resource "limitranges"`, "forbidden"},
 		inject: watchForbidden},
 	{kind: "invalid certificate", quarantined: "Secret/web-tls", names: []string{"ssl/web.pem"},
 		inject: func(s *scenario) func() {

@@ -127,4 +127,5 @@ func checkControllersRefuse(t *testing.T) {
 		t.Errorf("unexpected Leases: %s", leases)
 	}
 	wantWrites(t, controllerAccount)
+	wantWrites(t, "system:serviceaccount:"+fleet+":holdfast-recovery")
 }

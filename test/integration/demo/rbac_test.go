@@ -113,6 +113,17 @@ func TestRBAC_ServiceAccountsHaveLeastPrivilege(t *testing.T) {
 			{"update", "coordination.k8s.io", "leases", "kube-system"}:        false,
 			{"create", "rbac.authorization.k8s.io", "rolebindings", fleet}:    false,
 		},
+		account(fleet, "holdfast-recovery"): {
+			{"watch", "", "services", web}:                                           true,
+			{"watch", "discovery.k8s.io", "endpointslices", web}:                     true,
+			{"list", "", "secrets", web}:                                             false,
+			{"list", "networking.k8s.io", "ingresses", web}:                          false,
+			{"create", "", "secrets", fleet}:                                         false,
+			{"update", "", "secrets", fleet}:                                         false,
+			{"update", "haproxy-haptic.org", "haproxycfgs", fleet}:                   false,
+			{"update", "haproxy-haptic.org", "haproxytemplateconfigs/status", fleet}: false,
+			{"delete", "coordination.k8s.io", "leases", fleet}:                       false,
+		},
 		account(fleet, "holdfast-proxy"): {
 			{"get", "", "secrets", fleet}: false, {"get", "", "pods", fleet}: false, {"list", views.GroupName, "retainedcheckpoints", fleet}: false,
 		},

@@ -44,10 +44,12 @@ const (
 	tenant         = "outages-tenant"
 
 	controllerSelector = "app.kubernetes.io/name=holdfast-controller"
+	recoverySelector   = "app.kubernetes.io/name=holdfast-recovery"
 	proxySelector      = "app.kubernetes.io/name=holdfast-proxy"
 
 	// The shipped Deployments and their numbers of pods.
 	controllerDeployment = "holdfast-controller"
+	recoveryDeployment   = "holdfast-recovery"
 	proxyDeployment      = "proxy"
 	controllerReplicas   = 2
 	proxyReplicas        = 2

@@ -26,17 +26,14 @@ import (
 // crashInterval is how often the scenario looks for controllers that watch the Ingresses.
 const crashInterval = 200 * time.Millisecond
 
-// Both controllers are killed whenever they list the Ingresses, as if they ran out of memory. An
-// added proxy must still start.
+// Both controllers are killed whenever they list the Ingresses, as if they ran out of memory. The
+// recovery controller must keep the endpoints live, and start an added proxy.
 func controllersCrashInLoop(s *scenario) (repair func()) {
 	if *kubeContext != "" {
 		s.requireOwnNodes()
 	}
 	s.serve(s.newHTTPSSite(bystander, "shop"))
 	s.awaitRecoverable()
-	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
-	served := s.served(s.traffic.watched()...)
-	s.await("the newest endpoints are served", served)
 
 	stop := inBackground(s.t, func(ctx context.Context) {
 		wait.UntilWithContext(ctx, s.killControllersThatWatchIngresses, crashInterval)
@@ -50,29 +47,7 @@ func controllersCrashInLoop(s *scenario) (repair func()) {
 		}
 		return err
 	})
-	began := time.Now()
-	must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
-	// The kubelet's restart backoff and the expiry of the Lease can together exceed the usual timeout.
-	err := wait.PollUntilContextTimeout(s.t.Context(), crashInterval, setupLimit, true, func(ctx context.Context) (bool, error) {
-		return s.checkRolledOut(ctx, proxyDeployment) == nil, nil
-	})
-	if err != nil {
-		s.t.Errorf("waiting for the added proxy: %v", err)
-	}
-	s.report("the added proxy was Ready after %.0f s", time.Since(began).Seconds())
-	s.await("the added proxy serves", served)
-	s.await("an event says that it was started after a crash", func(ctx context.Context) error {
-		events, err := s.core.Events(fleetNamespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=RetainedConfigActive"})
-		if err != nil {
-			return err
-		}
-		for _, event := range events.Items {
-			if strings.Contains(event.Message, "ControllerCrashed") {
-				return nil
-			}
-		}
-		return errors.New("there is none")
-	})
+	s.addProxyWithoutLeader()
 	s.awaitView("the fleet is not Ready", func(status *views.DeploymentIntentStatus) error {
 		if meta.IsStatusConditionTrue(status.Conditions, views.ConditionReady) {
 			return errors.New("it is Ready")
@@ -84,6 +59,65 @@ func controllersCrashInLoop(s *scenario) (repair func()) {
 	stop()
 	s.restartControllers(nil)
 	return func() {}
+}
+
+// The controllers are scaled to zero. Endpoints must stay live, an added proxy must start, and the view must say both
+// that it would and that nothing is rendered.
+func noControllerRuns(s *scenario) (repair func()) {
+	s.serve(s.newHTTPSSite(bystander, "shop"))
+	s.awaitRecoverable()
+	standsIn := func(status *views.DeploymentIntentStatus) error {
+		if status.Leader != "" || status.StartFrom != "Checkpoint" {
+			return fmt.Errorf("the leader is %q, and new pods start from %q", status.Leader, status.StartFrom)
+		}
+		return verdict{views.ConditionRendering: "False/NoLeader", views.ConditionRecoverable: "True"}.check(status)
+	}
+	s.restartControllers(func() {
+		s.awaitView("the recovery controller would start a pod", standsIn)
+		s.addProxyWithoutLeader()
+		s.awaitView("the recovery controller would start another pod", standsIn)
+	})
+	return func() {}
+}
+
+// addProxyWithoutLeader adds a proxy, which the recovery controller must start. All proxies must then serve the newest
+// endpoints, which the checkpoint cannot know.
+func (s *scenario) addProxyWithoutLeader() {
+	s.t.Helper()
+	began := time.Now()
+	must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
+	s.awaitRolledOut(proxyDeployment)
+	s.report("the added proxy was Ready after %.0f s", time.Since(began).Seconds())
+	s.await("all proxies serve the newest endpoints", s.served(s.traffic.watched()...))
+	s.await("an event says that no controller led", func(ctx context.Context) error {
+		events, err := s.core.Events(fleetNamespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=RetainedConfigActive"})
+		if err != nil {
+			return err
+		}
+		for _, event := range events.Items {
+			if strings.Contains(event.Message, "NoLeader") && event.CreationTimestamp.Unix() >= began.Unix() {
+				return nil
+			}
+		}
+		return errors.New("there is none")
+	})
+}
+
+// stopRecoveryController stops the recovery controller. The caller must defer restart.
+func (s *scenario) stopRecoveryController() (restart func()) {
+	s.t.Helper()
+	must(s.t, s.scale(s.t.Context(), recoveryDeployment, 0))
+	s.await("the recovery controller has stopped", func(ctx context.Context) error {
+		pods, err := s.pods(ctx, recoverySelector)
+		if err == nil && len(pods) > 0 {
+			return fmt.Errorf("%s still exists", pods[0].Name)
+		}
+		return err
+	})
+	return func() {
+		must(s.t, s.scale(s.t.Context(), recoveryDeployment, 1))
+		s.awaitRolledOut(recoveryDeployment)
+	}
 }
 
 // killControllersThatWatchIngresses kills the process of each controller that has opened that watch.

@@ -30,7 +30,7 @@ type protectionCheck struct {
 	repeats int
 }
 
-// A proxy that starts from a checkpoint enforces every protection, and needs neither a controller nor its agent for that.
+// A proxy that starts from a checkpoint enforces every protection, and needs no controller of either kind, and no agent, for that.
 func protectionsAfterRecovery(s *scenario) (repair func()) {
 	if *kubeContext != "" {
 		s.requireOwnNodes()
@@ -51,6 +51,8 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 	must(s.t, enforced(s.t.Context()))
 
 	s.restartControllers(func() {
+		restart := s.stopRecoveryController()
+		defer restart()
 		proxies, err := s.readyPods(s.t.Context(), proxySelector)
 		must(s.t, err)
 		for _, proxy := range proxies {

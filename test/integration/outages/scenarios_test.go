@@ -62,6 +62,7 @@ var scenarios = []namedScenario{
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
+	{"NoControllerRuns", noControllerRuns, fleetReady},
 	{"PortInUse", portInUse, fleetReady},
 	{"CheckHangs", checkHangs, fleetFrozen},
 	{"UnusableRenewals", unusableRenewals, fleetReady},

@@ -250,6 +250,7 @@ func (s *suite) logControllers(t *testing.T) {
 		{"get", "haproxytemplateconfig", templateName, "-o", `jsonpath={range .status.conditions[*]}{.type}={.status}: {.message}{"\n"}{end}`},
 		{"get", "deploymentintent", templateName, "-o", `jsonpath={range .status.conditions[*]}{.type}={.status}: {.message}{"\n"}{end}`},
 		{"logs", "-l", controllerSelector, "--tail=25"},
+		{"logs", "-l", recoverySelector, "--tail=10"},
 	} {
 		out, _ := kubectlCommand(context.Background(), append(args, "-n", fleetNamespace)...).CombinedOutput()
 		t.Logf("kubectl %s:\n%s", args[0], out)

@@ -34,6 +34,7 @@ const (
 	retain        = "pkg/controller/publish/checkpoint.go"
 	publishStep   = "pkg/controller/publish/step.go"
 	leaderTerm    = "pkg/controller/leaderterm.go"
+	recovery      = "pkg/controller/recovery.go"
 	storeParts    = "pkg/controller/store/parts.go"
 	storeRun      = "pkg/controller/store/run.go"
 	loop          = "pkg/controller/loop.go"
@@ -373,6 +374,12 @@ var mutants = []mutant{
 	{"canary: pod reset after it passed", []edit{{fleetCanary,
 		"\treturn c != nil && c.Pod.UID == pod.UID",
 		"\treturn !MUTANT && c != nil && c.Pod.UID == pod.UID"}}},
+	{"recovery controller: leads in strict mode", []edit{{recovery,
+		"return !template.Spec.Recovery.Strict &&",
+		"return (MUTANT || !template.Spec.Recovery.Strict) &&"}}},
+	{"recovery controller: waits for a dead leader", []edit{{recovery,
+		"if !lease.Spec.RenewTime.Equal(r.renewTime) {",
+		"if MUTANT || !lease.Spec.RenewTime.Equal(r.renewTime) {"}}},
 	{"canary: pod blocks recovery", []edit{{fleetCanary,
 		"\t\tif record != nil && !o.strict",
 		"\t\tif !MUTANT && record != nil && !o.strict"}}},
@@ -417,6 +424,8 @@ var directedTests = map[string]string{
 	"canary: missing result treated as success":        "TestCanary_SurvivesAgentCrashAtEveryStep",
 	"canary: repeated although it may have begun":      "TestCanary_SurvivesAgentCrashAtEveryStep",
 	"canary: pod reset with an old token":              "TestCanary_PodIsResetAfterRevert",
+	"recovery controller: leads in strict mode":        "TestRecoveryController_StartsPodExceptInStrictMode",
+	"recovery controller: waits for a dead leader":     "TestRecoveryController_StartsPodExceptInStrictMode",
 	"canary: pod blocks recovery":                      "TestRecovery_IgnoresCanaryPod",
 	"inputs: rule 3: older object loses a conflict":    "TestLeaderChange_OlderObjectWinsConflict",
 	"inputs: rule 5: accepted revision not restored":   "TestLeaderChange_QuarantinedRouteStays",

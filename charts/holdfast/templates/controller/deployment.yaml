@@ -1,36 +1,6 @@
 {{- $v := .Values.controller }}
-{{- $args := list "--template=$(HOLDFAST_TEMPLATE)" "--agent-cert-dir=/etc/holdfast/agent-tls" }}
-{{- $env := list
-  (dict "name" "HOLDFAST_TEMPLATE" "value" "edge")
-  (dict "name" "GOGC" "value" "200")
-  (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 512))) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
-{{ include "holdfast.deployment" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount "strategy" $v.updateStrategy) }}
-      serviceAccountName: holdfast-controller
-      terminationGracePeriodSeconds: 30
-      containers:
-      - name: controller
-        command: [holdfast-controller]
-        terminationMessagePolicy: FallbackToLogsOnError
-        {{- include "holdfast.container" (dict "root" $ "image" "controller" "values" $v "args" $args "env" $env "fields" (list "POD_NAME" "POD_NAMESPACE" "POD_IP")) | nindent 8 }}
-        {{- include "holdfast.healthProbes" . | nindent 8 }}
-        volumeMounts:
-        - {name: agent-tls, mountPath: /etc/holdfast/agent-tls, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-        {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
-      volumes:
-      - name: agent-tls
-        secret:
-          secretName: holdfast-controller-identity
-          items:
-          - {key: tls.crt, path: tls.crt}
-          - {key: tls.key, path: tls.key}
-          - {key: ca.crt, path: ca.crt}
-      # The controller writes each output here, private keys included, while haproxy -c checks it.
-      - name: tmp
-        emptyDir:
-          medium: Memory
-      {{- with $v.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
+{{ include "holdfast.controller" (dict "root" $ "values" $v "name" "holdfast-controller" "namespace" $namespace "replicas" $v.replicaCount "args" list) }}
 {{- include "holdfast.disruptionBudget" (dict "root" $ "values" $v "name" "holdfast-controller" "app" "holdfast-controller" "namespace" $namespace) }}
 {{- end }}

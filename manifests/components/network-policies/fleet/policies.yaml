@@ -1,5 +1,5 @@
-# Only controllers can reach the agents. HAProxy's traffic and health ports are open to all
-# clients.
+# Only the controllers and the recovery controller can reach the agents. HAProxy's traffic and health
+# ports are open to all clients.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -14,6 +14,9 @@ spec:
     - podSelector:
         matchLabels:
           app.kubernetes.io/name: holdfast-controller
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: holdfast-recovery
     ports:
     - port: 9444
   - ports:
@@ -40,6 +43,20 @@ spec:
   podSelector:
     matchLabels:
       app.kubernetes.io/name: holdfast-controller
+  policyTypes: [Ingress]
+  ingress:
+  - ports:
+    - port: 8081
+---
+# Allows kubelet probes and Prometheus scrapes only.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast-recovery
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast-recovery
   policyTypes: [Ingress]
   ingress:
   - ports:

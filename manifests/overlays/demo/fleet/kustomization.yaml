@@ -5,6 +5,8 @@ namespace: edge
 resources:
 - namespace.yaml
 - ../../../base/controller
+- ../../../base/recovery
+- ../../../base/endpoints
 - ../../../base/proxy
 - ../../../base/served
 - ../../../examples

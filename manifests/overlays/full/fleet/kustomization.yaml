@@ -4,6 +4,8 @@ namespace: edge
 resources:
 - namespace.yaml
 - ../../../base/controller
+- ../../../base/recovery
+- ../../../base/endpoints
 - ../../../base/proxy
 - ../../../base/served
 components:

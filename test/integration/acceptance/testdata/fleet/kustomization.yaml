@@ -1,5 +1,6 @@
 # The fleet of every acceptance test: the real controllers and proxies, and a template whose
-# rendering can be blocked. Each test sets its own namespace.
+# rendering can be blocked. Each test sets its own namespace. There is no recovery controller, so
+# that only a leader that cannot render starts pods, as in the decision records.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -17,3 +18,10 @@ patches:
     - op: replace
       path: /spec/template/spec/containers/0/lifecycle/preStop/sleep/seconds
       value: 5
+- target:
+    kind: Deployment
+    name: holdfast-controller
+  patch: |-
+    - op: add
+      path: /spec/template/spec/containers/0/args/-
+      value: --endpoint-namespaces=$(POD_NAMESPACE)

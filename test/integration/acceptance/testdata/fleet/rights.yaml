@@ -13,6 +13,13 @@ rules:
   resources: [secrets]
   resourceNames: [web-tls]
   verbs: [list, watch]
+# For sending endpoints.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -3,6 +3,8 @@ kind: Kustomization
 namespace: edge
 resources:
 - ../../../../../../manifests/base/controller
+- ../../../../../../manifests/base/recovery
+- ../../../../../../manifests/base/endpoints
 - ../../../../../../manifests/base/proxy
 - ../../../../../../manifests/base/served
 - ../../../../../../manifests/examples

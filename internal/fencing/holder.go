@@ -1,0 +1,9 @@
+package fencing
+
+import "strings"
+
+// RecoveryHolderSuffix follows the pod's name in the identity of a recovery controller. A pod's name has no underscore.
+const RecoveryHolderSuffix = "_recovery"
+
+// IsRecoveryHolder reports whether the holder of a Lease is a recovery controller, which starts pods but never renders.
+func IsRecoveryHolder(holder string) bool { return strings.Contains(holder, RecoveryHolderSuffix+"_") }

@@ -1,0 +1,9 @@
+package simulation
+
+import "testing"
+
+func TestRecoveryController_StartsPodExceptInStrictMode(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		runConverged(t, strict, (*schedule).runOutageWithoutControllers)
+	}
+}
