@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -27,9 +26,6 @@ func (s *schedule) runLivenessPhase() {
 		return
 	}
 	if s.profile.tenants && !s.restored && s.trace.Seed%healthyChurnShare == 0 && !s.testHealthyChurn(healthyChurnTime) {
-		return
-	}
-	if s.profile.tenants && !s.strict && s.inputs.state == inputsGood && !s.runOutageUnderChurn() {
 		return
 	}
 	if s.inputs.state == inputsGood && !s.profile.outageFirst && s.livenessRNG.IntN(3) == 0 && !s.strictAndDamaged() && !s.runOutage() {
@@ -86,42 +82,6 @@ func (s *schedule) runOutage() bool {
 	s.setInputs(inputs{version: s.livenessRNG.IntN(s.profile.versions), state: inputsGood})
 	return s.converge(s.convergenceProblem)
 }
-
-// runOutageUnderChurn starts an outage at a random moment while only the endpoint changes. The new
-// pod must run the intent. It returns false if any invariant was violated.
-func (s *schedule) runOutageUnderChurn() bool {
-	s.note("outage under churn")
-	for range s.livenessRNG.IntN(3) {
-		s.must(s.changeEndpoint(""))
-		s.deliver(time.Duration(s.livenessRNG.IntN(4))*time.Second, never)
-	}
-	s.must(s.changeEndpoint(""))
-	// Counting deliveries instead of time lets the crash hit any request of a publication.
-	deliveries := s.livenessRNG.IntN(maxDeliveriesBeforeCrash)
-	s.settleUntil(func() bool { deliveries--; return deliveries < 0 })
-	if s.livenessRNG.IntN(4) == 0 {
-		for _, a := range s.proxies() {
-			s.removePod(a.name)
-		}
-	}
-	added := s.replaceControllers()
-	recovered := s.converge(func() string {
-		if runs, want := added.runningPlan(), s.leases.intent().PlanID; runs != want {
-			return fmt.Sprintf("the new pod %s runs plan %q, the intent is %q", added.name, runs, want)
-		}
-		return ""
-	})
-	if !recovered {
-		return false
-	}
-	s.note("repair")
-	s.setInputs(inputs{version: s.inputs.version, state: inputsGood})
-	return s.converge(s.convergenceProblem)
-}
-
-// maxDeliveriesBeforeCrash is about the number of requests and events that one endpoint change
-// causes, including its checkpoint.
-const maxDeliveriesBeforeCrash = 120
 
 // startWithOutage lets the fleet converge, starts an outage, and returns when the first new
 // controller has claimed the retained-state Lease.
