@@ -28,23 +28,29 @@ type listener struct {
 }
 
 // checkNewListeners returns an error if HAProxy would certainly fail to bind an address of the staged set. It skips
-// the ports of the current set, because the worker holds them and hands them over.
+// the addresses of the current set, because the worker holds them and hands them over.
 func (a *agent) checkNewListeners(staged *fileSet) error {
-	held := map[uint16]bool{}
+	held := map[uint16][]netip.AddrPort{}
 	for _, l := range a.listenersOf(a.current) {
-		held[l.Address.Port()] = true
+		held[l.Address.Port()] = append(held[l.Address.Port()], l.Address)
 	}
 	for _, l := range a.listenersOf(staged) {
-		if held[l.Address.Port()] {
+		samePort := held[l.Address.Port()]
+		if slices.Contains(samePort, l.Address) {
 			continue
 		}
 		// Other errors are left to HAProxy. For example, its container may have a capability that the agent lacks.
-		if err := tryBind(l.Address); errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EADDRNOTAVAIL) {
+		switch err := tryBind(l.Address); {
+		case errors.Is(err, unix.EADDRINUSE) && slices.ContainsFunc(samePort, isInUse):
+			// The worker does not share the port with the agent, so the conflict may be with the worker itself.
+		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EINVAL):
 			return fmt.Errorf("%s:%d: cannot bind %s: %w", api.ConfigPath, l.Line, l.Address, err)
 		}
 	}
 	return nil
 }
+
+func isInUse(address netip.AddrPort) bool { return errors.Is(tryBind(address), unix.EADDRINUSE) }
 
 // listenersOf returns the listeners of a set. It returns none if the set is nil or cannot be read.
 func (a *agent) listenersOf(set *fileSet) []listener {
@@ -108,7 +114,7 @@ func parseBindAddress(address string) []netip.AddrPort {
 	ip := netip.IPv4Unspecified()
 	if host := strings.Trim(address[:colon], "[]"); host != "" && host != "*" {
 		var err error
-		if ip, err = netip.ParseAddr(host); err != nil || ip.Zone() != "" || ip.Is4In6() {
+		if ip, err = netip.ParseAddr(host); err != nil || ip.Zone() != "" {
 			return nil
 		}
 	}
@@ -123,7 +129,7 @@ func parseBindAddress(address string) []netip.AddrPort {
 	}
 	var addresses []netip.AddrPort
 	for port := first; port <= last; port++ {
-		addresses = append(addresses, netip.AddrPortFrom(ip, uint16(port)))
+		addresses = append(addresses, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
 	}
 	return addresses
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -56,7 +57,7 @@ func FuzzParseListeners(f *testing.F) {
 func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	p.mustLoad(p.output("before"))
+	p.mustLoad(p.withLiteralAddress("before"))
 	held, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer held.Close()
@@ -65,7 +66,14 @@ func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
 		must(t, err)
 		return int64(seen.Reloads)
 	}
-	for _, address := range []string{held.Addr().String(), fmt.Sprint(":", held.Addr().(*net.TCPAddr).Port), "192.0.2.1:8080"} {
+	neighbor, err := net.Listen("tcp", fmt.Sprint("127.0.0.77:", p.port))
+	must(t, err)
+	defer neighbor.Close()
+	for _, address := range []string{
+		held.Addr().String(), fmt.Sprint(":", held.Addr().(*net.TCPAddr).Port), "192.0.2.1:8080", "fe80::1:8080",
+		// Other addresses for a port on which HAProxy already listens.
+		fmt.Sprintf(`"192.0.2.77:%d" v6only`, p.port), fmt.Sprintf(`"2001:db8::77:%d" v6only`, p.port), neighbor.Addr().String(), fmt.Sprint(":", p.port),
+	} {
 		before := p.state(true)
 		want := reloads()
 		result := p.apply(output{api.ConfigPath: p.output("after")[api.ConfigPath] + "    bind " + address + "\n"})
@@ -74,4 +82,16 @@ func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
 			t.Errorf("bind %s: HAProxy was reloaded %d times, want %d", address, got, want)
 		}
 	}
+}
+
+func TestApply_AddsAddressToPortInUseByHAProxy(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	p.mustLoad(p.withLiteralAddress("before"))
+	p.mustLoad(output{api.ConfigPath: fmt.Sprintf("%s    bind 127.0.0.77:%d\n", p.config("after"), p.port)})
+}
+
+// withLiteralAddress returns an output whose listener the agent recognizes, although it is not told the pod's IP.
+func (p *pod) withLiteralAddress(body string) output {
+	return output{api.ConfigPath: strings.ReplaceAll(p.config(body), "${POD_IP}", "127.0.0.1")}
 }
