@@ -116,7 +116,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
 		{name: "affinity with TLS", objects: tlsIngress + sibling("/b", "affinity: cookie"), want: "0 a=works b=works"},
-		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported PathTaken Canary"},
+		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported Canary"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{

@@ -230,3 +230,38 @@ func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
 		t.Errorf("closed routes (-want +got):\n%s", diff)
 	}
 }
+
+func TestDecide_CanaryOwnsNothing(t *testing.T) {
+	const site = "x.example/ a_web_80"
+	const reported = site + "; AnnotationUnsupported a/canary"
+	tests := []struct{ name, canary, annotations, want string }{
+		{"older", "1 a/canary x.example/", "canary=true & canary-weight=0", reported},
+		{"other spelling", "1 a/canary x.example/", "canary=True", reported},
+		{"other paths", "3 a/canary =x.example/ x.example/api ~x.example/(a|b) default", "canary=true & use-regex=true", reported},
+		{"annotations for the host", "1 a/canary x.example/ tls:s", "canary=true & auth-tls-secret=x & server-snippet=x", reported},
+		{"waived", "1 a/canary x.example/api", "canary=true & " + AnnotationWaiver + "=" + ingressNginx + "canary", reported},
+		{"other namespace", "1 b/canary x.example/", "canary=true", site + "; AnnotationUnsupported b/canary"},
+		{"omitted", "held 1 a/canary x.example/", "canary=true", site},
+		{"no canary", "1 a/canary x.example/api", "canary=false", site + "; x.example/api/ a_web_80; AnnotationIgnored a/canary"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, "2 a/main x.example/; "+tc.canary)
+			slices.Concat(in.Ingresses, in.Omitted)[1].Annotations = annotationsOf(tc.annotations)
+			if diff := cmp.Diff(tc.want, summary(decide(t, in, Options{}))); diff != "" {
+				t.Errorf("result (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestDecide_QuarantinedPromotionOfCanaryClosesProtectedPaths(t *testing.T) {
+	in := inputOf(t, "1 a/main x.example/; 2 a/canary x.example/admin")
+	in.Ingresses[1].Annotations = annotationsOf("canary=true")
+	promoted := in.Ingresses[1].DeepCopy()
+	promoted.Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
+	in.RejectedIngresses = append(in.RejectedIngresses, promoted)
+	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, Options{}))); diff != "" {
+		t.Errorf("closed routes (-want +got):\n%s", diff)
+	}
+}

@@ -284,7 +284,7 @@ func (d *decision) declaredPathsOf(namespace string) map[string]declaredPaths {
 		}
 		parsed := parseAnnotations(c.Annotations, c.Ingress)
 		closed := parsed.closes()
-		for i, rule := range c.Spec.Rules {
+		for i, rule := range c.Spec.Rules[:len(c.hosts)] { // the other rules claim no host
 			if rule.HTTP == nil {
 				continue
 			}

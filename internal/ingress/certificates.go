@@ -112,9 +112,11 @@ func (k *KeyPair) isValidAt(now time.Time) bool {
 	return !now.Before(k.notBefore) && !now.After(k.notAfter)
 }
 
-// isBetter prefers a CA-signed certificate to a self-signed one, and then the one that expires
-// later.
-func (k *KeyPair) isBetter(than *KeyPair) bool {
+// isBetter prefers a certificate that is valid now, then a CA-signed one, and then the one that expires later.
+func (d *decision) isBetter(k, than *KeyPair) bool {
+	if valid := d.isValidNow(k); valid != d.isValidNow(than) {
+		return valid
+	}
 	if k.selfSigned != than.selfSigned {
 		return than.selfSigned
 	}
@@ -233,7 +235,7 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 					unusable.Insert(host)
 				case before.pair == nil || before.isDefault:
 					chosen[host] = own
-				case own.pair.isBetter(before.pair):
+				case d.isBetter(own.pair, before.pair):
 					chosen[host] = own
 					runnersUp[host] = append(runnersUp[host], before)
 				case own != before:
@@ -242,6 +244,18 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 				if secret != nil && secret.pair != nil && !secret.pair.covers(host) {
 					d.report(c.object(), ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
 				}
+			}
+		}
+	}
+	for host, first := range chosen {
+		for _, other := range runnersUp[host] {
+			d.scheduleSwitch(first.pair, other.pair)
+		}
+		// The default certificate stands in while none of the host's own is valid.
+		if !first.isDefault && fallback.pair != nil && fallback.pair.covers(host) {
+			d.scheduleSwitch(first.pair, fallback.pair)
+			if !d.isValidNow(first.pair) && d.isValidNow(fallback.pair) {
+				chosen[host] = fallback
 			}
 		}
 	}
@@ -267,6 +281,18 @@ func (d *decision) assignCertificates(ingresses []*ingressInfo) {
 	d.groupByCertificate(all, fallback)
 }
 
+// scheduleSwitch requests a render for the next time at which the choice between two certificates can change.
+func (d *decision) scheduleSwitch(preferred, other *KeyPair) {
+	for _, pair := range []*KeyPair{preferred, other} {
+		if d.nowFor(pair).Before(pair.notBefore) {
+			d.result.renderAgainBy(pair.notBefore)
+		}
+	}
+	if d.isValidNow(preferred) && other.notAfter.After(preferred.notAfter) {
+		d.result.renderAgainBy(preferred.notAfter.Add(time.Second))
+	}
+}
+
 // addSecondCertificates gives a host both an RSA and an ECDSA certificate if it has both. Clients then choose, so
 // both must be valid, and either both or neither self-signed.
 func (d *decision) addSecondCertificates(chosen map[string]candidate, runnersUp map[string][]candidate) map[string][]candidate {
@@ -277,20 +303,13 @@ func (d *decision) addSecondCertificates(chosen map[string]candidate, runnersUp 
 		for _, c := range runnersUp[host] {
 			switch {
 			case c.pair.algorithm != otherAlgorithm[first.pair.algorithm] || c.pair.selfSigned != first.pair.selfSigned:
-			case d.nowFor(c.pair).Before(c.pair.notBefore):
-				d.result.renderAgainBy(c.pair.notBefore)
-			case d.isValidNow(c.pair) && (second.pair == nil || c.pair.isBetter(second.pair)):
+			case d.isValidNow(c.pair) && (second.pair == nil || d.isBetter(c.pair, second.pair)):
 				second = c
 			}
 		}
-		switch {
-		case second.pair == nil:
-			all[host] = []candidate{first}
-		case d.nowFor(first.pair).Before(first.pair.notBefore):
-			all[host] = []candidate{second}
-			d.result.renderAgainBy(first.pair.notBefore)
-		default:
-			all[host] = []candidate{first, second}
+		all[host] = []candidate{first}
+		if second.pair != nil {
+			all[host] = append(all[host], second)
 			d.result.renderAgainBy(second.pair.notAfter.Add(time.Second))
 		}
 	}

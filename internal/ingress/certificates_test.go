@@ -266,3 +266,44 @@ func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
 		t.Error("the wildcard's certificate is served for the victim's host")
 	}
 }
+
+func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
+	valid := func(name string, from, until int) *Secret {
+		return notBefore(secretOf(t, name, until, "x.example"), from)
+	}
+	tests := []struct {
+		name    string
+		secrets []*Secret
+		// want has the Secret that is served now, and each change at a time of RenderAgainAt.
+		want string
+	}{
+		{"newer Ingress", []*Secret{valid("a/s", 2020, 2028), valid("a/t", 2027, 2030)}, "2026 s, 2027 t"},
+		{"older Ingress", []*Secret{valid("a/t", 2020, 2028), valid("a/s", 2027, 2030)}, "2026 t, 2027 s"},
+		{"self-signed", []*Secret{selfSigned(valid("a/s", 2020, 2036)), valid("a/t", 2027, 2030)}, "2026 s, 2027 t, 2030 s"},
+		{"none is valid yet", []*Secret{valid("a/s", 2027, 2029), valid("a/t", 2028, 2030)}, "2026 t, 2027 s, 2028 t"},
+		{"default certificate", []*Secret{valid("edge/d", 2020, 2036), valid("a/t", 2027, 2030)}, "2026 d, 2027 t, 2030 d"},
+		{"default certificate for another host", []*Secret{secretOf(t, "edge/d", 2036, "y.example"), valid("a/t", 2027, 2030)}, "2026 t"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, "1 a/one x.example tls:s; 2 a/two x.example tls:t")
+			in.Secrets = tc.secrets
+			var got []string
+			last := ""
+			for !in.Now.IsZero() {
+				result := decide(t, in, Options{DefaultCertificate: Object{"Secret", "edge", "d"}})
+				for _, c := range result.Certificates {
+					if slices.Contains(c.Hosts, "x.example") && c.Secret.Name != last {
+						last = c.Secret.Name
+						got = append(got, fmt.Sprint(in.Now.Year(), " ", last))
+					}
+				}
+				in.Now = result.RenderAgainAt
+				in.Served = result.ServedCertificates
+			}
+			if diff := cmp.Diff(tc.want, strings.Join(got, ", ")); diff != "" {
+				t.Errorf("served Secrets (-want +got):\n%s", diff)
+			}
+		})
+	}
+}

@@ -173,7 +173,7 @@ func (d *decision) chooseClientPolicies() {
 			rejected = c.Ingress
 		}
 		a := clientAuthOf(rejected)
-		if a == nil || c.terminating {
+		if a == nil || c.ignored {
 			continue
 		}
 		for _, key := range d.policyHosts(rejected) {

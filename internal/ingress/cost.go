@@ -197,7 +197,7 @@ func (d *decision) countUsage() {
 		u.Bytes += bytes
 	}
 	secrets := d.secretsByName()
-	served := d.served()
+	served := slices.DeleteFunc(slices.Clone(d.ingresses), func(c *ingressInfo) bool { return !d.isAdmitted(c) })
 	for _, c := range served {
 		charge(c.Namespace, c.cost.routes(), 0)
 		if c.hasHost {

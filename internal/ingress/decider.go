@@ -56,7 +56,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 			if c.isServed() {
 				d.addRoutes(c)
 			}
-			if !c.terminating {
+			if !c.ignored {
 				d.closeBypasses(c)
 			}
 		}
@@ -86,7 +86,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 	d.result.Served = slices.Grow([]*networkingv1.Ingress(nil), len(d.ingresses))
 	d.result.Unserved = nil
 	for _, c := range d.ingresses {
-		if c.isServed() {
+		if d.isAdmitted(c) {
 			d.result.Served = append(d.result.Served, c.Ingress)
 		}
 		if !c.hasHost {

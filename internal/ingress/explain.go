@@ -54,7 +54,7 @@ func (e *Explanation) MissingEntries(namespace string) map[string][]string {
 	add := func(option, entry string) { missing[option] = append(missing[option], entry) }
 	d := e.d
 	for _, c := range d.ingresses {
-		if namespace != "" && c.Namespace != namespace {
+		if c.ignored || namespace != "" && c.Namespace != namespace {
 			continue
 		}
 		isHostless := len(c.Spec.Rules) == 0 || slices.ContainsFunc(c.Spec.Rules, func(r networkingv1.IngressRule) bool { return r.Host == "" })

@@ -66,7 +66,7 @@ func (o *hostOwners) ownerOf(host string) string {
 func (d *decision) claimHosts(created []*ingressInfo) {
 	for _, c := range created {
 		d.ingresses = append(d.ingresses, c)
-		if c.terminating {
+		if c.ignored {
 			continue
 		}
 		for i := range c.Spec.Rules {

@@ -108,9 +108,9 @@ type ingressInfo struct {
 	*networkingv1.Ingress
 	hosts   []string
 	omitted bool
-	// terminating is true if the namespace is being deleted. The Ingress then has no effect.
-	terminating bool
-	parsed      annotations
+	// ignored is true for a canary Ingress, and if the namespace is being deleted. The Ingress then has no effect.
+	ignored bool
+	parsed  annotations
 	// closed is true if all requests for the Ingress get 403.
 	closed bool
 	// clientAuthErr explains why the auth-tls annotations cannot be enforced.
@@ -183,7 +183,8 @@ func newDecision(in *Input, options *Options) *decision {
 func (d *decision) selectIngresses(accepted, omitted []*networkingv1.Ingress) (out []*ingressInfo) {
 	for at, i := range slices.Concat(accepted, omitted) {
 		if d.matchesClass(i) {
-			c := &ingressInfo{Ingress: i, accepted: i, omitted: at >= len(accepted), terminating: d.terminating[i.Namespace]}
+			c := &ingressInfo{Ingress: i, accepted: i, omitted: at >= len(accepted), ignored: d.terminating[i.Namespace]}
+			d.ignoreCanary(c)
 			d.applyRemovals(c)
 			out = append(out, c)
 		}
@@ -196,9 +197,12 @@ func byAge(a, b *ingressInfo) int {
 	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 }
 
-func (c *ingressInfo) isServed() bool { return !c.omitted && !c.terminating }
+func (c *ingressInfo) isServed() bool { return !c.omitted && !c.ignored }
 
-// served returns the Ingresses that are neither omitted nor in a terminating namespace.
+// isAdmitted is like isServed, but includes canaries, which get events and count toward limits.
+func (d *decision) isAdmitted(c *ingressInfo) bool { return !c.omitted && !d.terminating[c.Namespace] }
+
+// served returns the Ingresses that are neither omitted nor ignored.
 func (d *decision) served() []*ingressInfo {
 	return slices.DeleteFunc(slices.Clone(d.ingresses), func(c *ingressInfo) bool { return !c.isServed() })
 }

@@ -223,7 +223,7 @@ const (
 	// applications can notice, or that was waived.
 	ReasonAnnotationNotApplied Reason = "AnnotationNotApplied"
 	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
-	// has an unsupported annotation.
+	// has an unsupported annotation. It also reports an ignored canary Ingress.
 	ReasonAnnotationUnsupported Reason = "AnnotationUnsupported"
 	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
 	// invalid value.
