@@ -231,17 +231,25 @@ func (c *container) restartGracePeriod() time.Duration {
 	return corev1.DefaultTerminationGracePeriodSeconds * time.Second
 }
 
-// terminate runs the preStop hook, sends SIGTERM, and sends SIGKILL once limit is done. Time spent
+// terminate runs the preStop hook, sends the stop signal, and sends SIGKILL once limit is done. Time spent
 // in the hook counts against the limit.
 func (c *container) terminate(ctx context.Context, running *process.Process, limit context.Context) {
 	c.preStop(ctx, running, limit)
-	running.Signal(syscall.SIGTERM)
+	running.Signal(c.stopSignal())
 	select {
 	case <-running.Done():
 	case <-limit.Done():
 		running.Kill()
 		<-running.Done()
 	}
+}
+
+// stopSignal stands in for the STOPSIGNAL of an image. HAProxy's images set SIGUSR1, which lets requests finish.
+func (c *container) stopSignal() syscall.Signal {
+	if filepath.Base(c.spec.Command[0]) == "haproxy" {
+		return syscall.SIGUSR1
+	}
+	return syscall.SIGTERM
 }
 
 // recordExit records the terminated state of a run.
