@@ -130,7 +130,7 @@ func (l *loop) startTrial(ctx, renderCtx context.Context, e core.StartTrial) cor
 	}
 	trial := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence)}
 	if !record.Search && !record.WithoutProbes {
-		trial.Probes = agentProbes(l.revisions.newest.spec, l.revisions.intendedSpec())
+		trial.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.intendedSpec()))
 	}
 	l.fleet.StartCanary(trial)
 	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "search", record.Search)

@@ -71,7 +71,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	t.loop = &loop{
 		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
-		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started,
+		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started, pods: c.pods,
 		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
 		intent:    &intentWriter{templateUID: string(template.UID), term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},

@@ -34,6 +34,7 @@ type loop struct {
 	store          *store.Store
 	intent         *intentWriter
 	fleet          *fleet.Fleet
+	pods           *fleet.Discovery
 	publisher      *publish.Publisher
 	reporter       *reporter
 	fleetReporter  *fleetReporter

@@ -23,12 +23,10 @@ spec:
     fallback: {apiVersion: v1, resources: secrets, fieldSelector: "metadata.name=holdfast-fallback-certificate,type!=kubernetes.io/tls"}
     # Other Secrets are watched one by one, and only while a served Ingress names them.
     referenced: {apiVersion: v1, resources: secrets, namespaces: ["*"], fieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"}
-  # A change to this template is rejected if it breaks one of these probes on the first pod. If you
-  # move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
+  # A change to this template is rejected if it breaks one of these probes, or one of the kubelet's, on the
+  # first pod. If you move a port on purpose, change its probe in the same edit. See docs/concepts/canary.md.
   rollout:
     probes:
-    - {name: ready, protocol: HTTP, port: 8404, path: /ready, expectedStatus: 200}
-    - {name: live, protocol: HTTP, port: 8404, path: /healthz, expectedStatus: 200}
     # The listeners get TCP probes, because their responses and certificates depend on the Ingresses.
     - {name: http, protocol: TCP, port: 8080}
     - {name: https, protocol: TCP, port: 8443}

@@ -60,8 +60,8 @@ func TestChart_ProxyPlacementAndPorts(t *testing.T) {
 			proxy + container + "ports.1":                            "{name: https, containerPort: 443}",
 			template + settings + "httpPort":                         "80",
 			template + settings + "httpsPort":                        "443",
-			template + " spec.rollout.probes.2.port":                 "80",
-			template + " spec.rollout.probes.3.port":                 "443",
+			template + " spec.rollout.probes.0.port":                 "80",
+			template + " spec.rollout.probes.1.port":                 "443",
 			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1.ports": "[{port: 80}, {port: 443}, {port: 8404}]",
 		}},
 		{"addresses", "proxy: {service: {type: LoadBalancer, loadBalancerIP: 192.0.2.1, ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]}}", map[string]string{

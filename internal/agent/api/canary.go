@@ -43,9 +43,9 @@ type Probe struct {
 	Required bool `json:"required,omitempty"`
 }
 
-// Limits on probes. They match the schema of spec.rollout.probes.
+// Limits on probes. They match the schema of spec.rollout.probes, except that MaxProbes leaves room for the kubelet's.
 const (
-	MaxProbes         = 16
+	MaxProbes         = 32
 	maxProbeNameBytes = 63
 	maxProbeHostBytes = 253
 	maxProbePathBytes = 256
@@ -60,7 +60,8 @@ var (
 	probePath = regexp.MustCompile(`^/([-A-Za-z0-9._~!$&()*+,;=:@/?]|%[0-9A-Fa-f]{2})*$`)
 )
 
-func (c *Canary) validate() error {
+// Validate returns an error if an agent would refuse the probes.
+func (c *Canary) Validate() error {
 	if len(c.Probes) > MaxProbes {
 		return fieldError("canary.probes", "%d probes exceed the limit of %d", len(c.Probes), MaxProbes)
 	}

@@ -46,7 +46,7 @@ func (m *Manifest) ValidateAfter(valid []File) error {
 		return err
 	}
 	if m.Canary != nil {
-		if err := m.Canary.validate(); err != nil {
+		if err := m.Canary.Validate(); err != nil {
 			return err
 		}
 	}

@@ -170,7 +170,7 @@ func incarnation(pod *corev1.Pod) string {
 // discovery does not use.
 func TrimPod(object any) (any, error) {
 	if pod, ok := object.(*corev1.Pod); ok {
-		pod.Spec = corev1.PodSpec{}
+		pod.Spec = corev1.PodSpec{Containers: trimContainers(pod.Spec.Containers)}
 		pod.Annotations = nil
 		pod.ManagedFields = nil
 	}

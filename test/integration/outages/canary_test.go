@@ -28,7 +28,8 @@ import (
 // This file has the scenarios in which a valid template goes to a canary pod first.
 
 const (
-	statusPort = "8404"
+	statusPort      = "8404"
+	otherStatusPort = "8406"
 	// canaryRequestInterval is the resolution with which the failures of a canary pod are timed.
 	canaryRequestInterval = 10 * time.Millisecond
 	// goodChanges is the number of template changes that are timed with a canary, and without one.
@@ -43,7 +44,7 @@ type proxyRequest func(ctx context.Context, proxy *corev1.Pod) error
 // harmfulEdit is a replacement in the template that haproxy -c accepts.
 type harmfulEdit struct {
 	from, to string
-	// probe is the library's probe that must fail, and breaks is a request that the edit breaks.
+	// probe is the probe that must fail, and breaks is a request that the edit breaks.
 	probe  string
 	breaks proxyRequest
 }
@@ -53,10 +54,48 @@ type harmfulEdit struct {
 func readinessPathRenamed(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	s.serve(shop)
-	s.rejectByCanary(shop, harmfulEdit{from: "{ path /ready }", to: "{ path /readyz }", probe: "ready", breaks: func(ctx context.Context, proxy *corev1.Pod) error {
-		_, err := s.core.Pods(fleetNamespace).ProxyGet("http", proxy.Name, statusPort, "/ready", nil).DoRaw(ctx)
+	s.rejectByCanary(shop, harmfulEdit{from: "{ path /ready }", to: "{ path /readyz }", probe: "kubelet-readiness", breaks: s.getReady(statusPort)})
+	return s.restoreTemplate
+}
+
+func (s *scenario) getReady(port string) proxyRequest {
+	return func(ctx context.Context, proxy *corev1.Pod) error {
+		_, err := s.core.Pods(fleetNamespace).ProxyGet("http", proxy.Name, port, "/ready", nil).DoRaw(ctx)
 		return err
-	}})
+	}
+}
+
+// statusPortReplaced replaces the status port in the template, but not in the pods. Only the kubelet's probes name it.
+func statusPortReplaced(s *scenario) (repair func()) {
+	shop := s.newSite(bystander, "shop")
+	s.serve(shop)
+	s.rejectByCanary(shop, harmfulEdit{from: ":" + statusPort, to: ":" + otherStatusPort, probe: "kubelet-readiness", breaks: s.getReady(statusPort)})
+	return s.restoreTemplate
+}
+
+// statusPortMovedInSteps follows "Move the status port" in docs/concepts/canary.md, and then moves the port back.
+// The replaced proxies must finish their requests.
+func statusPortMovedInSteps(s *scenario) (repair func()) {
+	listenOn := func(ports ...string) {
+		const address = "{{ . }}:"
+		marker := strings.Join(ports, "-")
+		s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+			spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, address+statusPort, address+strings.Join(ports, ","+address))
+			addMarker(spec, marker)
+		})
+		s.awaitMarker(marker)
+	}
+	moveTo := func(port string) {
+		listenOn(statusPort, otherStatusPort)
+		s.underSlowRequests("", func() {
+			kubectl(s.t, "", "-n", fleetNamespace, "patch", "deployment", proxyDeployment, "--type=json", "-p",
+				`[{"op": "replace", "path": "/spec/template/spec/containers/0/ports/2/containerPort", "value": `+port+`}]`)
+		})
+		s.awaitRolledOut(proxyDeployment)
+		listenOn(port)
+	}
+	moveTo(otherStatusPort)
+	moveTo(statusPort)
 	return s.restoreTemplate
 }
 

@@ -51,6 +51,8 @@ var scenarios = []namedScenario{
 	{"RequiredConfigMapDeleted", requiredConfigMapDeleted, fleetReady},
 	{"TemplateRecreated", templateRecreated, noView},
 	{"ReadinessPathRenamed", readinessPathRenamed, templateRejected},
+	{"StatusPortReplaced", statusPortReplaced, templateRejected},
+	{"StatusPortMovedInSteps", statusPortMovedInSteps, fleetReady},
 	{"HTTPSPortMoved", httpsPortMoved, templateRejected},
 	{"GoodTemplateChange", goodTemplateChange, fleetReady},
 	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady},
