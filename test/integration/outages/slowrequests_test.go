@@ -77,7 +77,7 @@ func (c *client) post(ctx context.Context, transport *http.Transport, s *site, s
 // are not reachable, it connects to a random Ready proxy instead.
 func (c *client) throughService() *http.Transport {
 	return &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		if c.forwards == nil {
+		if c.forwards == nil && *kubeContext != "" { // the development cluster has no kube-proxy
 			service, err := c.cluster.core.Services(fleetNamespace).Get(ctx, proxyDeployment, metav1.GetOptions{})
 			if err != nil {
 				return nil, err
