@@ -1,6 +1,9 @@
 package server
 
-import "sync"
+import (
+	"net/netip"
+	"sync"
+)
 
 // These limits bound the requests that wait for one method of authentication, and with them the memory.
 const (
@@ -8,49 +11,98 @@ const (
 	// Once maxWaiting requests wait, only namespaces with fewer than reservedPerNamespace are admitted.
 	maxWaiting           = 768
 	reservedPerNamespace = 16
+	// A request whose client or host has fewer than maxQuiet waiting requests may exceed both maximums by
+	// reservedForQuiet, so that a flood does not lock it out.
+	maxQuiet         = 8
+	reservedForQuiet = 256
+
+	// ipv6ClientBits is the size of the network that one client usually controls.
+	ipv6ClientBits = 64
 )
 
-// admission keeps the requests of one namespace from displacing those of another. The zero value is ready for use.
+// admission keeps the requests of one namespace, host or client from displacing those of another. The zero value is
+// ready for use.
 type admission struct {
 	mu      sync.Mutex
-	waiting int
-	tenants map[string]*tenant
+	waiting map[group]int
+	// turns has a semaphore for each group with waiting requests.
+	turns map[group]chan struct{}
 }
 
-// tenant is a namespace that has waiting requests.
-type tenant struct {
-	waiting int
-	// turn is a semaphore for work of which a namespace may do only one piece at a time.
-	turn chan struct{}
+// group identifies a set of requests.
+type group struct {
+	scope                   scope
+	namespace, site, client string
 }
 
-// enter admits a request, and returns the semaphore of its namespace. If ok is true, the caller must call leave.
-func (a *admission) enter(namespace string) (turn chan struct{}, ok bool) {
+// scope says what the requests of a group have in common. A request waits for its turns in this order.
+type scope int
+
+const (
+	sameClientAndSite scope = iota
+	sameClient
+	sameSite
+	sameNamespace
+	allRequests
+)
+
+// groupsOf returns the groups of a request, indexed by scope.
+func groupsOf(namespace string, r *request) []group {
+	client := r.Client
+	if address, err := netip.ParseAddr(client); err == nil && address.Unmap().Is6() {
+		client = netip.PrefixFrom(address, ipv6ClientBits).Masked().String()
+	}
+	return []group{
+		{sameClientAndSite, namespace, r.site, client},
+		{sameClient, namespace, "", client},
+		{sameSite, namespace, r.site, ""},
+		{sameNamespace, namespace, "", ""},
+		{allRequests, "", "", ""},
+	}
+}
+
+// enter admits a request, and returns the semaphores of its groups. A channel serves its waiting senders in order, so
+// the groups take turns if each request acquires them in order. If ok is true, the caller must call leave.
+func (a *admission) enter(groups []group) (turns []chan struct{}, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.tenants == nil {
-		a.tenants = map[string]*tenant{}
+	if a.waiting == nil {
+		a.waiting = map[group]int{}
+		a.turns = map[group]chan struct{}{}
 	}
-	t := a.tenants[namespace]
-	if t == nil {
-		t = &tenant{turn: make(chan struct{}, 1)}
-		a.tenants[namespace] = t
-	}
-	if t.waiting >= maxWaitingPerNamespace || a.waiting >= maxWaiting && t.waiting >= reservedPerNamespace {
+	if !a.hasRoom(groups) {
 		return nil, false
 	}
-	t.waiting++
-	a.waiting++
-	return t.turn, true
+	for _, g := range groups {
+		if a.waiting[g] == 0 {
+			a.turns[g] = make(chan struct{}, 1)
+		}
+		a.waiting[g]++
+		turns = append(turns, a.turns[g])
+	}
+	return turns, true
 }
 
-func (a *admission) leave(namespace string) {
+func (a *admission) hasRoom(groups []group) bool {
+	waiting := func(s scope) int { return a.waiting[groups[s]] }
+	if waiting(sameNamespace) < reservedPerNamespace {
+		return true
+	}
+	extra := 0
+	if min(waiting(sameClient), waiting(sameSite)) < maxQuiet {
+		extra = reservedForQuiet
+	}
+	return waiting(sameNamespace) < maxWaitingPerNamespace+extra && waiting(allRequests) < maxWaiting+extra
+}
+
+func (a *admission) leave(groups []group) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.waiting--
-	t := a.tenants[namespace]
-	t.waiting--
-	if t.waiting == 0 {
-		delete(a.tenants, namespace)
+	for _, g := range groups {
+		a.waiting[g]--
+		if a.waiting[g] == 0 {
+			delete(a.waiting, g)
+			delete(a.turns, g)
+		}
 	}
 }

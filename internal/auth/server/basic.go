@@ -27,12 +27,10 @@ const (
 	maxRemembered = 10_000
 )
 
-// basicAuth checks passwords. Hashing uses at most one core, on which the namespaces take turns.
+// basicAuth checks passwords. Hashing uses at most one core, on which namespaces, hosts and clients take turns.
 type basicAuth struct {
 	dir       string
 	admission admission
-	// core is a semaphore. A channel serves its waiting senders in order.
-	core chan struct{}
 	// verified has a MAC of each user, hash and password that matched. A changed hash therefore applies at once.
 	verified *lru.Cache
 	macKey   []byte
@@ -40,7 +38,7 @@ type basicAuth struct {
 }
 
 func newBasicAuth(dir string) *basicAuth {
-	return &basicAuth{dir: dir, core: make(chan struct{}, 1), verified: lru.New(maxRemembered), macKey: []byte(rand.Text()), matches: matchesHash}
+	return &basicAuth{dir: dir, verified: lru.New(maxRemembered), macKey: []byte(rand.Text()), matches: matchesHash}
 }
 
 var quotedString = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
@@ -71,13 +69,14 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 		return accepted
 	}
 
-	// 3. Wait for the namespace's turn, and then for the core.
-	turn, ok := b.admission.enter(p.Namespace)
+	// 3. Wait for the turn of the client, the host and the namespace, and then for the core.
+	groups := groupsOf(p.Namespace, r)
+	turns, ok := b.admission.enter(groups)
 	if !ok {
 		return overloaded
 	}
-	defer b.admission.leave(p.Namespace)
-	for _, semaphore := range []chan struct{}{turn, b.core} {
+	defer b.admission.leave(groups)
+	for _, semaphore := range turns {
 		select {
 		case semaphore <- struct{}{}:
 			defer func() { <-semaphore }()

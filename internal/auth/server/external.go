@@ -76,10 +76,11 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 	if target == (policy.Target{}) {
 		return verdict{status: http.StatusForbidden}
 	}
-	if _, ok := e.admission.enter(p.Namespace); !ok {
+	groups := groupsOf(p.Namespace, r)
+	if _, ok := e.admission.enter(groups); !ok {
 		return overloaded
 	}
-	defer e.admission.leave(p.Namespace)
+	defer e.admission.leave(groups)
 	subrequest, ok := newSubrequest(p.External, r)
 	if !ok {
 		return verdict{status: http.StatusBadRequest}

@@ -86,13 +86,55 @@ func TestBasicAuth_FloodDelaysOtherNamespacesByOneHash(t *testing.T) {
 	})
 }
 
+func TestBasicAuth_ClientsAndHostsTakeTurns(t *testing.T) {
+	// The flood replaces # with a number. The sign-in is for the host b.
+	for _, tc := range []struct{ name, floodClient, floodSite, client string }{
+		{"another client and host", "192.0.2.1", "a", "192.0.2.200"},
+		{"the same host", "192.0.2.1", "b", "192.0.2.200"},
+		{"the same address", "192.0.2.1", "a", "192.0.2.1"},
+		{"a flood of many hosts", "192.0.2.1", "a#", "192.0.2.200"},
+		{"a flood from many addresses", "192.0.2.#", "a", "192.0.2.200"},
+		{"a flood from an IPv6 network", "2001:db8::#", "b", "2001:db8:1::1"},
+		{"mapped addresses", "::ffff:192.0.2.1", "b", "::ffff:192.0.2.200"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := t.TempDir()
+				writeFile(t, dir, "users", "ann:right\n")
+				s := New(dir)
+				s.basic.matches = func(hash, password string) bool {
+					time.Sleep(time.Second)
+					return hash == password
+				}
+				try := func(client, site, credentials string) int {
+					r := newRequest(policy.Policy{Namespace: "shop", Basic: &policy.Basic{File: "users"}}, credentials)
+					r.Client = client
+					r.site = site
+					return s.authenticate(t.Context(), r).status
+				}
+				var flood sync.WaitGroup
+				defer flood.Wait()
+				for i := range 600 {
+					numbered := strings.NewReplacer("#", fmt.Sprint(i%30)).Replace
+					flood.Go(func() { try(numbered(tc.floodClient), numbered(tc.floodSite), "ann:wrong") })
+					synctest.Wait()
+				}
+				began := time.Now()
+				if status := try(tc.client, "b", "ann:right"); status != http.StatusOK || time.Since(began) != 2*time.Second {
+					t.Errorf("status %d after %s, want 200 after two hashes", status, time.Since(began))
+				}
+			})
+		})
+	}
+}
+
 func TestAdmission_ReservesRoomForEveryNamespace(t *testing.T) {
 	var a admission
 	var got []int
 	for _, namespace := range []string{"a", "b", "c", "d", "e"} {
 		admitted := 0
 		for range maxWaiting {
-			if _, ok := a.enter(namespace); ok {
+			if _, ok := a.enter(groupsOf(namespace, &request{})); ok {
 				admitted++
 			}
 		}
