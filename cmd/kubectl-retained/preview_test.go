@@ -82,6 +82,15 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "absent passwords", objects: sibling("/", "auth-type: basic", "auth-secret: users"), want: "0 b=works"},
 		{name: "absent password map", objects: sibling("/", "auth-type: basic", "auth-secret: users", "auth-secret-type: auth-map"), want: "0 b=works"},
 		{name: "absent authentication Service", objects: sibling("/", "auth-url: 'http://login.a.svc:4180/'"), want: "0 b=works"},
+		{name: "large tokens", objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"), want: "1 b=differs AuthResponseSize"},
+		{
+			name: "large tokens everywhere", want: "1 a=works b=differs AuthResponseSize",
+			objects: plainIngress + sibling("/b", "auth-url: 'http://login/'") + nginxConfigMap("proxy-buffer-size: 1M"),
+		},
+		{
+			name: "room for large tokens", settings: "ingress: {authResponseBytes: 16384}", want: "0 b=works",
+			objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"),
+		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},

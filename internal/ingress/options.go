@@ -10,6 +10,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holdfast-project/holdfast/internal/auth/policy"
 )
 
 // Options are the operator's settings, from templatingSettings.extraContext.ingress.
@@ -58,6 +60,9 @@ type Options struct {
 	// AuthURLs are the authentication servers that every namespace may name in auth-url. An entry
 	// without a path, or whose path ends with a slash, also allows the paths below it.
 	AuthURLs []string `json:"authURLs"`
+	// AuthResponseBytes is the room that the Ingress library reserves in each of HAProxy's buffers for the
+	// headers from an authentication server. By default, they share 8 KiB with all other added headers.
+	AuthResponseBytes int `json:"authResponseBytes"`
 
 	authURLs          []*authURL
 	trustedProxies    []netip.Prefix
@@ -114,6 +119,9 @@ func (o *Options) Complete() error {
 		if namespace != "*" && len(validation.IsDNS1123Label(namespace)) > 0 || limits.Routes < 0 || limits.Endpoints < 0 {
 			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
+	}
+	if o.AuthResponseBytes < 0 || o.AuthResponseBytes > policy.MaxResponseBytes {
+		return fmt.Errorf("authResponseBytes: expected a number from 0 to %d", policy.MaxResponseBytes)
 	}
 	if err := o.parseAuthURLs(); err != nil {
 		return err

@@ -104,9 +104,12 @@ func (p *preview) compareController() {
 	if len(configMaps) < max(1, len(named)) {
 		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
 	}
+	bufferSize := ""
 	for _, c := range configMaps {
 		p.compareConfigMap(c)
+		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
+	p.compareAuthBuffers(bufferSize)
 }
 
 func configMapObject(c *corev1.ConfigMap) ingress.Object {

@@ -72,6 +72,7 @@ const (
 	findingCapacity      = "CapacityExceeded"
 	findingClass         = "ClassMissing"
 	findingPathMatching  = "PathMatching"
+	findingAuthResponse  = "AuthResponseSize"
 	findingBodySize      = "BodySize"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"

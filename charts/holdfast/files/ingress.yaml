@@ -573,9 +573,11 @@ spec:
           # The agent sets this variable when its pod is deleted.
           set-var proc.terminating bool(false)
           {{- if or (lt (int .maxHeaderBytes) 8192) (gt (int .maxHeaderBytes) 262144) }}{{ fail "maxHeaderBytes must be between 8192 and 262144" }}{{ end }}
+          {{- $reserved := max 8192 (add (dig "authResponseBytes" 0 .ingress) 2048) }}
           # A part of each buffer is reserved for the headers that rules add.
-          tune.bufsize {{ add .maxHeaderBytes 8192 }}
-          tune.maxrewrite 8192
+          {{- /* HAProxy reserves at most half of a buffer. */}}
+          tune.bufsize {{ add (max .maxHeaderBytes $reserved) $reserved }}
+          tune.maxrewrite {{ $reserved }}
           # Required by normalize-uri.
           expose-experimental-directives
           # Current browsers do not support older versions either.

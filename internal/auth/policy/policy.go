@@ -42,6 +42,9 @@ type External struct {
 	SignIn Template `json:"signIn,omitempty"`
 }
 
+// MaxResponseBytes bounds the headers of an authentication server's response.
+const MaxResponseBytes = 64 << 10
+
 // AllHosts is a key of External.Targets.
 const AllHosts = ""
 

@@ -31,8 +31,8 @@ const (
 	maxSends = 2
 	// maxAttempts bounds all attempts. During a rollout, several listed pods may already be gone.
 	maxAttempts = 10
-	// maxResponseBytes bounds the headers of a response, and the body that is read to reuse the connection.
-	maxResponseBytes = 64 << 10
+	// maxBodyBytes bounds the body that is read to reuse the connection.
+	maxBodyBytes = 64 << 10
 	// bodyTimeout bounds the wait for that body.
 	bodyTimeout = 100 * time.Millisecond
 )
@@ -59,7 +59,7 @@ func newTransport(connectTimeout time.Duration, config *tls.Config) *http.Transp
 		TLSClientConfig:        config,
 		TLSHandshakeTimeout:    remoteConnectTimeout,
 		DisableCompression:     true,
-		MaxResponseHeaderBytes: maxResponseBytes,
+		MaxResponseHeaderBytes: policy.MaxResponseBytes,
 		MaxIdleConns:           maxWaiting,
 		MaxIdleConnsPerHost:    maxWaitingPerNamespace,
 		IdleConnTimeout:        30 * time.Second,
@@ -95,7 +95,7 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 	// After the status 101, the body is the connection itself, which the context does not interrupt.
 	if response.StatusCode >= http.StatusOK {
 		defer time.AfterFunc(bodyTimeout, cancel).Stop()
-		_, _ = io.CopyN(io.Discard, response.Body, maxResponseBytes)
+		_, _ = io.CopyN(io.Discard, response.Body, maxBodyBytes)
 	}
 	return interpret(p.External, r, response)
 }

@@ -23,6 +23,11 @@ import (
 const (
 	frameHello  = 1
 	frameNotify = 3
+	frameAck    = 103
+	// flagFinal marks a frame that is not fragmented.
+	flagFinal = 1
+	// frameLengthBytes is the size of the length that precedes a frame.
+	frameLengthBytes = 4
 	// framePrefixBytes is the size of a frame's type and flags.
 	framePrefixBytes = 5
 	// maxFrameBytes bounds a request's headers and policy. HAProxy's tune.bufsize is usually lower.
@@ -37,6 +42,16 @@ type frame struct {
 	payload    []byte
 }
 
+// encode returns the frame with its length. The library's encoder is limited to 64 KiB.
+func (f *frame) encode() []byte {
+	data := append(make([]byte, frameLengthBytes), f.kind, 0, 0, 0, flagFinal)
+	data = appendVarint(data, f.stream)
+	data = appendVarint(data, f.id)
+	data = append(data, f.payload...)
+	binary.BigEndian.PutUint32(data, uint32(len(data)-frameLengthBytes))
+	return data
+}
+
 // serveConnection answers one frame at a time. The server does not offer pipelining, so HAProxy opens a connection for
 // each concurrent request.
 func (s *Server) serveConnection(ctx context.Context, connection io.ReadWriter) (err error) {
@@ -48,6 +63,7 @@ func (s *Server) serveConnection(ctx context.Context, connection io.ReadWriter) 
 	}()
 	in := bufio.NewReader(connection)
 	out := bufio.NewWriter(connection)
+	frameLimit := 0
 	for {
 		f, err := readFrame(in)
 		switch {
@@ -56,9 +72,9 @@ func (s *Server) serveConnection(ctx context.Context, connection io.ReadWriter) 
 		case err != nil:
 			return nil // HAProxy has closed the connection.
 		case f.kind == frameHello:
-			err = answerHello(out, f)
+			frameLimit, err = answerHello(out, f)
 		case f.kind == frameNotify:
-			err = s.answerNotify(ctx, out, f)
+			err = s.answerNotify(ctx, out, f, frameLimit)
 		default:
 			return nil // HAProxy announces that it closes the connection.
 		}
@@ -92,27 +108,41 @@ func readFrame(in io.Reader) (*frame, error) {
 	return f, nil
 }
 
-func answerHello(out io.Writer, f *frame) error {
+// answerHello returns the size in bytes of the largest frame that HAProxy accepts.
+func answerHello(out io.Writer, f *frame) (frameLimit int, err error) {
 	var entry encoding.KVEntry
 	for scanner := encoding.NewKVScanner(f.payload, -1); scanner.Next(&entry); {
 		if entry.NameEquals("max-frame-size") {
 			hello := spop.AgentHelloFrame{Version: "2.0", MaxFrameSize: uint32(min(entry.ValueInt(), maxFrameBytes))}
 			_, err := hello.WriteTo(out)
-			return err
+			return int(hello.MaxFrameSize), err
 		}
 	}
-	return errMalformed
+	return 0, errMalformed
 }
 
-func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame) error {
+// answerNotify always sends a frame that HAProxy accepts. Otherwise the request would wait for "timeout processing".
+func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, frameLimit int) error {
+	// Without variables, the request gets 503, even if a source list would admit it.
+	ack := frame{kind: frameAck, stream: f.stream, id: f.id}
 	r, err := decodeRequest(f.payload)
 	if err != nil {
+		s.logError(ctx, err, "")
+		_, err = out.Write(ack.encode())
 		return err
 	}
 	v := s.authenticate(ctx, r)
+	ack.payload = v.encode()
+	data := ack.encode()
+	if len(data) > frameLimit {
+		// The spoofed names fit, because they were part of the request's frame.
+		v = verdict{status: http.StatusInternalServerError, spoofed: v.spoofed, err: fmt.Errorf(
+			"the sign-in URL, identity headers and cookies need %d bytes, but HAProxy accepts %d; raise the template's ingress.authResponseBytes", len(data), frameLimit)}
+		ack.payload = v.encode()
+		data = ack.encode()
+	}
 	s.logError(ctx, v.err, r.ingress)
-	ack := spop.AckFrame{StreamID: f.stream, FrameID: f.id, ActionWriterCallback: v.encode}
-	_, err = ack.WriteTo(out)
+	_, err = out.Write(data)
 	return err
 }
 
@@ -164,11 +194,15 @@ func decodeHeaders(data []byte) (header textproto.MIMEHeader, ok bool) {
 	}
 }
 
+func appendVarint(data []byte, value uint64) []byte {
+	var encoded [binary.MaxVarintLen64]byte
+	n, _ := encoding.PutVarint(encoded[:], value) // Every value fits.
+	return append(data, encoded[:n]...)
+}
+
 func appendStrings(data []byte, texts ...string) []byte {
 	for _, text := range texts {
-		var size [binary.MaxVarintLen64]byte
-		n, _ := encoding.PutVarint(size[:], uint64(len(text))) // Every length fits.
-		data = append(data, size[:n]...)
+		data = appendVarint(data, uint64(len(text)))
 		data = append(data, text...)
 	}
 	return data
@@ -185,10 +219,12 @@ func encodeHeaders(header http.Header) (data []byte) {
 	return appendStrings(data, "", "")
 }
 
-// encode sets the variables txn.auth.*.
-func (v *verdict) encode(w *encoding.ActionWriter) error {
+// encode returns the actions that set the variables txn.auth.*.
+func (v *verdict) encode() []byte {
 	const scope = encoding.VarScopeTransaction
-	return errors.Join(
+	w := encoding.NewActionWriter(nil, 0)
+	// The writer grows as needed, so it cannot fail.
+	_ = errors.Join(
 		w.SetString(scope, "location", v.location),
 		w.SetString(scope, "challenge", v.challenge),
 		w.SetBinary(scope, "spoofed", appendStrings(appendStrings(nil, v.spoofed...), "")),
@@ -196,4 +232,5 @@ func (v *verdict) encode(w *encoding.ActionWriter) error {
 		w.SetBinary(scope, "cookies", encodeHeaders(http.Header{"Set-Cookie": v.cookies})),
 		w.SetInt64(scope, "status", int64(v.status)),
 	)
+	return w.Bytes()
 }
