@@ -103,6 +103,9 @@ func parsePathExpression(p *networkingv1.HTTPIngressPath) (*expression, error) {
 	return parseExpression(cmp.Or(p.Path, "/"), ptr.Deref(p.PathType, "") == networkingv1.PathTypeExact)
 }
 
+// markLiterals puts a newline before the characters of a query that are escaped if they come from a group.
+var markLiterals = strings.NewReplacer("&", `\x0a&`, "+", `\x0a+`, "?", `\x0a?`)
+
 func (s *rewrite) apply(r *routeConfig) {
 	e := r.expression
 	if e == nil || !s.rewrites(e.source) {
@@ -114,12 +117,18 @@ func (s *rewrite) apply(r *routeConfig) {
 	}
 	r.flag("rewrite")
 	// Newlines separate the parts, because no group can capture one.
-	r.rewrite = ">" + groupReference.ReplaceAllStringFunc(s.path+`\x0a`+s.query+`\x0a`+s.forwardedPrefix, func(reference string) string {
+	lines := []string{s.path, s.query, s.forwardedPrefix, strconv.Itoa(len(commonPrefix(s.targetPrefixes(e))))}
+	if groupReference.MatchString(s.query) {
+		// Earlier revisions of the Ingress library read only the first four lines.
+		r.flag("query-groups")
+		lines = append(lines, markLiterals.Replace(s.query+"?"))
+	}
+	r.rewrite = ">" + groupReference.ReplaceAllStringFunc(strings.Join(lines, `\x0a`), func(reference string) string {
 		if int(reference[1]-'0') > len(e.captures) {
 			return ""
 		}
 		return `\` + reference[1:]
-	}) + `\x0a` + strconv.Itoa(len(commonPrefix(s.targetPrefixes(e))))
+	})
 	if strings.HasSuffix(s.target, "?") {
 		r.flag("drop-query")
 	}

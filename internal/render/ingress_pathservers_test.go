@@ -238,19 +238,22 @@ var realServers = map[string]func(t *testing.T) int{
 		startServer(t, port, "java", "-XX:TieredStopAtLevel=1", "-cp", jars, "testdata/pathservers/Server.java", strconv.Itoa(port), t.TempDir())
 		return port
 	},
-	"nginx": func(t *testing.T) int {
-		port := freePort(t)
-		dir := t.TempDir()
-		text, err := os.ReadFile("testdata/pathservers/nginx.conf")
-		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, "nginx.conf"), bytes.ReplaceAll(text, []byte("PORT"), []byte(strconv.Itoa(port))), 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		startServer(t, port, "/usr/sbin/nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
-		return port
-	},
+	"nginx": func(t *testing.T) int { return startNginx(t, "return 200 $uri;") },
+}
+
+// startNginx runs nginx with the given directives in its server block, and returns its port.
+func startNginx(t *testing.T, directives string) int {
+	port := freePort(t)
+	dir := t.TempDir()
+	text, err := os.ReadFile("testdata/pathservers/nginx.conf")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil, string(text), port, directives), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	startServer(t, port, "/usr/sbin/nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
+	return port
 }
 
 // Add what this test finds to TestIngressLibrary_DeniesPathsThatServersReadAsProtected.

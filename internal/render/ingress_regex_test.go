@@ -109,6 +109,23 @@ func TestIngressLibrary_Rewrites(t *testing.T) {
 	})
 }
 
+func TestIngressLibrary_RewritesKeepEscapes(t *testing.T) {
+	var s regexSite
+	s.add("shop/find a/s/(.*)", "rewrite-target: '/find?role=guest&q=$1'")
+	s.add("shop/both a/b/([^/]*)/(.*)", "rewrite-target: '/$1?$1+$2&'", "x-forwarded-prefix: /$2")
+	s.add("shop/moved a/m/(.*)", "rewrite-target: 'https://b.example/?q=$1'")
+	s.add("shop/path a/p/(.*)", "rewrite-target: /$1")
+	const find = "find /find?role=guest&q="
+	// The escaped form of this text does not fit into a buffer.
+	long := strings.Repeat("!", 12000)
+	s.expect(t, map[string]string{
+		"a/s/a%26role=admin": find + "a%26role=admin", "a/s/%2B%3B%23%3F%20%2526%3D": find + "%2B%3B%23%3F%20%2526=", "a/s/c++": find + "c%2B%2B",
+		"a/s/%61&b": find + "a%26b", "a/s/a&b": find + "a&b", "a/s/%250A%26": find + "%250A%26", "a/s/a?b?&c&": find + "a&b?&c&",
+		"a/b/%26/%2B": "both /&?%26+%2B& /+", "a/m/a%26b": "302 https://b.example/?q=a%26b",
+		"a/s/%26" + long: "414", "a/s/+" + long: "414", "a/p/a%3Fb%3F%3F1%3F" + long: "414",
+	})
+}
+
 func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
 	var s regexSite
 	s.add("shop/root a/")

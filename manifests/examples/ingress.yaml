@@ -414,6 +414,7 @@ spec:
       template: |
         acl rewrites var(txn.target) -m found
         # The lines of txn.target are the path, the query, the prefix header, and the length of the fixed part of the path.
+        # If the query has groups, it follows again, with a final ? and a newline before each of its own &, + and ?.
         http-request set-var(txn.target) var(txn.match),field(2,>,0) if {{ include "has" "rewrite" }}
         http-request deny deny_status 400 if rewrites { var(txn.path) -m reg '%(?![0-9A-F]{2}(?<!00|0A))' }
         # Routing ignores path parameters. Keep them if the path has the same route with them.
@@ -431,16 +432,24 @@ spec:
         acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),set-var(txn.protector) -m found
         acl own_target var(txn.route),field(3,|),strcmp(txn.protector) eq 0
         http-request deny if protected_target !own_target { "var(txn.target),field(4,\n),set-var(txn.fixed)" -m found } { var(txn.protected),field(1,|),sub(txn.fixed) gt 0 }
-        # Encode the path again, except for the characters that need no escape.
-        http-request set-var(txn.target) "var(txn.target),url_enc,regsub(%0A,?,g)
-        {{- range $code, $char := dict "21" "!" "24" `\$` "26" "&" "28" "(" "29" ")" "2A" "*" "2B" "+" "2C" "," "2F" "/" "3A" ":" "3D" "=" "40" "@" }},regsub(%{{ $code }},'{{ $char }}',g){{ end }}" if rewrites { var(txn.path) -m sub % }
-        http-request set-var(txn.target) "var(txn.target),regsub(\n,?,g)" if rewrites
-        # The last line is missing if the result did not fit into a buffer.
-        http-request return status 414 if {{ include "has" "rewrite" }} !{ var(txn.target),field(4,?) -m reg ^[0-9]+$ }
-        http-request set-var(txn.query) query if rewrites !{{ include "has" "drop-query" }}
-        http-request set-pathq %[var(txn.target),field(1,?,2),concat(&,txn.query),regsub(\'[?]&$|&$|(?<=[?])&\',)] if rewrites
+        # Encode the path again, except for the characters that need no escape. In txn.encoded, ? separates the lines.
+        {{- $encode := "url_enc" }}
+        {{- range $code, $char := dict "21" "!" "24" `\$` "28" "(" "29" ")" "2A" "*" "2C" "," "2F" "/" "3A" ":" "3D" "=" "40" "@" }}
+        {{- $encode = printf "%s,regsub(%%%s,'%s',g)" $encode $code $char }}
+        {{- end }}
+        http-request set-var(txn.encoded) "var(txn.target),field(1,\n,4),{{ $encode }},regsub(%26,&,g),regsub(%2B,+,g),regsub(%0A,?,g)" if rewrites { var(txn.path) -m sub % }
+        http-request set-var(txn.encoded) "var(txn.target),regsub(\n,?,g)" if rewrites !{ var(txn.path) -m sub % }
+        # Like nginx, escape the groups in the query if the client's path has an escape or a plus sign.
+        {{- $escapes := print (include "has" "query-groups") " { path -m sub % + }" }}
+        http-request set-var(txn.escaped_query) "var(txn.target),field(5,\n,0),{{ $encode }},regsub(%27,\\',g),regsub(%5B,[,g),regsub(%5D,],g),regsub(%0A%26,&,g),regsub(%0A%2B,+,g),regsub(%0A%3F,?)" if {{ $escapes }}
+        http-request set-var-fmt(txn.encoded) %[var(txn.encoded),field(1,?)]?%[var(txn.escaped_query)]%[var(txn.encoded),field(3,?,2)] if {{ $escapes }}
+        # The last line is missing if a result did not fit into a buffer.
+        http-request return status 414 if {{ include "has" "rewrite" }} !{ var(txn.encoded),field(4,?) -m reg ^[0-9]+$ }
+        http-request set-var(txn.query) query,regsub(^,&) if rewrites !{{ include "has" "drop-query" }} { query -m reg . }
+        http-request set-pathq %[var(txn.encoded),field(1,?,2)]%[var(txn.query)] if { var(txn.encoded),field(2,?) -m reg . }
+        http-request set-pathq %[var(txn.encoded),field(1,?)]%[var(txn.query),regsub(^&,?)] if rewrites !{ var(txn.encoded),field(2,?) -m reg . }
         http-request redirect location %[{{ include "setting" "rewrite-origin" }}]%[pathq] code 302 if rewrites {{ include "has" "rewrite-redirect" }}
-        http-request set-header X-Forwarded-Prefix %[var(txn.target),field(3,?)] if { var(txn.target),field(3,?) -m reg . }
+        http-request set-header X-Forwarded-Prefix %[var(txn.encoded),field(3,?)] if { var(txn.encoded),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
     # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
