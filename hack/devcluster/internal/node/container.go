@@ -106,7 +106,7 @@ func (c *container) updateStatus(change func()) {
 }
 
 // runOnce starts the container and blocks until its process exits.
-func (c *container) runOnce() runResult {
+func (c *container) runOnce(backoff time.Duration) runResult {
 	running, err := c.start()
 	if err != nil {
 		return c.recordStartFailure(err)
@@ -114,6 +114,7 @@ func (c *container) runOnce() runResult {
 	c.pod.event(corev1.EventTypeNormal, "Started", "Started container "+c.spec.Name)
 	result := c.supervise(running)
 	<-c.log.Done()
+	result.replaced = result.stoppedByNode && c.restartsAfter(result) && time.Since(running.Started) > backoff
 	c.recordExit(running, result)
 	return result
 }
@@ -264,14 +265,19 @@ func (c *container) recordExit(running *process.Process, result runResult) {
 		message = c.terminationMessage(exit.Code)
 	}
 	c.updateStatus(func() {
-		c.ready = false
-		c.started = false
 		c.process = nil
-		c.state = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
+		exited := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
 			ExitCode: int32(exit.Code), Signal: int32(exit.Signal), Reason: reason, Message: message,
 			StartedAt: metav1.NewTime(running.Started), FinishedAt: metav1.NewTime(exit.Finished),
 			ContainerID: containerID(c.id),
 		}}
+		if result.replaced {
+			c.lastState = exited
+			return
+		}
+		c.ready = false
+		c.started = false
+		c.state = exited
 	})
 	c.pod.logger.Info("Container exited", "container", c.spec.Name, "code", exit.Code, "stoppedByNode", result.stoppedByNode)
 }
@@ -287,6 +293,8 @@ func (c *container) backOff(result runResult, delay time.Duration) {
 		if c.state.Terminated != nil {
 			c.lastState = c.state
 		}
+		c.ready = false
+		c.started = false
 		c.state = corev1.ContainerState{Waiting: waiting}
 	})
 }

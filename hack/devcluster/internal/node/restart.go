@@ -64,20 +64,22 @@ func (c *container) runWithRestarts() {
 	delay := backoffStart
 	for {
 		begun := time.Now()
-		result := c.runOnce()
-		if c.stopContext().Err() != nil || !shouldRestart(c.role, c.policy, result) {
+		result := c.runOnce(delay)
+		if !result.replaced && !c.restartsAfter(result) {
 			c.markTerminated()
 			return
 		}
 		if time.Since(begun) > backoffReset {
 			delay = backoffStart
 		}
-		c.backOff(result, delay)
-		select {
-		case <-c.stopContext().Done():
-			c.markTerminated()
-			return
-		case <-time.After(delay):
+		if !result.replaced {
+			c.backOff(result, delay)
+			select {
+			case <-c.stopContext().Done():
+				c.markTerminated()
+				return
+			case <-time.After(delay):
+			}
 		}
 		delay = min(2*delay, backoffLimit)
 	}
@@ -93,6 +95,13 @@ type runResult struct {
 	message string
 	// stoppedByNode is true if the node terminated the process.
 	stoppedByNode bool
+	// replaced is true if the next run starts without a status report in between. The kubelet stops and starts an
+	// unhealthy container in one sync, if the backoff since its previous exit has passed.
+	replaced bool
+}
+
+func (c *container) restartsAfter(result runResult) bool {
+	return c.stopContext().Err() == nil && shouldRestart(c.role, c.policy, result)
 }
 
 // shouldRestart reports whether a container must run again, given its role and restart policy.
