@@ -21,7 +21,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 )
 
-const drainPollInterval = 100 * time.Millisecond
+const (
+	drainPollInterval = 100 * time.Millisecond
+	// aliveTimeout is shorter than the timeout of the liveness probe, so that the pod's event has the error.
+	aliveTimeout = 4 * time.Second
+)
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -50,7 +54,20 @@ func newCommand() *cobra.Command {
 		},
 	}
 	command.Flags().StringVar(&dir, "dir", "/var/lib/holdfast", "directory that the agent shares with HAProxy; it may be read-only")
-	command.Flags().StringVar(&socket, "socket", "/var/lib/holdfast-auth/spoe.sock", "Unix socket to which HAProxy connects")
+	command.PersistentFlags().StringVar(&socket, "socket", "/var/lib/holdfast-auth/spoe.sock", "Unix socket to which HAProxy connects")
+	command.CompletionOptions.DisableDefaultCmd = true
+	command.AddCommand(&cobra.Command{
+		Use:     "alive",
+		Short:   "Check that holdfast-auth responds",
+		Long:    "alive is the liveness probe of the container. It fails unless holdfast-auth responds on its socket.",
+		Example: "  holdfast-auth alive",
+		Args:    cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(command.Context(), aliveTimeout)
+			defer cancel()
+			return server.Ping(ctx, socket)
+		},
+	})
 	logging.AddFlags(command)
 	return command
 }

@@ -5,11 +5,39 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/auth/server"
 )
+
+func TestAlive_NeedsResponse(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	alive := func(ctx context.Context) error {
+		command := newCommand()
+		command.SetArgs([]string{"alive", "--socket", socket})
+		return command.ExecuteContext(ctx)
+	}
+	// The kernel also accepts connections for a process that is frozen.
+	listener, err := server.Listen(socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if alive(short) == nil {
+		t.Error("a server that does not respond is alive")
+	}
+
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { server.New("").Serve(t.Context(), listener) })
+	if err := alive(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
 
 func TestRun_OutlivesHAProxy(t *testing.T) {
 	dir := t.TempDir()

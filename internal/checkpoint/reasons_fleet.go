@@ -37,6 +37,8 @@ const (
 	// ReasonPodsCannotStart means that Kubernetes cannot start the newest proxy pods, for example because an image
 	// or a Secret is missing.
 	ReasonPodsCannotStart Reason = "PodsCannotStart"
+	// ReasonAuthRestarted means that the container auth of a proxy pod hung or exited in the last 15 minutes.
+	ReasonAuthRestarted Reason = "AuthRestarted"
 	// ReasonMostBackendsEmpty means that more than half of the backends have no endpoints, so their routes respond
 	// with 503.
 	ReasonMostBackendsEmpty Reason = "MostBackendsEmpty"

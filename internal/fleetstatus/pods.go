@@ -22,6 +22,13 @@ const (
 // maxNamedPods bounds the pods that a message names.
 const maxNamedPods = 3
 
+const (
+	// authContainer is the container of a proxy pod that runs holdfast-auth.
+	authContainer = "auth"
+	// restartMemory is how long a restart of that container is reported.
+	restartMemory = 15 * time.Minute
+)
+
 // PodState says whether a pod follows the intent. It is empty if that has not been reported.
 type PodState string
 
@@ -51,6 +58,8 @@ type Pod struct {
 	// crashing, which need not happen to a pod that replaces a running one.
 	StartError    string `json:"startError,omitempty"`
 	DependsOnNode bool   `json:"dependsOnNode,omitempty"`
+	// AuthRestarted is when the container authContainer last ended. A report omits it after restartMemory.
+	AuthRestarted time.Time `json:"authRestarted,omitzero"`
 
 	Progress
 }
@@ -79,6 +88,11 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 		case c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse:
 			p.DependsOnNode = true
 			p.StartError = "not scheduled: " + c.Message
+		}
+	}
+	for _, c := range pod.Status.ContainerStatuses {
+		if last := c.LastTerminationState.Terminated; c.Name == authContainer && last != nil {
+			p.AuthRestarted = last.FinishedAt.UTC()
 		}
 	}
 	if !p.Ready && p.StartError == "" {

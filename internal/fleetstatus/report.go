@@ -139,6 +139,11 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 		r.OmittedHeldBack = stored.OmittedHeldBack
 	}
 	r.bound()
+	for i := range r.Pods {
+		if now.Sub(r.Pods[i].AuthRestarted) > restartMemory {
+			r.Pods[i].AuthRestarted = time.Time{}
+		}
+	}
 	for i := range r.HeldBack {
 		held := &r.HeldBack[i]
 		if j := slices.IndexFunc(stored.HeldBack, func(h HeldInput) bool { return h.Input == held.Input }); j >= 0 {
@@ -152,6 +157,19 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 	} else {
 		r.Rehearsal = r.Rehearsal.WithSinceFrom(stored.Rehearsal)
 	}
+}
+
+// AuthRestarts describes the recent restarts of holdfast-auth, or returns "" if there are none. r may be nil.
+func (r *Report) AuthRestarts() string {
+	if r == nil {
+		return ""
+	}
+	restarted := filter(r.Pods, func(p Pod) bool { return !p.AuthRestarted.IsZero() })
+	if len(restarted) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the container %s hung or exited in the last %.0f minutes, so routes with authentication responded with 503 on %s",
+		authContainer, restartMemory.Minutes(), describePods(restarted))
 }
 
 // Expire drops the verdicts of a report that is older than MaxAge. They have been Unknown since, so the next ones are

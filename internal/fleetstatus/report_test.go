@@ -23,6 +23,17 @@ func healthyReport() *Report {
 	return r
 }
 
+func TestSucceed_ForgetsOldAuthRestarts(t *testing.T) {
+	for age, want := range map[time.Duration]bool{restartMemory: true, restartMemory + time.Second: false} {
+		r := healthyReport()
+		r.Pods[0].AuthRestarted = start
+		r.Succeed(nil, start.Add(age))
+		if got := r.AuthRestarts(); (got != "") != want {
+			t.Errorf("AuthRestarts() = %q after %s, want a message: %t", got, age, want)
+		}
+	}
+}
+
 func TestSucceed_DatesOnlyTransitions(t *testing.T) {
 	later := start.Add(time.Hour)
 	stored := healthyReport()

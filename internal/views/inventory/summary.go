@@ -95,6 +95,9 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 			add(checkpoint.Reason(c.Reason), c.Message)
 		}
 	}
+	if restarts := in.freshReport().AuthRestarts(); restarts != "" {
+		add(checkpoint.ReasonAuthRestarted, restarts)
+	}
 	if err := in.Leases.Election.EpochErr; err != nil {
 		add(checkpoint.ReasonEpochUnreadable, err.Error())
 	}

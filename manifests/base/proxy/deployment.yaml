@@ -199,11 +199,19 @@ spec:
         - name: tls
           mountPath: /etc/holdfast/tls
           readOnly: true
-      # Answers basic and external authentication. It has no probes, so that other routes stay in
-      # service if it hangs. After SIGTERM, it waits until the agent has seen HAProxy exit.
+      # Answers basic and external authentication. It has no readiness or startup probe, so that other routes
+      # stay in service if it hangs. After SIGTERM, it waits until the agent has seen HAProxy exit.
       - name: auth
         image: holdfast-agent
         command: [holdfast-auth]
+        livenessProbe:
+          exec:
+            command: [holdfast-auth, alive]
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 3
+          # SIGTERM does not end the process while HAProxy runs.
+          terminationGracePeriodSeconds: 1
         env:
         - name: GOMEMLIMIT
           value: 384MiB

@@ -101,7 +101,7 @@ func (s *scenario) killControllersThatWatchIngresses(ctx context.Context) {
 	}
 }
 
-// signalContainer sends a signal to the container "controller" or "agent". The pod stays, and restarts it if it exits.
+// signalContainer sends a signal to the container "controller", "agent" or "auth". The pod stays, and restarts it if it exits.
 func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error {
 	if *kubeContext != "" {
 		at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
@@ -115,10 +115,10 @@ func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error 
 	}
 	for _, file := range files {
 		environment, err := os.ReadFile(file)
-		if err != nil || !bytes.Contains(environment, []byte("POD_NAME="+pod.Name+"\x00")) {
+		if err != nil || !bytes.Contains(environment, []byte("HOSTNAME="+pod.Name+"\x00")) {
 			continue
 		}
-		// Skip the pod's other containers, and the agent's probe.
+		// Skip the pod's other containers, and the probes.
 		command, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
 		if !bytes.Contains(command, []byte("holdfast-"+name+"\x00")) || bytes.HasSuffix(command, []byte("alive\x00")) {
 			continue

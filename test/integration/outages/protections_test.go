@@ -11,10 +11,14 @@ import (
 	"net/http"
 	"strings"
 	"syscall"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // passwordFile gives the user "ann" the password "secret".
@@ -35,15 +39,7 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 	if *kubeContext != "" {
 		s.requireOwnNodes()
 	}
-	checks := s.protectSites()
-	enforced := func(ctx context.Context) error {
-		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) (err error) {
-			for _, check := range checks {
-				err = errors.Join(err, s.client.checkProtection(ctx, proxy, check))
-			}
-			return err
-		})
-	}
+	enforced := s.enforces(s.protectSites())
 	s.await("the sites are protected", enforced)
 	s.dependOnHTTPResource()
 	s.restartControllers(func() { s.switchHTTPResource("off") })
@@ -60,6 +56,46 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 		must(s.t, enforced(s.t.Context()))
 	})
 	return func() { s.switchHTTPResource("on") }
+}
+
+// holdfast-auth freezes in all pods. It is restarted and reported, and the other sites lose no request.
+func authFrozen(s *scenario) (repair func()) {
+	if *kubeContext != "" {
+		s.requireOwnNodes()
+	}
+	s.serve(s.newSite(bystander, "shop"))
+	enforced := s.enforces(s.protectSites())
+	s.await("the sites are protected", enforced)
+	proxies, err := s.readyPods(s.t.Context(), proxySelector)
+	must(s.t, err)
+	var names []string
+	for _, proxy := range proxies {
+		must(s.t, signalContainer(&proxy, "auth", syscall.SIGSTOP))
+		names = append(names, proxy.Name)
+	}
+	took := owncluster.Eventually(s.t, "authentication works again", 2*time.Minute, enforced)
+	s.reportWithin(time.Minute, took, "until authentication worked again")
+	s.awaitView("a warning names the pods", func(status *views.DeploymentIntentStatus) error {
+		for _, warning := range status.Warnings {
+			if warning.Reason == string(checkpoint.ReasonAuthRestarted) && containsAll(warning.Message, names...) {
+				return nil
+			}
+		}
+		return fmt.Errorf("the warnings are %v", status.Warnings)
+	})
+	return func() {}
+}
+
+// enforces returns a function that sends the checks through every Ready proxy.
+func (s *scenario) enforces(checks []protectionCheck) func(ctx context.Context) error {
+	return func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) (err error) {
+			for _, check := range checks {
+				err = errors.Join(err, s.client.checkProtection(ctx, proxy, check))
+			}
+			return err
+		})
+	}
 }
 
 // protectSites creates a site for each protection.

@@ -74,6 +74,7 @@ var scenarios = []namedScenario{
 	{"ListMovedBetweenLeaders", listMovedBetweenLeaders, fleetReady},
 	{"EndpointsUnready", endpointsUnready, fleetReady},
 	{"LeaseUpdatesDenied", leaseUpdatesDenied, reportMissing},
+	{"AuthFrozen", authFrozen, fleetReady},
 	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
 	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
 }

@@ -112,6 +112,13 @@ automountServiceAccountToken: false
         {{- with $v.agent.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       - name: auth
         command: [holdfast-auth]
+        livenessProbe:
+          exec:
+            command: [holdfast-auth, alive]
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 3
+          terminationGracePeriodSeconds: 1
         {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" $auth "env" $authEnv) | nindent 8 }}
         volumeMounts:
         - {name: state, mountPath: /var/lib/holdfast, readOnly: true}
