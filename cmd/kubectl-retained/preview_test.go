@@ -82,6 +82,15 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "absent passwords", objects: sibling("/", "auth-type: basic", "auth-secret: users"), want: "0 b=works"},
 		{name: "absent password map", objects: sibling("/", "auth-type: basic", "auth-secret: users", "auth-secret-type: auth-map"), want: "0 b=works"},
 		{name: "absent authentication Service", objects: sibling("/", "auth-url: 'http://login.a.svc:4180/'"), want: "0 b=works"},
+		{name: "large tokens", objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"), want: "1 b=differs AuthResponseSize"},
+		{
+			name: "large tokens everywhere", want: "1 a=works b=differs AuthResponseSize",
+			objects: plainIngress + sibling("/b", "auth-url: 'http://login/'") + nginxConfigMap("proxy-buffer-size: 1M"),
+		},
+		{
+			name: "room for large tokens", settings: "ingress: {authResponseBytes: 16384}", want: "0 b=works",
+			objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"),
+		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},
@@ -116,7 +125,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
 		{name: "affinity with TLS", objects: tlsIngress + sibling("/b", "affinity: cookie"), want: "0 a=works b=works"},
-		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported PathTaken Canary"},
+		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported Canary"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{

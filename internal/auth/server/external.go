@@ -29,8 +29,8 @@ const (
 	maxSends = 2
 	// maxAttempts bounds all attempts. During a rollout, several listed pods may already be gone.
 	maxAttempts = 10
-	// maxResponseBytes bounds the headers of a response, and the body that is read to reuse the connection.
-	maxResponseBytes = 64 << 10
+	// maxBodyBytes bounds the body that is read to reuse the connection.
+	maxBodyBytes = 64 << 10
 	// bodyTimeout bounds the wait for that body.
 	bodyTimeout = 100 * time.Millisecond
 )
@@ -57,7 +57,7 @@ func newTransport(connectTimeout time.Duration, config *tls.Config) *http.Transp
 		TLSClientConfig:        config,
 		TLSHandshakeTimeout:    remoteConnectTimeout,
 		DisableCompression:     true,
-		MaxResponseHeaderBytes: maxResponseBytes,
+		MaxResponseHeaderBytes: policy.MaxResponseBytes,
 		MaxIdleConns:           maxWaiting,
 		MaxIdleConnsPerHost:    maxWaitingPerNamespace,
 		IdleConnTimeout:        30 * time.Second,
@@ -74,10 +74,11 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 	if target == (policy.Target{}) {
 		return verdict{status: http.StatusForbidden}
 	}
-	if _, ok := e.admission.enter(p.Namespace); !ok {
+	groups := groupsOf(p.Namespace, r)
+	if _, ok := e.admission.enter(groups); !ok {
 		return overloaded
 	}
-	defer e.admission.leave(p.Namespace)
+	defer e.admission.leave(groups)
 	subrequest, ok := newSubrequest(p.External, r)
 	if !ok {
 		return verdict{status: http.StatusBadRequest}
@@ -92,7 +93,7 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 	// After the status 101, the body is the connection itself, which the context does not interrupt.
 	if response.StatusCode >= http.StatusOK {
 		defer time.AfterFunc(bodyTimeout, cancel).Stop()
-		_, _ = io.CopyN(io.Discard, response.Body, maxResponseBytes)
+		_, _ = io.CopyN(io.Discard, response.Body, maxBodyBytes)
 	}
 	return interpret(p.External, r, response)
 }
