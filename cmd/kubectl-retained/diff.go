@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
 const diffHelp = `Compare two moments in the change log, or two checkpoints. The output begins
@@ -40,12 +42,14 @@ const diffExamples = `  # Show what changed in the last hour
 
 const configHelp = `Verify a checkpoint and print its HAProxy configuration, or the file selected
 with --path. Certificates, private keys and CA bundles are never printed.
+The configuration does not contain streamed addresses. A holdfast:service
+comment names the Service port whose endpoints are a backend's servers.
 
 The command reads the stored objects. If you cannot read them, it uses the
 aggregated API instead, which requires the retained-config-reader role.
 
 With --at, it prints the file from the change log, and fails if the record of
-that moment has no content. The servers in it are those of the recorded
+that moment has no content. Listed servers in it are those of the recorded
 checkpoint, because endpoint changes are not recorded.
 ` + timeHelp + `
 
@@ -133,6 +137,9 @@ func newConfigCommand(o *options) *cobra.Command {
 			text, err := readConfig(cmd.Context(), o, log, args, at, path)
 			if err != nil {
 				return err
+			}
+			if endpoints.HasReferences(text) {
+				fmt.Fprintln(o.ErrOut, "Note: the configuration names Service ports, and does not contain their streamed addresses.")
 			}
 			_, err = o.Out.Write(text)
 			return err

@@ -54,7 +54,6 @@ var remedies = map[checkpoint.Reason]string{
 	"LastKnownGoodNotStored": "Fix the cause. Until then, a new leader may be unable to fall back to the last known good inputs.",
 	"NotCurrent":             "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
 	"AboveHighWaterMark":     remedyFull,
-	"EndpointsLimited":       remedyFull,
 
 	// HAPTIC's reasons.
 	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -216,6 +217,9 @@ func (x *Export) addFile(f verifiedFile, budget *checkpoint.Budget) {
 		x.leaveOut(quoted(f.path), "its content does not match checksum %s", f.checksum)
 	default:
 		x.contents[to] = raw
+		if f.path == x.checkpoint.Verdict.ConfigurationPath && endpoints.HasReferences(raw) {
+			x.leaveOut("streamed addresses", "a checkpoint names only the Service port of such a backend")
+		}
 	}
 }
 

@@ -229,8 +229,8 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.ordinary.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &metav1.Time{Time: fleetTime}}}
 		}, Unhealthy, []string{"Rendering False", "NoLeader", "If etcd is full", "!Start a controller", "!new pods"}},
 		{"the fleet is full", func(e *fixture) {
-			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionFalse, "EndpointsLimited", "98% used")
-		}, Healthy, []string{"warning EndpointsLimited:", "98% used", "add a second fleet"}},
+			e.setCondition(v1alpha1.ConditionCapacityAvailable, metav1.ConditionFalse, "AboveHighWaterMark", "98% used")
+		}, Healthy, []string{"warning AboveHighWaterMark:", "98% used", "add a second fleet"}},
 		{"the checkpoint is damaged", (*fixture).damageMaps, Unhealthy, []string{"Ready True", "Recoverable False", "Find out who modified"}},
 		{"independent obstacles to a recovery", func(e *fixture) {
 			e.damageMaps()

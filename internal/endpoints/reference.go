@@ -11,7 +11,7 @@ import (
 )
 
 // Marker starts the comment that holds a backend's Reference. Templates cannot print it.
-const Marker = "holdfast:service"
+const Marker = plan.ServiceMarker
 
 // commentPrefix precedes each of a backend's comments in the configuration.
 const commentPrefix = "    # "

@@ -197,7 +197,7 @@ func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Ou
 			contents[list] = append(contents[list], e.line...)
 		}
 	}
-	reduced = &checkpoint.Output{Configuration: l.output.Configuration}
+	reduced = &checkpoint.Output{Configuration: l.output.Configuration, Plan: l.output.Plan}
 	for _, a := range l.output.Artifacts {
 		if content, isList := contents[a.RuntimePath]; isList {
 			a.Content = content

@@ -40,6 +40,10 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 // run writes the output to a temporary directory and runs HAProxy on it. Only the current user can
 // read the directory, because it contains private keys.
 func (c *Checker) run(ctx context.Context, output *checkpoint.Output) (verdict Verdict, err error) {
+	output, err = withPlaceholders(output)
+	if err != nil {
+		return Verdict{Outcome: Refused, Message: err.Error(), File: plan.ConfigPath}, nil
+	}
 	if !c.AllowUnsafe {
 		if refusal, found := findUnsafe(output); found {
 			return refusal, nil

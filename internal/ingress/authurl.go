@@ -196,7 +196,7 @@ func (e *externalAuth) serviceTarget(d *decision, subject Object, to *networking
 		return policy.Target{}, fmt.Errorf("%s has no such port; use one of %s", name, formatTCPPorts(service))
 	}
 	backend := d.resolveBackend(subject, &networkingv1.IngressBackend{Service: to}, &routeConfig{d: d, protocol: protocol})
-	if backend.port == nil {
+	if !backend.Reference.NamesPort() {
 		return policy.Target{}, fmt.Errorf("%s has unsupported annotations; remove them", name)
 	}
 	if !slices.ContainsFunc(e.backends, func(b Backend) bool { return b.Name == backend.Name }) {

@@ -12,6 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 )
 
 // Each case gives the spec of a Service and its EndpointSlices as YAML.
@@ -53,6 +56,7 @@ func TestDecide_BackendServers(t *testing.T) {
 			if err := yaml.UnmarshalStrict([]byte(tc.service), &in.Services[0].Spec); err != nil {
 				t.Fatal(err)
 			}
+			var endpointSlices []*discoveryv1.EndpointSlice
 			for _, text := range tc.slices {
 				slice := &discoveryv1.EndpointSlice{}
 				if err := yaml.UnmarshalStrict([]byte(text), slice); err != nil {
@@ -60,16 +64,17 @@ func TestDecide_BackendServers(t *testing.T) {
 				}
 				slice.Namespace = "a"
 				slice.Labels = map[string]string{discoveryv1.LabelServiceName: "web"}
-				in.EndpointSlices = append(in.EndpointSlices, slice)
+				endpointSlices = append(endpointSlices, slice)
 			}
 			backend := decide(t, in, Options{}).Backends[0]
 			got := backend.ServerOptions
+			servers := addresses.Resolve(backend.Reference.Key, in.Services[0], endpointSlices, nil).Ready
 			names := map[string]bool{}
-			for i, s := range backend.Servers {
-				got = append(got[:i:i], append([]string{fmt.Sprintf("%s:%d", s.Address, s.Port)}, got[i:]...)...)
-				names[s.Name] = true
+			for i, s := range servers {
+				got = append(got[:i:i], append([]string{fmt.Sprintf("%s:%d", s.Addr(), s.Port())}, got[i:]...)...)
+				names[endpoints.ServerName(s)] = true
 			}
-			if diff := cmp.Diff(tc.want, strings.Join(got, " ")); diff != "" || len(names) != len(backend.Servers) {
+			if diff := cmp.Diff(tc.want, strings.Join(got, " ")); diff != "" || len(names) != len(servers) {
 				t.Errorf("got %d distinct server names; servers (-want +got):\n%s", len(names), diff)
 			}
 		})

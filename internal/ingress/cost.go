@@ -27,9 +27,8 @@ const (
 
 // The approximate space in a checkpoint, without names. See BenchmarkCapacity in package controller.
 const (
-	storedRowBytes    = 8
-	storedServerBytes = 20
-	storedFileBytes   = 180
+	storedRowBytes  = 8
+	storedFileBytes = 180
 	// secretBytesPerStoredByte is the ratio between the size limits of an output and of its checkpoint.
 	secretBytesPerStoredByte = 53
 )
@@ -183,7 +182,7 @@ func dataBytes(data map[string][]byte) (bytes int) {
 	return bytes
 }
 
-// countUsage sets Result.Usage, except for the servers.
+// countUsage sets Result.Usage.
 func (d *decision) countUsage() {
 	u := Usage{Certificates: len(d.result.Certificates), Namespaces: map[string]NamespaceUsage{}, SecretRoutes: map[Object]int{}}
 	u.Quota = Quota{Class: d.options.Class, Classes: d.in.Classes, Limits: d.options.NamespaceLimits}
@@ -191,7 +190,7 @@ func (d *decision) countUsage() {
 		n := u.Namespaces[namespace]
 		n.Routes += routes
 		n.Bytes += bytes
-		n.RouteLimit = d.options.limitsOf(namespace).Routes
+		n.RouteLimit = d.options.LimitsOf(namespace).Routes
 		u.Namespaces[namespace] = n
 		u.Routes += routes
 		u.Bytes += bytes

@@ -9,7 +9,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -18,17 +17,14 @@ const maxChanged = 32
 
 // Decider computes a Result for each of a series of inputs. It is not safe for concurrent use.
 //
-// If only endpoints or Secrets changed, or Ingresses were created, it updates its previous decision
+// If only Secrets changed, or Ingresses were created, it updates its previous decision
 // incrementally. That is correct because a full computation also adds Ingresses oldest first, and
 // because only the choice of certificates depends on the Secrets that no annotation names. Objects are
 // compared by pointer, so a caller must replace a changed object rather than modify it.
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options Options
-	// MaxServers bounds the servers of all backends together, except that each backend keeps one.
-	// Zero means no limit. It may change between calls.
-	MaxServers int
-	last       *decision
+	last    *decision
 }
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in tenants'
@@ -81,8 +77,6 @@ func (dec *Decider) Decide(in *Input) *Result {
 		d.problems = routeProblems
 		d.problemCounts = routeProblemCounts
 	}
-	// 5. Update the servers. No other step depends on them.
-	d.updateServers()
 	d.result.Served = slices.Grow([]*networkingv1.Ingress(nil), len(d.ingresses))
 	d.result.Unserved = nil
 	for _, c := range d.ingresses {
@@ -94,23 +88,7 @@ func (dec *Decider) Decide(in *Input) *Result {
 		}
 	}
 	dec.last = d
-	return d.withinLimits(dec.MaxServers)
-}
-
-// ChangedServers returns the new servers of the backends that differ between two results of one Decider, keyed by
-// name. ok is false if anything except for the servers and the Report may differ.
-func ChangedServers(before, after *Result) (servers map[string][]plan.Server, ok bool) {
-	// Every other change makes sortResult allocate a new list of hosts, which is never empty.
-	if !sliceutil.Shared(before.Hosts, after.Hosts) {
-		return nil, false
-	}
-	servers = map[string][]plan.Server{}
-	for i := range after.Backends {
-		if b := &after.Backends[i]; !sliceutil.Shared(before.Backends[i].Servers, b.Servers) {
-			servers[b.Name] = b.Servers
-		}
-	}
-	return servers, true
+	return d.result
 }
 
 // certificatesOutdated reports whether the certificates must be chosen again. A decision does not change if it is
@@ -137,8 +115,8 @@ func (d *decision) nowFor(pair *KeyPair) time.Time {
 func (d *decision) isValidNow(pair *KeyPair) bool { return pair.isValidAt(d.nowFor(pair)) }
 
 // tryIncremental switches d to the next input and returns the newly created Ingresses. It succeeds
-// only if they are newer than all known Ingresses and everything else, except for EndpointSlices
-// and Secrets, is unchanged. After a failure, d must be discarded.
+// only if they are newer than all known Ingresses and everything else, except for
+// Secrets, is unchanged. After a failure, d must be discarded.
 func (d *decision) tryIncremental(in *Input) (created []*ingressInfo, ok bool) {
 	if d == nil || !sameElements(d.in.Classes, in.Classes) ||
 		!sameElements(d.in.Omitted, in.Omitted) || !sameElements(d.in.Services, in.Services) ||

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 func TestDecide_IncrementalEqualsFullComputation(t *testing.T) {
@@ -96,12 +95,6 @@ func randomChange(t *testing.T, in Input, secrets []*Secret, random *rand.Rand, 
 		rejected := one.DeepCopy()
 		rejected.Spec.Rules = append(rejected.Spec.Rules[:random.IntN(len(one.Spec.Rules)+1)], networkingv1.IngressRule{Host: host()})
 		in.RejectedIngresses = []*networkingv1.Ingress{rejected}
-	case 6, 7:
-		in.EndpointSlices = []*discoveryv1.EndpointSlice{{
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Labels: map[string]string{discoveryv1.LabelServiceName: "web"}},
-			Ports:      []discoveryv1.EndpointPort{{Port: ptr.To[int32](8080)}},
-			Endpoints:  []discoveryv1.Endpoint{{Addresses: []string{fmt.Sprint("10.0.0.", step+1)}}},
-		}}
 	}
 	return &in
 }
@@ -142,7 +135,7 @@ func TestDecide_TimeMattersOnlyAtTheEndsOfValidityPeriods(t *testing.T) {
 		later := *in
 		later.Now = step.now
 		result := decider.Decide(&later)
-		if _, reused := ChangedServers(previous, result); reused != step.reused || len(result.Problems) != step.problems {
+		if reused := sliceutil.Shared(previous.Hosts, result.Hosts); reused != step.reused || len(result.Problems) != step.problems {
 			t.Errorf("at %s: reused = %t, problems = %v; want %t and %d problems", step.now, reused, result.Problems, step.reused, step.problems)
 		}
 		previous = result

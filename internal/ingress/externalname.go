@@ -12,6 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -62,7 +63,7 @@ func (e *ExternalNames) complete() error {
 		return errors.New("a network such as ::/0 would also match all IPv4 addresses; use 2000::/3 and fc00::/7")
 	}
 	if len(e.Namespaces) > 0 {
-		e.networks = &ExternalNetworks{Allowed: allowed, Denied: append(denied, metadataNetworks...)}
+		e.networks = &ExternalNetworks{Allowed: allowed, Denied: append(denied, addresses.MetadataNetworks...)}
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 )
@@ -28,10 +27,9 @@ type Input struct {
 	RejectedIngresses []*networkingv1.Ingress
 	RejectedServices  []*corev1.Service
 	// Namespaces may omit all namespaces except those that are being deleted.
-	Namespaces     []*corev1.Namespace
-	Services       []*corev1.Service
-	EndpointSlices []*discoveryv1.EndpointSlice
-	Secrets        []*Secret
+	Namespaces []*corev1.Namespace
+	Services   []*corev1.Service
+	Secrets    []*Secret
 	// RejectedSecrets are the newest revisions of the Secrets that are quarantined. Unless Secrets has an
 	// earlier revision with the same UID, such a Secret exists but is unusable.
 	RejectedSecrets []*Secret
@@ -49,9 +47,6 @@ type decision struct {
 	result  *Result
 	// certificatesValidUntil is when the next certificate that was considered expires or becomes valid, or zero.
 	certificatesValidUntil time.Time
-	// endpoints groups indexedSlices by Service.
-	endpoints     map[Object][]*discoveryv1.EndpointSlice
-	indexedSlices []*discoveryv1.EndpointSlice
 	// ingresses are all Ingresses of the served class seen so far, oldest first.
 	ingresses  []*ingressInfo
 	references *secretReferences
@@ -149,7 +144,6 @@ func newDecision(in *Input, options *Options) *decision {
 		rejectedIngresses: map[Object]*networkingv1.Ingress{}, rejectedServices: map[Object]*corev1.Service{}, protectedPrefixes: map[string]Object{},
 	}
 	d.references = newSecretReferences()
-	d.endpoints = make(map[Object][]*discoveryv1.EndpointSlice, len(in.EndpointSlices))
 	d.passwordFiles = map[string]passwordFile{}
 	d.declaredPaths = map[string]map[string]declaredPaths{}
 	for _, i := range in.RejectedIngresses {

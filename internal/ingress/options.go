@@ -127,7 +127,8 @@ func (o *Options) Complete() error {
 	return nil
 }
 
-func (o *Options) limitsOf(namespace string) Limits {
+// LimitsOf returns the limits that apply to a namespace.
+func (o *Options) LimitsOf(namespace string) Limits {
 	if limits, ok := o.NamespaceLimits[namespace]; ok {
 		return limits
 	}

@@ -86,7 +86,7 @@ func (r *routeConfig) redirect(name string, code int, location string) {
 
 // redirectBackend returns the backend for the redirects of a namespace. It has no servers.
 func redirectBackend(subject Object) Backend {
-	return Backend{Name: subject.Namespace + routing.RedirectSuffix, Profile: featuresProfile, subject: subject}
+	return Backend{Name: subject.Namespace + routing.RedirectSuffix, Profile: featuresProfile}
 }
 
 // parseRedirectCode returns zero for a number that is not allowed, because ingress-nginx then uses its default.

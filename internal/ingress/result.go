@@ -2,14 +2,14 @@ package ingress
 
 import (
 	"cmp"
-	"net/netip"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/routing"
 )
@@ -78,7 +78,7 @@ type Report struct {
 	// RenderAgainAt is when a kept or second certificate is due to be replaced although no object changes, because it expires
 	// or its successor becomes valid. It is zero if there is no such time.
 	RenderAgainAt time.Time `json:"-"`
-	// Usage counts the routes, certificates and servers.
+	// Usage counts the routes and certificates.
 	Usage Usage `json:"-"`
 }
 
@@ -133,19 +133,28 @@ type Backend struct {
 	Profile string
 	// Options replace the profiles "closed" and "tls" in a template that has no profiles.
 	Options []string
-	// RestrictedServers is always empty. Templates for earlier releases read it.
-	Servers, RestrictedServers []plan.Server
+	// Reference is the value for the key "service" of the template function "backend".
+	Reference Reference
 	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
 	ServerOptions []string
-	// port is the Service port, or nil if it was not found. undeclared is true if a headless
-	// Service does not declare the port.
-	port       *corev1.ServicePort
-	undeclared bool
-	// clusterIP, if valid, replaces the endpoints as the only server.
-	clusterIP netip.Addr
-	// subject is the object on which the backend's problems are reported.
-	subject Object
 }
+
+// Servers always fails. It tells the author of a template that reads .Servers what to use instead.
+func (Backend) Servers() (any, error) {
+	return nil, errors.New("backends from the ingress function list no servers; pass .Reference as the key service of the backend function")
+}
+
+// Reference says where a backend's servers come from. The zero value stands for no servers.
+type Reference struct {
+	// Key is the Service port whose endpoints are the servers. Problems with them are reported on Subject.
+	Key     endpoints.Key
+	Subject Object
+	// External replaces Key for a Service of type ExternalName.
+	External []plan.Server
+}
+
+// NamesPort reports whether Key is set.
+func (r Reference) NamesPort() bool { return r.Key != endpoints.Key{} }
 
 // Certificate is a TLS Secret together with the hosts that it is served for.
 type Certificate struct {
@@ -232,7 +241,7 @@ const (
 	// changes an access rule.
 	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
 	// ReasonEndpointsLimited means that some endpoints of a Service get no requests, because its
-	// namespace exceeds its limit or the fleet is full.
+	// namespace exceeds its limit.
 	ReasonEndpointsLimited Reason = "EndpointsLimited"
 )
 

@@ -16,16 +16,15 @@ const maxScopeSize = 100_000
 type Scope struct {
 	options    *Options
 	namespaces sets.Set[string]
-	services   sets.Set[Object]
 }
 
 // NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
 func NewScope(options *Options) *Scope {
 	s := &Scope{
-		options: options, services: sets.New[Object](),
+		options:    options,
 		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
 	}
-	s.addService(options.DefaultBackend.Namespace, options.DefaultBackend.Service)
+	s.namespaces.Insert(options.DefaultBackend.Namespace)
 	for _, shared := range slices.Concat(options.SharedClientCAs, options.SharedAuthSecrets) {
 		namespace, _, _ := strings.Cut(shared, "/")
 		s.namespaces.Insert(namespace)
@@ -39,22 +38,14 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 		return
 	}
 	s.namespaces.Insert(i.Namespace)
-	for port := range servicePortsOf(i) {
-		s.addService(i.Namespace, port.Name)
-	}
 	if u := authURLOf(i); u != nil {
 		if service, ok := u.service(i.Namespace, s.options); ok {
-			s.addService(service.Namespace, service.Name)
+			s.namespaces.Insert(service.Namespace)
 		}
 	}
 }
 
-func (s *Scope) addService(namespace, name string) {
-	s.namespaces.Insert(namespace)
-	s.services.Insert(Object{"Service", namespace, name})
-}
-
-func (s *Scope) isFull() bool { return len(s.namespaces)+len(s.services) >= maxScopeSize }
+func (s *Scope) isFull() bool { return len(s.namespaces) >= maxScopeSize }
 
 // HasClass reports whether an Ingress with these annotations and this spec.ingressClassName may be served. That is
 // true without a class, because the served class can become the default.
@@ -68,8 +59,3 @@ func (s *Scope) HasClass(annotations map[string]string, className string) bool {
 // HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so
 // that they have been accepted by the time that an Ingress switches to them.
 func (s *Scope) HasNamespace(namespace string) bool { return s.isFull() || s.namespaces.Has(namespace) }
-
-// HasEndpoints reports whether the EndpointSlices of a Service are in scope.
-func (s *Scope) HasEndpoints(namespace, service string) bool {
-	return s.isFull() || s.services.Has(Object{"Service", namespace, service})
-}

@@ -1,10 +1,8 @@
 package ingress
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"sort"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -22,13 +20,9 @@ type Limits struct {
 	Endpoints int `json:"endpoints"`
 }
 
-// Usage counts the routes, certificates and servers of a Result, in total and by namespace.
+// Usage counts the routes and certificates of a Result, in total and by namespace.
 type Usage struct {
-	Routes, Certificates, Servers int
-	// OmittedServers counts the endpoints that get no traffic because of a limit.
-	OmittedServers int
-	// AtMaxServers is true if endpoints were omitted because of Decider.MaxServers.
-	AtMaxServers bool
+	Routes, Certificates int
 	// Bytes estimates the stored size. Unlike Routes, it excludes Ingresses that are served on none of their hosts.
 	Bytes      int
 	Namespaces map[string]NamespaceUsage
@@ -52,12 +46,12 @@ func (q Quota) RouteLimit(i *networkingv1.Ingress) int {
 		return 0
 	}
 	options := Options{NamespaceLimits: q.Limits}
-	return options.limitsOf(i.Namespace).Routes
+	return options.LimitsOf(i.Namespace).Routes
 }
 
 // NamespaceUsage is the part of a Usage that belongs to one namespace.
 type NamespaceUsage struct {
-	Routes, Servers, Bytes, Challenges int
+	Routes, Bytes, Challenges int
 	// RouteLimit is Limits.Routes of the namespace.
 	RouteLimit int
 }
@@ -124,114 +118,4 @@ func AddsRoutes(before, after *networkingv1.Ingress) bool {
 	}
 	return CountRoutes(after) > CountRoutes(before) || !names(before).IsSuperset(names(after)) ||
 		len(servicePortsOf(after)) > len(servicePortsOf(before)) || len(secretsOf(after)) > len(secretsOf(before))
-}
-
-// withinLimits returns the decision's result with its Usage, and without the servers that exceed
-// their namespace's limit or maxServers. It does not modify d.result, which caches all servers.
-//
-// Omitting servers is safer than holding back an EndpointSlice, whose earlier revision lists pods that
-// are about to be replaced. It also needs no state, so a new leader serves the same backends.
-func (d *decision) withinLimits(maxServers int) *Result {
-	r := *d.result
-	r.Usage.Namespaces = maps.Clone(r.Usage.Namespaces)
-	exceeded := false
-	for i := range r.Backends {
-		if b := &r.Backends[i]; len(b.Servers) > 0 {
-			n := r.Usage.addServers(b.Service.Namespace, len(b.Servers))
-			limit := d.options.limitsOf(b.Service.Namespace).Endpoints
-			exceeded = exceeded || limit > 0 && n > limit
-		}
-	}
-	if exceeded || maxServers > 0 && r.Usage.Servers > maxServers {
-		d.omitServers(&r, maxServers)
-	}
-	return &r
-}
-
-// addServers returns the new number of servers in the namespace.
-func (u *Usage) addServers(namespace string, count int) int {
-	n := u.Namespaces[namespace]
-	n.Servers += count
-	n.Bytes += count * storedServerBytes
-	u.Servers += count
-	u.Bytes += count * storedServerBytes
-	u.Namespaces[namespace] = n
-	return n.Servers
-}
-
-// omitServers removes servers from the namespaces that have the most, and within a namespace from the backends that
-// have the most. Every backend keeps its first server, so the limits are divided among the remaining servers only.
-func (d *decision) omitServers(r *Result, maxServers int) {
-	r.Backends = slices.Clone(r.Backends)
-	r.Problems = slices.Clone(r.Problems)
-	byNamespace := map[string][]*Backend{}
-	backends := 0
-	for i := range r.Backends {
-		if b := &r.Backends[i]; len(b.Servers) > 0 {
-			byNamespace[b.Service.Namespace] = append(byNamespace[b.Service.Namespace], b)
-			backends++
-		}
-	}
-
-	// 1. Apply the limit of each namespace, and then the limit of the whole fleet.
-	namespaces := slices.Sorted(maps.Keys(byNamespace))
-	allowed := make([]int, len(namespaces))
-	for i, namespace := range namespaces {
-		servers := r.Usage.Namespaces[namespace].Servers
-		if limit := d.options.limitsOf(namespace).Endpoints; limit > 0 {
-			servers = min(servers, limit)
-		}
-		allowed[i] = max(0, servers-len(byNamespace[namespace]))
-	}
-	granted := allowed
-	if maxServers > 0 {
-		granted = fairShares(allowed, maxServers-backends)
-	}
-
-	// 2. Divide each namespace's share among its backends.
-	for i, namespace := range namespaces {
-		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise namespaceLimits", namespace, d.options.limitsOf(namespace).Endpoints)
-		if granted[i] < allowed[i] {
-			cause = "the fleet is full, and this namespace is among those with the most endpoints"
-			r.Usage.AtMaxServers = true
-		}
-		wanted := make([]int, len(byNamespace[namespace]))
-		for at, b := range byNamespace[namespace] {
-			wanted[at] = len(b.Servers) - 1
-		}
-		for at, share := range fairShares(wanted, granted[i]) {
-			if b, omitted := byNamespace[namespace][at], wanted[at]-share; omitted > 0 {
-				b.Servers = slices.Clip(b.Servers[:share+1])
-				r.Usage.addServers(namespace, -omitted)
-				r.Usage.OmittedServers += omitted
-				r.Problems = append(r.Problems, Problem{
-					Object: b.subject, Reason: ReasonEndpointsLimited, Message: fmt.Sprintf("only some endpoints of %s get requests, because %s", b.Service, cause),
-				})
-			}
-		}
-	}
-	slices.SortFunc(r.Problems, compareProblems)
-	r.Problems = slices.Compact(r.Problems)
-}
-
-// fairShares divides total among demands. It reduces the largest demands first (max-min fairness).
-func fairShares(demands []int, total int) []int {
-	sumUpTo := func(level int) (sum int) {
-		for _, demand := range demands {
-			sum += min(demand, level)
-		}
-		return sum
-	}
-	total = max(total, 0)
-	level := sort.Search(total, func(level int) bool { return sumUpTo(level+1) > total })
-	shares := make([]int, len(demands))
-	spare := total - sumUpTo(level)
-	for i, demand := range demands {
-		shares[i] = min(demand, level)
-		if demand > level && spare > 0 {
-			shares[i]++
-			spare--
-		}
-	}
-	return shares
 }

@@ -18,7 +18,7 @@ import (
 //   - Whole backends. A new backend must have the same settings and the same preceding defaults as
 //     an accepted one.
 //   - Entries of maps that are only looked up as text. HAProxy does not parse those.
-//   - Blank lines and comments.
+//   - Blank lines and comments. A comment that names a Service port counts as a server.
 //
 // Nothing else in the configuration, such as default_backend, may refer to an added or removed
 // backend or to the changed servers. All other files must be identical, because HAProxy parses

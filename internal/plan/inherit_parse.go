@@ -61,6 +61,12 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 // trim removes the whitespace that HAProxy ignores around a line.
 func trim(line []byte) []byte { return bytes.Trim(line, " \t\n") }
 
+// ServiceMarker starts the comment with which a backend names a Service port. See package endpoints.
+const ServiceMarker = "holdfast:service"
+
+// IsServiceComment reports whether a line of a configuration is such a comment.
+func IsServiceComment(line []byte) bool { return bytes.HasPrefix(line, []byte("    # "+ServiceMarker)) }
+
 // parsedBackend is a backend section parsed into settings and servers.
 type parsedBackend struct {
 	// settings is the text of the backend without its name and its server lines.
@@ -88,7 +94,9 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 	var settings strings.Builder
 	b.reusable = true
 	sawHeader := false
+	streamed := false
 	for line := range bytes.Lines(text) {
+		streamed = streamed || IsServiceComment(line)
 		line = trim(line)
 		if len(line) == 0 || bytes.HasPrefix(line, comment) {
 			continue
@@ -118,6 +126,10 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		if len(b.servers) == 0 {
 			settings.WriteByte('\n')
 		}
+	}
+	if streamed {
+		// The check gives such a backend a placeholder, whose keywords are those of the default-server line.
+		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
 	}
 	b.settings = settings.String()
 	return b, sawHeader

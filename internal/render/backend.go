@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -22,8 +23,8 @@ type backendSection struct {
 	text   string
 	// from is the defaults section that the first line names, if any.
 	from string
-	// service is set for backends from package ingress, whose sections can be reused in the next render.
-	service ingress.Object
+	// service says where the servers come from, unless the template lists them.
+	service ingress.Reference
 }
 
 var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
@@ -32,7 +33,7 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
 // function. Both the text and the plan record are generated from the same data, so they cannot
 // disagree.
 func newBackend(data map[string]any) (*backendSection, error) {
-	f := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers")
+	f := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers", "service")
 	e := &backendSection{
 		record: plan.Backend{
 			Name:          f.name("name"),
@@ -46,17 +47,23 @@ func newBackend(data map[string]any) (*backendSection, error) {
 	if f.text("profile") != "" {
 		e.from = f.name("profile")
 	}
-	var servers []any
-	if planServers, ok := data["servers"].([]plan.Server); ok {
-		e.record.Servers = planServers
-	} else {
-		servers = f.list("servers")
-	}
+	servers := f.list("servers")
 	if f.err != nil {
 		return nil, f.err
 	}
 	if mode := e.record.Mode; !slices.Contains([]string{"", "http", "tcp"}, mode) {
 		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", e.record.Name, mode)
+	}
+	if service, named := data["service"]; named {
+		if len(servers) > 0 {
+			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", e.record.Name)
+		}
+		reference, err := parseService(service)
+		if err != nil {
+			return nil, fmt.Errorf("backend %q: service: %w", e.record.Name, err)
+		}
+		e.service = reference
+		e.record.Servers = reference.External
 	}
 	for i, data := range servers {
 		server, err := newServer(data)
@@ -72,52 +79,40 @@ func newBackend(data map[string]any) (*backendSection, error) {
 		return nil, fmt.Errorf("backend %q: %w", e.record.Name, err)
 	}
 	e.generateText()
+	if strings.Contains(e.text, endpoints.Marker) {
+		return nil, fmt.Errorf("backend %q: %w", e.record.Name, errReservedComment)
+	}
 	return e, nil
 }
 
-// ingressBackend builds the section for a backend from package ingress, which has already
-// validated it. Most backends are unchanged since the previous render and are reused. Comparing
-// server names is enough, because a name encodes address and port.
+// ingressBackend builds the section for a backend from package ingress, which has already validated it.
 func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
-	servers := b.Servers
-	from := ""
-	options := b.Options
-	if r.hasRouteSettings() {
-		from = b.Profile
-		options = nil
-	}
-	if e := r.lastBackends[b.Name]; e != nil && e.service == b.Service && slices.Equal(e.lines.Body, options) &&
-		slices.EqualFunc(e.record.Servers, servers, func(a, b plan.Server) bool { return a.Name == b.Name }) {
-		return e
-	}
 	e := &backendSection{
-		service: b.Service, from: from,
-		record: plan.Backend{Name: b.Name, Servers: servers, DefaultServer: parseKeywords(b.ServerOptions)},
-		lines:  checkpoint.BackendText{Body: options},
+		service: b.Reference,
+		record:  plan.Backend{Name: b.Name, Servers: b.Reference.External, DefaultServer: parseKeywords(b.ServerOptions)},
+	}
+	if r.hasRouteSettings() {
+		e.from = b.Profile
+	} else {
+		e.lines.Body = b.Options
 	}
 	if b.Service.Name != "" {
 		e.lines.Comments = []string{b.Service.String()}
 	}
-	e.generateText()
 	return e
 }
 
-// withProfile returns the section with a complete plan record, which includes the digests and the
-// backend's profile (the defaults section that it inherits from). It does not modify e, which the previous
-// render may share.
-func (e *backendSection) withProfile(profile string) (*backendSection, error) {
-	if e.record.RecordDigest != "" && e.record.Profile == profile {
-		return e, nil // reused from the previous render
-	}
-	complete := *e
-	r := &complete.record
+// complete generates the final text, and adds the digests and the profile (the defaults section that the backend
+// inherits from) to the plan record.
+func (e *backendSection) complete(profile string) (err error) {
+	e.generateText()
+	r := &e.record
 	r.Profile = profile
 	r.BodyDigest = plan.LinesDigest(e.lines.Body)
 	r.CommentsDigest = plan.LinesDigest(e.lines.Comments)
 	r.TextDigest = plan.DigestString(e.text)
-	var err error
 	r.RecordDigest, err = r.ComputeRecordDigest()
-	return &complete, err
+	return err
 }
 
 // generateText generates the section's text and sets the record's shape.

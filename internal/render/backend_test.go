@@ -65,7 +65,7 @@ func TestNewBackend_TextAndRecord(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err = got.withProfile(""); err != nil {
+			if err := got.complete(""); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tc.text, got.text); diff != "" {
@@ -134,15 +134,15 @@ func TestNewBackend_RejectsInvalidInput(t *testing.T) {
 	}
 }
 
-func TestWithProfile_RecordDigestCoversServers(t *testing.T) {
+func TestComplete_RecordDigestCoversServers(t *testing.T) {
 	e := &backendSection{record: plan.Backend{Name: "b"}, lines: checkpoint.BackendText{}}
-	e, err := e.withProfile("")
+	err := e.complete("")
 	if err != nil {
 		t.Fatal(err)
 	}
 	empty := e.record.RecordDigest
 	e.record = plan.Backend{Name: "b", Servers: []plan.Server{{Name: "s", Address: "10.0.0.1", Port: 80}}}
-	if e, err = e.withProfile(""); err != nil {
+	if err := e.complete(""); err != nil {
 		t.Fatal(err)
 	}
 	if e.record.RecordDigest == empty {

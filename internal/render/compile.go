@@ -48,16 +48,10 @@ type Renderer struct {
 	// conversion from unstructured objects, by watched resource.
 	ingress      ingress.Decider
 	typedObjects map[string]*typedKind
-	// lastBackends are the backends of the previous output, keyed by name.
-	lastBackends map[string]*backendSection
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
 	lastFiles *auxiliaryFiles
-	// seesServers is true if maySeeServers is true for any template.
-	seesServers bool
 	// readsObjects is true if mayReadObjects is true for any template.
 	readsObjects bool
-	// lastExecution is nil unless the last execution of the templates can be reused with other servers.
-	lastExecution *execution
 }
 
 // Compile validates the spec and parses all of its templates. An error is an *Error that only a
@@ -132,7 +126,6 @@ func (r *Renderer) parse() error {
 				return templateInvalid(name, "define %q would replace the template of that name", t.Name())
 			}
 			definedIn[t.Name()] = name
-			r.seesServers = r.seesServers || maySeeServers(t.Root)
 			r.readsObjects = r.readsObjects || mayReadObjects(t.Root)
 			instrumentTree(t.Tree)
 			template.Must(r.templates.AddParseTree(t.Name(), t.Tree))

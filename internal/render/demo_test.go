@@ -68,7 +68,7 @@ func TestDemo_PassesHAProxyCheck(t *testing.T) {
 	}
 	for _, want := range []string{
 		"\n    http-request deny if { src,map_ip(maps/denied.map) -m found }\n", "\n    bind \"${POD_IP}:8080\" v6only\n",
-		"server srv-10-244-0-5-8000 10.244.0.5:8000", "server srv-10-244-0-6-8000 10.244.0.6:8000",
+		"# holdfast:service web/shop:", "# holdfast:service web/blog:",
 	} {
 		if !strings.Contains(string(out.Configuration), want) {
 			t.Errorf("the configuration lacks %q:\n%s", want, out.Configuration)

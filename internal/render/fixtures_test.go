@@ -11,7 +11,24 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// loadTemplate puts the Ingress library into strict mode, so that HAProxy can serve its outputs without an agent.
 func loadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	template := readTemplate(t, path)
+	if path == ingressTemplate {
+		template.Spec.Recovery.Strict = true
+		template.Spec.WatchedResources["endpoints"] = WatchesOf(&template.Spec)["services"+endpointsSuffix]
+	}
+	return template
+}
+
+// loadStreamedLibrary returns the Ingress library as it is shipped.
+func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	return readTemplate(t, ingressTemplate)
+}
+
+func readTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	raw, err := os.ReadFile(path)
 	if err != nil {

@@ -78,7 +78,27 @@ func CertificatesOf(o *checkpoint.Output) ingress.ServedCertificates {
 // decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
 // their names in watchedResources.
 func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, error) {
+	kinds, err := r.convert(s)
+	if err != nil {
+		return nil, err
+	}
 	var in, omitted, rejected ingress.Input
+	for _, kind := range kinds {
+		addToInput(&in, kind.objects)
+		addToInput(&omitted, kind.omitted)
+		addToInput(&rejected, kind.rejected)
+	}
+	in.Omitted = omitted.Ingresses
+	in.RejectedIngresses = rejected.Ingresses
+	in.RejectedServices = rejected.Services
+	in.RejectedSecrets = append(omitted.Secrets, rejected.Secrets...)
+	in.Served = options.Certificates
+	in.Now = time.Now()
+	return r.ingress.Decide(&in), nil
+}
+
+// convert returns the typed objects of each watched resource, in the order of their names.
+func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 	converted := make(map[string]*typedKind, len(s))
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		kind, err := convertKind(s[name], r.typedObjects[name])
@@ -86,19 +106,10 @@ func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, e
 			return nil, err
 		}
 		converted[name] = kind
-		addToInput(&in, kind.objects)
-		addToInput(&omitted, kind.omitted)
-		addToInput(&rejected, kind.rejected)
+		kinds = append(kinds, kind)
 	}
 	r.typedObjects = converted
-	in.Omitted = omitted.Ingresses
-	in.RejectedIngresses = rejected.Ingresses
-	in.RejectedServices = rejected.Services
-	in.RejectedSecrets = append(omitted.Secrets, rejected.Secrets...)
-	in.Served = options.Certificates
-	in.Now = time.Now()
-	r.ingress.MaxServers = options.MaxServers
-	return r.ingress.Decide(&in), nil
+	return kinds, nil
 }
 
 // typedKind holds the results of toTyped for the objects of one watched resource.
@@ -153,8 +164,6 @@ func addToInput(in *ingress.Input, values []any) {
 			in.Namespaces = append(in.Namespaces, o)
 		case *corev1.Service:
 			in.Services = append(in.Services, o)
-		case *discoveryv1.EndpointSlice:
-			in.EndpointSlices = append(in.EndpointSlices, o)
 		case *ingress.Secret:
 			in.Secrets = append(in.Secrets, o)
 		}
@@ -162,7 +171,7 @@ func addToInput(in *ingress.Input, values []any) {
 }
 
 // toTyped converts an object to the type that package ingress expects. It returns nil for kinds
-// that do not affect routes.
+// that affect neither routes nor servers.
 func toTyped(o *unstructured.Unstructured) (any, error) {
 	var out any
 	switch o.GroupVersionKind() {

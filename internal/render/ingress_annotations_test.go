@@ -155,7 +155,7 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 // A template is not upgraded with the controller, and its author may not know about annotations.
 func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 	objects := startApp(t, respondOK) + strings.Replace(annotatedYAML("/closed", "denylist-source-range: x"), "name: web", "name: other", 1)
-	const fromParts = "{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"servers\" (or .Servers .RestrictedServers)) }}\n{{ end }}"
+	const fromParts = "{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"service\" .Reference) }}\n{{ end }}"
 	mustFail := func(edit func(*v1alpha1.HAProxyTemplateConfig), annotation, want string) {
 		t.Helper()
 		template := loadTemplate(t, ingressTemplate)

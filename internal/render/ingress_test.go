@@ -114,7 +114,7 @@ func ingressSnapshot(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) Sna
 
 func renderIngress(t *testing.T) *checkpoint.Output {
 	t.Helper()
-	template := loadTemplate(t, ingressTemplate)
+	template := loadStreamedLibrary(t)
 	out, err := renderOnce(t, template, ingressSnapshot(t, template))
 	if err != nil {
 		t.Fatal(err)

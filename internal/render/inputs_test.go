@@ -99,7 +99,7 @@ func (f *inputsFixture) await(t *testing.T, check func(Snapshot, error) bool) {
 }
 
 func namesOf(s Snapshot, kind string) string {
-	v, err := (&renderState{Renderer: &Renderer{}, snapshot: s, resourcesRead: Snapshot{}, views: map[string]*resourceView{}}).view(kind)
+	v, err := (&renderState{Renderer: &Renderer{}, snapshot: s, views: map[string]*resourceView{}}).view(kind)
 	if err != nil {
 		return err.Error()
 	}

@@ -35,7 +35,7 @@ const (
 )
 
 // WatchesOf returns the watchedResources of a template in the form that Inputs needs: a selector for referenced
-// Secrets ends with the served class and the shared CA Secrets.
+// Secrets ends with the served class and the shared CA Secrets, and strict mode also watches EndpointSlices.
 func WatchesOf(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
 	resources := maps.Clone(spec.WatchedResources)
 	for name, r := range resources {
@@ -44,6 +44,7 @@ func WatchesOf(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.Wat
 			resources[name] = r
 		}
 	}
+	maps.Copy(resources, endpointWatches(spec))
 	return resources
 }
 

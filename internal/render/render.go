@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -24,13 +25,13 @@ var errTimeout = fmt.Errorf("rendering took longer than %s", Timeout)
 type Output struct {
 	*checkpoint.Output
 	ingress.Report
+	Services ServiceBackends
 }
 
-// Options are the inputs of a render that are not objects. They affect only the "ingress" function.
+// Options are the inputs of a render that are not objects.
 type Options struct {
-	// MaxServers bounds the servers of all backends together, except that each backend keeps one.
-	// Zero means no limit.
-	MaxServers int
+	// Reserved are the addresses that strict mode never lists as servers.
+	Reserved addresses.Reserved
 	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
 	Certificates ingress.ServedCertificates
@@ -40,9 +41,6 @@ type Options struct {
 // the objects. Every error is an *Error that quotes only the template's own text and the names
 // of objects. Outputs share memory, so they must not be modified.
 func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
-	if output := r.reuseExecution(snapshot, options); output != nil {
-		return output, nil
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, errTimeout)
 	defer cancel()
 	output, err := r.render(ctx, snapshot, options)
@@ -93,16 +91,8 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if err != nil {
 		return nil, err
 	}
-	r.lastBackends = state.backends
 	r.lastFiles = files
-	r.lastExecution = nil
-	if state.printedIngressBackends && !r.seesServers {
-		r.lastExecution = &execution{
-			editor: checkpoint.NewEditor(output), fileBytes: files.bytes,
-			routes: state.routes, resources: state.resourcesRead, documents: state.documents,
-		}
-	}
-	out := &Output{Output: output}
+	out := &Output{Output: output, Services: state.services}
 	if state.routes != nil {
 		out.Report = state.routes.Report
 	}
@@ -114,7 +104,7 @@ func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot, option
 	state := &renderState{
 		Renderer: r, ctx: ctx, snapshot: snapshot, options: options, documents: snapshot.Documents(), views: map[string]*resourceView{},
 		shared: map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
-		backends: make(map[string]*backendSection, len(r.lastBackends)), resourcesRead: Snapshot{},
+		backends: map[string]*backendSection{},
 	}
 	state.templates = template.Must(r.templates.Clone()).Funcs(state.functions())
 	return state

@@ -34,7 +34,6 @@ func (r *renderState) watched(name string) (Kind, error) {
 	if !ok {
 		return Kind{}, fmt.Errorf("watched resource %q is not declared in watchedResources", name)
 	}
-	r.resourcesRead[name] = kind
 	return kind, nil
 }
 

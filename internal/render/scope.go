@@ -6,7 +6,6 @@ import (
 	"slices"
 	"text/template/parse"
 
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -22,6 +21,8 @@ import (
 type ChangeFilter struct {
 	// scope is nil if the templates can read any object.
 	scope *ingress.Scope
+	// strict is true if rendering reads the endpoints of the Services that backends name, which can be any.
+	strict bool
 	// ingresses are the Ingresses of the last call of Apply, and previous is its result.
 	ingresses []*unstructured.Unstructured
 	previous  Snapshot
@@ -32,7 +33,7 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	if r.readsObjects {
 		return &ChangeFilter{}
 	}
-	return &ChangeFilter{scope: ingress.NewScope(&r.ingress.Options)}
+	return &ChangeFilter{scope: ingress.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict}
 }
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
@@ -73,9 +74,10 @@ func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 		className, _, _ := unstructured.NestedString(o.Object, "spec", "ingressClassName")
 		return f.scope.HasClass(o.GetAnnotations(), className)
 	case "EndpointSlice":
-		service, _, _ := unstructured.NestedString(o.Object, "metadata", "labels", discoveryv1.LabelServiceName)
-		return f.scope.HasEndpoints(o.GetNamespace(), service)
-	case "Service", "Secret":
+		return f.strict
+	case "Service":
+		return f.strict || f.scope.HasNamespace(o.GetNamespace())
+	case "Secret":
 		return f.scope.HasNamespace(o.GetNamespace())
 	}
 	return true

@@ -24,7 +24,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		}
 		return s
 	}
-	template := loadTemplate(t, ingressTemplate)
+	template := loadStreamedLibrary(t)
 	setIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
 	library, err := Compile(template)
 	if err != nil {
@@ -43,24 +43,21 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		changed *unstructured.Unstructured
 		want    int
 	}{
-		"Ingress of another class":     {ingress("new", "other", ""), 0},
-		"Service of another fleet":     {named("Service", "other", "web"), 0},
-		"Secret of another fleet":      {named("Secret", "other", "web"), 0},
-		"endpoints of another fleet":   {named("EndpointSlice", "other", "web"), 0},
-		"endpoints without an Ingress": {named("EndpointSlice", "shop", "database"), 0},
-		"served Ingress":               {ingress("new", "holdfast", ""), 1},
-		"class annotation":             {ingress("new", "other", "kubernetes.io/ingress.class: holdfast"), 1},
-		"Ingress without a class":      {ingress("new", "", ""), 1},
-		"served Service":               {named("Service", "shop", "web"), 1},
-		"served endpoints":             {named("EndpointSlice", "shop", "web"), 1},
-		"default backend":              {named("EndpointSlice", "shop", "default"), 1},
-		"authentication server":        {named("EndpointSlice", "sso", "login"), 1},
-		"accepted revision":            {named("EndpointSlice", "quarantined", "web"), 1},
-		"earlier revision":             {named("EndpointSlice", "earlier", "web"), 1},
-		"shared CA":                    {named("Secret", "pki", "ca"), 1},
-		"default certificate":          {named("Secret", "tls", "default"), 1},
-		"published Service":            {named("Service", "edge", "proxy"), 1},
-		"other kind":                   {named("IngressClass", "other", "other"), 1},
+		"Ingress of another class": {ingress("new", "other", ""), 0},
+		"Service of another fleet": {named("Service", "other", "web"), 0},
+		"Secret of another fleet":  {named("Secret", "other", "web"), 0},
+		"served Ingress":           {ingress("new", "holdfast", ""), 1},
+		"class annotation":         {ingress("new", "other", "kubernetes.io/ingress.class: holdfast"), 1},
+		"Ingress without a class":  {ingress("new", "", ""), 1},
+		"served Service":           {named("Service", "shop", "web"), 1},
+		"served endpoints":         {named("EndpointSlice", "shop", "web"), 0},
+		"authentication server":    {named("Service", "sso", "login"), 1},
+		"accepted revision":        {named("Service", "quarantined", "web"), 1},
+		"earlier revision":         {named("Service", "earlier", "web"), 1},
+		"shared CA":                {named("Secret", "pki", "ca"), 1},
+		"default certificate":      {named("Secret", "tls", "default"), 1},
+		"published Service":        {named("Service", "edge", "proxy"), 1},
+		"other kind":               {named("IngressClass", "other", "other"), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			expect := func(what string, r *Renderer, from, to Snapshot, want int) {
@@ -80,7 +77,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 	t.Run("postponed objects appear with their Ingress", func(t *testing.T) {
 		f := library.NewChangeFilter()
 		f.Apply(base, nil)
-		s := with(base, named("Service", "new", "web"), named("Secret", "new", "web"), named("EndpointSlice", "new", "web"))
+		s := with(base, named("Service", "new", "web"), named("Secret", "new", "web"))
 		f.Apply(s, nil)
 		s = with(s, ingress("new", "holdfast", ""))
 		if missing := s.Diff(f.Apply(s, nil)); len(missing) > 0 {

@@ -9,7 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -44,7 +47,6 @@ func placeholderName(line []byte) string {
 func (r *renderState) backend(data any) (string, error) {
 	switch d := data.(type) {
 	case []ingress.Backend:
-		r.printedIngressBackends = true
 		marks := make([]string, len(d))
 		for i := range d {
 			var err error
@@ -85,6 +87,19 @@ type sectionBuilder struct {
 	profiles map[string]plan.Profile
 	// profile is the name of the defaults section in effect, or "" if that is unnamed.
 	profile string
+	// defaults has the settings of each named defaults section, and under "" those of the last defaults section.
+	defaults map[string]*balancing
+}
+
+// startDefaults returns the settings of the section that starts with "defaults [NAME] [from PARENT]".
+func (t *sectionBuilder) startDefaults(name string, words []string) *balancing {
+	settings := &balancing{}
+	if at := slices.Index(words, "from"); at > 0 && at+1 < len(words) {
+		*settings = ptr.Deref(t.defaults[words[at+1]], balancing{})
+	}
+	t.defaults[name] = settings
+	t.defaults[""] = settings
+	return settings
 }
 
 func (t *sectionBuilder) addSection(kind, name string, piece []byte) {
@@ -94,9 +109,18 @@ func (t *sectionBuilder) addSection(kind, name string, piece []byte) {
 	}
 }
 
-func (t *sectionBuilder) addBackend(b *backendSection) {
+func (t *sectionBuilder) addBackend(b *backendSection) error {
+	if b.service.NamesPort() {
+		if err := validateStreamable(&b.record, ptr.Deref(t.defaults[b.from], balancing{})); err != nil {
+			return &Error{Reason: ReasonRenderFailed, Template: configTemplate, Err: fmt.Errorf("backend %s names a Service, but %w, or list servers", b.record.Name, err)}
+		}
+	}
+	if err := b.complete(cmp.Or(b.from, t.profile)); err != nil {
+		return err
+	}
 	t.text.WriteString(b.text)
 	t.sections = append(t.sections, plan.Section{Kind: plan.SectionBackend, Name: b.record.Name, TextDigest: b.record.TextDigest, Length: int64(len(b.text))})
+	return nil
 }
 
 // addText appends the text between two backends. A named defaults section becomes a profile
@@ -107,6 +131,7 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 	start := 0
 	at := 0
 	name := ""
+	var defaults *balancing // nil outside of a defaults section
 	end := func() {
 		if name == "" {
 			t.addSection(plan.SectionCore, "", text[start:at])
@@ -124,18 +149,22 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 		}
 		if starts {
 			after = ""
+			defaults = nil
 			next := ""
 			if words[0] == "defaults" {
 				if len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from" && t.profiles[words[1]].Name == "" && words[1] != name {
 					next = words[1]
 				}
 				t.profile = next
+				defaults = t.startDefaults(next, words)
 			}
 			if next != name {
 				end()
 				start = at
 				name = next
 			}
+		} else if defaults != nil {
+			defaults.read(words)
 		}
 		at += len(line)
 	}
@@ -149,12 +178,14 @@ var ruleLine = regexp.MustCompile(`(?m)^[ \t]*(http|tcp)-(request|response|after
 // assembleSections replaces the placeholders with the backends' text and splits the configuration
 // into sections.
 func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
-	t := &sectionBuilder{profiles: map[string]plan.Profile{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
-	size := len(text)
-	for _, b := range r.backends {
-		size += len(b.text)
+	if at := bytes.Index(text, []byte(endpoints.Marker)); at >= 0 {
+		line := lineOf(string(text), 1+bytes.Count(text[:at], []byte("\n")))
+		return nil, &Error{Reason: ReasonRenderFailed, Template: configTemplate, Objects: r.snapshot.likelySources(line), Err: errReservedComment}
 	}
-	t.text.Grow(size)
+	if err := r.resolveServices(); err != nil {
+		return nil, err
+	}
+	t := &sectionBuilder{profiles: map[string]plan.Profile{}, defaults: map[string]*balancing{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
 	missing := maps.Clone(r.backends)
 	from := 0
 	at := 0
@@ -174,12 +205,9 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		if err := t.addText(text[from:begin], after); err != nil {
 			return nil, err
 		}
-		b, err := b.withProfile(cmp.Or(b.from, t.profile))
-		if err != nil {
+		if err := t.addBackend(b); err != nil {
 			return nil, err
 		}
-		r.backends[name] = b
-		t.addBackend(b)
 		from = at
 		after = name
 	}

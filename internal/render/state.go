@@ -36,9 +36,8 @@ type renderState struct {
 	options   Options
 	// documents are the texts of the httpResources, keyed by name.
 	documents map[string]string
-	// resourcesRead are the watched resources that templates have read so far, and views are their indexes.
-	resourcesRead Snapshot
-	views         map[string]*resourceView
+	// views index the watched resources that templates have read so far.
+	views map[string]*resourceView
 	// shared caches the results of the "shared" function by snippet name.
 	shared map[string]any
 	// routes caches the result of the "ingress" function.
@@ -53,8 +52,8 @@ type renderState struct {
 	inMainConfig bool
 	// backends are the backends declared so far, keyed by name.
 	backends map[string]*backendSection
-	// printedIngressBackends is true once "backend" has been given a list from the "ingress" function.
-	printedIngressBackends bool
+	// services are those of the backends that name a Service port. resolveServices sets them.
+	services ServiceBackends
 	// addedCerts are the files added by the "certificate" function, keyed by path.
 	addedCerts map[string][]byte
 }

@@ -79,10 +79,10 @@ func diffRoutes(before, after *Table) (c Changes[Route]) {
 }
 
 func diffBackends(before, after *Table) (c Changes[string]) {
-	for name, backend := range after.plan.Backends {
-		if was, existed := before.plan.Backends[name]; !existed {
+	for name := range after.plan.Backends {
+		if !before.hasBackend(name) {
 			c.Added = append(c.Added, name)
-		} else if len(was.Servers) != len(backend.Servers) {
+		} else if before.servers(name) != after.servers(name) {
 			c.Changed = append(c.Changed, name)
 		}
 	}

@@ -87,7 +87,7 @@ func MergedBackends(before, after *Table) int {
 	sources := sets.New[string]()
 	targets := sets.New[string]()
 	for m := range moves {
-		if before.endpoints(m.from).Intersection(after.endpoints(m.to)).Len() > 0 {
+		if before.targets(m.from).Intersection(after.targets(m.to)).Len() > 0 {
 			sources.Insert(m.from)
 			targets.Insert(m.to)
 		}

@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
@@ -42,6 +42,9 @@ type Table struct {
 	maps   map[string]*routeMap
 	tls    *tlsTable
 	counts Counts
+	// services has the Service port of each streamed backend. Their endpoints are unknown until WithEndpoints sets answers.
+	services map[string]endpoints.Key
+	answers  map[endpoints.Key]endpoints.Answer
 }
 
 // Counts is the size of a table. Routes includes closed routes.
@@ -68,7 +71,7 @@ func (t *Table) orEmpty() *Table {
 // New returns the table of a plan, which must not be modified afterwards.
 //
 // content returns a file by its path in the plan, including plan.ConfigPath. It may be nil or return
-// nil. The TLS names that depend on such a file are then unknown, unless previous has the same file.
+// nil. The TLS names and Service ports that depend on such a file are then unknown, unless previous has the same file.
 //
 // previous may be nil. Its maps, crt-lists and certificates are not parsed again if they are unchanged.
 func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table {
@@ -80,14 +83,13 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	}
 	previous = previous.orEmpty()
 	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, content, previous)}
+	t.services = servicesOf(p, content(plan.ConfigPath), previous)
+	t.countBackendsWithServers()
 	t.counts.Backends = len(p.Backends)
 	t.counts.TLSNames = len(t.tls.names)
 
 	sameBackends := len(p.Backends) == len(previous.plan.Backends)
-	for name, backend := range p.Backends {
-		if len(backend.Servers) > 0 {
-			t.counts.BackendsWithServers++
-		}
+	for name := range p.Backends {
 		sameBackends = sameBackends && previous.hasBackend(name)
 	}
 	for path, m := range p.Maps {
@@ -150,18 +152,6 @@ func (t *Table) hasBackend(name string) bool {
 	return ok
 }
 
-func (t *Table) servers(backend string) int { return len(t.plan.Backends[backend].Servers) }
-
-// endpoints returns the address and port of each server of a backend.
-func (t *Table) endpoints(backend string) sets.Set[string] {
-	servers := t.plan.Backends[backend].Servers
-	endpoints := make(sets.Set[string], len(servers))
-	for i := range servers {
-		endpoints.Insert(fmt.Sprint(servers[i].Address, " ", servers[i].Port))
-	}
-	return endpoints
-}
-
 // backendOf returns the backend of a route, or "" if there is no such route.
 func (t *Table) backendOf(path, key string) string {
 	if m := t.maps[path]; m != nil {
@@ -177,8 +167,8 @@ func (t *Table) Counts() Counts { return t.orEmpty().counts }
 // respond with 503. Closed routes and redirects need no servers, so their backends are in neither count.
 func (t *Table) ForwardingBackends() (total, withoutEndpoints int) {
 	t = t.orEmpty()
-	for name, backend := range t.plan.Backends {
-		if len(backend.Servers) == 0 && !respondsItself(name) {
+	for name := range t.plan.Backends {
+		if t.servers(name) == 0 && !respondsItself(name) {
 			withoutEndpoints++
 		}
 	}

@@ -13,8 +13,8 @@ spec:
   watchedResources:
     classes: {apiVersion: networking.k8s.io/v1, resources: ingressclasses}
     ingresses: {apiVersion: networking.k8s.io/v1, resources: ingresses, namespaces: ["*"]}
+    # EndpointSlices need no entry: they are streamed to the proxies, or watched with the Services in strict mode.
     services: {apiVersion: v1, resources: services, namespaces: ["*"]}
-    endpoints: {apiVersion: discovery.k8s.io/v1, resources: endpointslices, namespaces: ["*"]}
     # A namespace that is being deleted releases its hosts, even if finalizers keep its Ingresses.
     terminating: {apiVersion: v1, resources: namespaces, fieldSelector: status.phase=Terminating}
     # Watch only TLS Secrets, because the controller caches every watched object in memory.

@@ -67,7 +67,8 @@ func (s *scenario) countServed(file, text string) int {
 }
 
 func (s *scenario) countServers(prefix string) int {
-	return s.countServed("haproxy.cfg", " ["+prefix+":")
+	servers, _ := s.pod.Servers(shopBackend)
+	return strings.Count(strings.Join(servers, " "), "["+prefix+":")
 }
 
 func (s *scenario) expectWarning(reason, part string) {
@@ -136,51 +137,6 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 	})
 }
 
-func TestCapacity_LargestConsumerLosesEndpointsFirst(t *testing.T) {
-	runSmallFleet(t, func(t *testing.T, s *scenario) {
-		expectFairShares := func(shopPrefix, bigPrefix string) {
-			t.Helper()
-			if shop, big := s.countServers(shopPrefix), s.countServers(bigPrefix); shop != 20 || big < 100 || big >= 1000 {
-				t.Errorf("the namespaces have %d and %d servers, want 20 and 100 to 999", shop, big)
-			}
-			s.expectQuarantined()
-		}
-		s.putYAML("Service", "big/web", `spec: {ports: [{name: http, port: 80}]}`)
-		s.setIngress("big/web", "")
-		// Deleting this Ingress later frees more than the tolerance of the server budget.
-		s.setIngress("shop/large", noise("large", 2000))
-		s.restart()
-		s.setEndpoints("big", "fd01", 1000)
-		pass(time.Second)
-		s.setEndpoints("shop", "fd02", 20)
-		pass(usageInterval)
-		expectFairShares("fd02", "fd01")
-		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "False EndpointsLimited", "namespace big")
-		s.expectWarning(string(ingress.ReasonEndpointsLimited), "Service big/web")
-		if got, want := testutil.ToFloat64(s.leader.metrics.OmittedEndpoints), 1000-s.countServers("fd01"); int(got) != want {
-			t.Errorf("omitted_endpoints = %v, want %d", got, want)
-		}
-
-		s.restart(func() { s.setEndpoints("big", "fd03", 1000) })
-		expectFairShares("fd02", "fd03")
-
-		before := s.countServers("fd03")
-		s.remove("Ingress", "shop/large")
-		s.remove("Ingress", "shop/web")
-		pass(time.Second)
-		if got := s.countServers("fd03"); got <= before+20 {
-			t.Errorf("%d servers after a deletion, want more than %d", got, before+20)
-		}
-
-		// A template that needs more room displaces servers.
-		comment := "# " + noise("template", 3000)
-		s.setConfig(s.spec.HAProxyConfig.Template + "\n" + comment + "\n")
-		pass(10 * time.Second)
-		s.expectServed(comment)
-		s.expectQuarantined()
-	})
-}
-
 func TestCapacity_NamespaceLimits(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		setLimits := func(limits string) {
@@ -215,23 +171,5 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		pass(10 * time.Second)
 		s.expectQuarantined()
 		s.expectServed("two.a.example/x/")
-	})
-}
-
-func TestCapacity_NewLeaderFitsServersToOtherLimits(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useIngressLibrary("{}", "[]")
-		s.spec.Rollout = v1alpha1.Rollout{}
-		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(0))
-		// One stored object has room for this file with 12 servers.
-		s.spec.Files["servers"] = v1alpha1.Template{
-			Template: `{{ range (ingress).Backends }}{{ range .Servers }}{{ printf "%100000d" 0 }}{{ end }}{{ end }}`,
-		}
-		s.setEndpoints("shop", "fd01", 14)
-		s.restart()
-		s.expectQuarantined()
-		if got := s.countServers("fd01"); got != 12 {
-			t.Errorf("the shop has %d servers, want 12", got)
-		}
 	})
 }

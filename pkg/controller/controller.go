@@ -32,6 +32,7 @@ import (
 	templateinformers "github.com/holdfast-project/holdfast/generated/informers/externalversions/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
@@ -130,6 +131,8 @@ type Controller struct {
 
 	templates *templateWatch
 	sender    *sender.Sender
+	// reserved are the administrative ports of the fleet's pods, which are an input of rendering in strict mode.
+	reserved atomic.Pointer[addresses.Reserved]
 	// inputs and pods are set before the first election.
 	inputs *inputs
 	pods   *fleet.Discovery

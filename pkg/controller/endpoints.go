@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -32,7 +33,12 @@ func (c *Controller) newSender(name string) *sender.Sender {
 		Name: name, Client: c.kubernetes, Namespaces: c.options.EndpointNamespaces,
 		Pods: func() ([]sender.Pod, addresses.Reserved) {
 			all, _ := c.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
-			return targets.update(all, c.pods.Selector())
+			proxies, reserved := targets.update(all, c.pods.Selector())
+			before := c.reserved.Swap(&reserved)
+			if before == nil || !maps.Equal(*before, reserved) {
+				c.inputsChanged.Raise()
+			}
+			return proxies, reserved
 		},
 		Dial: func(ctx context.Context, pod sender.Pod) (stream.SenderEnd, error) {
 			return c.agents.Stream(ctx, client.Target{PodName: pod.Name, PodUID: pod.UID, Address: pod.Address})

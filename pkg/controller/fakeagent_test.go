@@ -26,8 +26,10 @@ type proxyPod struct {
 	lastCanary                  api.Token
 	// loads lists each applied plan as "rendered ID" or "recovered ID".
 	loads []string
-	// outputs are the files of each output that the pod loaded, by path.
+	// outputs are the files of each output that the pod loaded, by path, with the streamed servers of that moment.
 	outputs []map[string][]byte
+	// unfilled is the last output without them.
+	unfilled map[string][]byte
 }
 
 func newProxyPod(name, uid string) *proxyPod {
@@ -52,7 +54,8 @@ func (p *proxyPod) recordLoad(m *api.Manifest, o fakeagent.Output) {
 	if m.Token.RenderSeq == 0 {
 		kind = "recovered"
 	}
-	p.outputs = append(p.outputs, o.Files)
+	p.outputs = append(p.outputs, p.FillLocked(o.Files))
+	p.unfilled = o.Files
 	p.loads = append(p.loads, kind+" "+m.PlanID)
 }
 

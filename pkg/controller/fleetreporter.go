@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -36,6 +37,7 @@ type fleetReporter struct {
 	pods            *fleet.Discovery
 	fleet           *fleet.Fleet
 	sender          endpointSender
+	endpoints       routing.Lookup
 	writer          status.ReportWriter
 	status          *status.TemplateWriter
 	changed         fleet.Signal
@@ -168,7 +170,7 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 	}
 	report := fleetstatus.Report{
 		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation, Drift: r.fleet.Drift(),
-		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(), HeldBack: state.heldBack, Rehearsal: rehearsal,
+		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(r.endpoints), HeldBack: state.heldBack, Rehearsal: rehearsal,
 	}
 
 	progress := r.fleet.Progress(state.recorded)

@@ -68,7 +68,8 @@ func TestIngress_DeletedDefaultCertificateFreezesNothing(t *testing.T) {
 		pass(time.Second)
 		s.setShopEndpoint("10.0.0.2")
 		pass(time.Second)
-		s.expectServed("shop.example", "10.0.0.2")
+		s.expectServed("shop.example")
+		s.expectStreamed("10.0.0.2:8080")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		if s.pod.serves(certificate) {
 			t.Error("the deleted certificate is still served")

@@ -45,7 +45,8 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	t := &leaderTerm{loopDone: make(chan struct{})}
 	t.renderCtx, t.stopRendering = context.WithCancel(ctx)
 	t.reporter = &reporter{
-		template: template, events: c.events, health: c.health, metrics: c.metrics, lastEvent: map[string]string{},
+		endpoints: c.sender.Lookup,
+		template:  template, events: c.events, health: c.health, metrics: c.metrics, lastEvent: map[string]string{},
 		status: status.NewTemplateWriter(status.TemplateConfig{Client: c.templateClient, Template: template, Cached: c.templates.current, CheckTerm: term.Check}),
 		ingresses: status.NewIngressWriter(status.IngressConfig{
 			Template: template, Events: c.events, Cached: c.inputs.watches.Ingress, Patch: c.patchIngressStatus, CheckTerm: term.Check,
@@ -56,7 +57,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	started := time.Now()
 	t.fleetReporter = &fleetReporter{
 		holder: c.identity, podName: c.options.Identity, pods: c.pods, sender: c.sender, status: t.reporter.status, changed: fleet.NewSignal(),
-		waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
+		endpoints: c.sender.Lookup, waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
 		writer: status.ReportWriter{Leases: c.kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
 	}
 
@@ -72,7 +73,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	t.loop = &loop{
 		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
 		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started,
-		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, byHash: map[string]*revision{}},
+		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, endpoints: c.sender.Lookup, reserved: &c.reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
 		intent:    &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}

@@ -53,7 +53,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
 		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
 		CapacityUsed:       gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
-		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit or the fleet is full. Only the leader reports it."),
+		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
 		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
 		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
 		Failing:            gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),

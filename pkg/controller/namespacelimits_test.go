@@ -115,16 +115,16 @@ func TestNamespaceLimits_AdmitFewChallenges(t *testing.T) {
 
 func TestCapacity_FullFleetAdmitsChallenges(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
+		s.setIngress("filler/site", "")
 		s.restart()
-		s.setEndpoints("shop", "fd01", 1000)
-		pass(time.Second)
-		s.setIngress("shop/new", "")
+		s.fill()
+		s.setIngress("filler/new", noise("new", 20))
 		for i := range 10 {
-			s.setRules(fmt.Sprint("shop/solver", i), "[]", "shop.example"+challengePath+noise(fmt.Sprint(i), 128))
+			s.setRules(fmt.Sprint("filler/solver", i), "[]", "site.filler.example"+challengePath+noise(fmt.Sprint(i), 128))
 		}
 		pass(10 * time.Second)
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		s.expectQuarantined("ingresses shop/new")
+		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "ingresses filler/new")
 		s.expectPrefixRows(challengePath, 10)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -128,12 +130,15 @@ type reporter struct {
 	health    *health
 	metrics   *Metrics
 	ingresses *status.IngressWriter
+	endpoints routing.Lookup
 
 	// Only the loop's goroutine uses the following fields. lastEvent has the text of the last event about each
 	// condition. notified has the hash of each quarantined revision for which an event was emitted.
 	lastEvent  map[string]string
 	notified   map[core.Key]string
 	lastOutput *build.Output
+	// limited are the last reported problems about omitted endpoints.
+	limited []ingress.Problem
 	// usageOutput is the output whose usage was reported at usageAt.
 	usageOutput *build.Output
 	usageAt     time.Time
@@ -172,10 +177,8 @@ func (r *reporter) isNew(subject, text string) bool {
 func (r *reporter) report(ctx context.Context, s termState) {
 	r.metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
-	if s.Output != nil && s.Output != r.lastOutput {
-		r.lastOutput = s.Output
-		r.metrics.observeIngressProblems(s.Output.Ingresses)
-		r.ingresses.Report(s.Output.Ingresses)
+	if s.Output != nil {
+		r.reportIngresses(s.Output)
 	}
 	if text := strings.Join(s.watchProblems, "; "); r.isNew(eventWatches, text) && text != "" {
 		r.event(corev1.EventTypeWarning, eventWatches, text)
@@ -202,6 +205,22 @@ func (r *reporter) report(ctx context.Context, s termState) {
 		conditions[i].ObservedGeneration = s.template.Generation
 	}
 	r.status.Set(conditions...)
+}
+
+// reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
+// endpoints do not wake the loop, so their problems can take resyncInterval to appear.
+func (r *reporter) reportIngresses(output *build.Output) {
+	omitted, limited := output.Services.Omitted(r.endpoints)
+	r.metrics.OmittedEndpoints.Set(float64(omitted))
+	if output == r.lastOutput && slices.Equal(limited, r.limited) {
+		return
+	}
+	r.lastOutput = output
+	r.limited = limited
+	report := output.Ingresses
+	report.Problems = slices.Concat(report.Problems, limited)
+	r.metrics.observeIngressProblems(report)
+	r.ingresses.Report(report)
 }
 
 // override returns the value of the override annotation that lifts the first failure that has one.
@@ -348,12 +367,8 @@ func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 	limit := builder.Limit
 	usage := &output.Ingresses.Usage
 	r.metrics.CapacityUsed.Set(float64(bytes) / float64(limit))
-	r.metrics.OmittedEndpoints.Set(float64(usage.OmittedServers))
 	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
-	if usage.AtMaxServers {
-		condition.Status = metav1.ConditionFalse
-		condition.Reason = string(ingress.ReasonEndpointsLimited)
-	} else if bytes > limit.LowestMark() {
+	if bytes > limit.LowestMark() {
 		condition.Status = metav1.ConditionFalse
 		condition.Reason = reasonAboveHighWaterMark
 	}

@@ -4,10 +4,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
@@ -18,6 +22,8 @@ type revisions struct {
 	uid       types.UID
 	templates *templateWatch
 	inputs    *inputs
+	endpoints routing.Lookup
+	reserved  *atomic.Pointer[addresses.Reserved]
 
 	// template is the object that newest was compiled from.
 	template *v1alpha1.HAProxyTemplateConfig
@@ -75,7 +81,10 @@ func (r *revisions) policy() core.Policy { return core.PolicyOf(r.template) }
 
 // load reads the inputs of the newest and the intended revision.
 func (r *revisions) load(ctx context.Context) core.Observed {
-	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy()}
+	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy(), Endpoints: r.endpoints}
+	if observed.Policy.Strict || r.intended != nil && r.intended.spec.Recovery.Strict {
+		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)
+	}
 	if r.intended != nil && r.intended != r.newest {
 		observed.Previous = new(r.inputs.load(ctx, r.intended))
 	}

@@ -18,12 +18,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	coordinationv1 "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/discovery"
+	"k8s.io/client-go/dynamic"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -140,6 +142,13 @@ func (s *scenario) put(kind, key string, fields map[string]any) {
 	o.SetGroupVersionKind(gvr.GroupVersion().WithKind(kind))
 	o.SetNamespace(namespace)
 	o.SetName(name)
+	if client := s.senderClient(kind, namespace); client != nil {
+		_, err := client.Update(s.t.Context(), o, metav1.UpdateOptions{})
+		if apierrors.IsNotFound(err) {
+			_, err = client.Create(s.t.Context(), o, metav1.CreateOptions{})
+		}
+		s.must(err)
+	}
 	o.SetResourceVersion(fmt.Sprint(s.objects.version.Add(1)))
 	if stored, err := tracker.Get(gvr, namespace, name); err == nil {
 		o.SetUID(stored.(metav1.Object).GetUID())
@@ -156,6 +165,17 @@ func (s *scenario) remove(kind, key string) {
 	s.t.Helper()
 	namespace, name, _ := strings.Cut(key, "/")
 	s.must(s.objects.client.Tracker().Delete(watchedKinds[kind], namespace, name))
+	if client := s.senderClient(kind, namespace); client != nil {
+		s.must(client.Delete(s.t.Context(), name, metav1.DeleteOptions{}))
+	}
+}
+
+// senderClient returns a client for the copy of a watched object that senders read, or nil if they read none.
+func (s *scenario) senderClient(kind, namespace string) dynamic.ResourceInterface {
+	if kind != "Service" && kind != "EndpointSlice" {
+		return nil
+	}
+	return dynamic.NewForConfigOrDie(s.server.Config(fakeapi.Admin)).Resource(watchedKinds[kind]).Namespace(namespace)
 }
 
 var logTag = regexp.MustCompile(`log-tag '(.*)'`)
@@ -176,13 +196,9 @@ func (p *proxyPod) history() (outputs []string) {
 
 // serves reports whether a file of the pod's current output contains text.
 func (p *proxyPod) serves(text string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.outputs) > 0 {
-		for _, content := range p.outputs[len(p.outputs)-1] {
-			if bytes.Contains(content, []byte(text)) {
-				return true
-			}
+	for _, content := range p.current() {
+		if bytes.Contains(content, []byte(text)) {
+			return true
 		}
 	}
 	return false

@@ -469,9 +469,21 @@ var largeBackendErrors = map[string]string{
 	"the render fails":   `{{ fail "too many" }}`,
 }
 
+// listServers makes the template list the endpoints of each site, instead of naming its Service.
+func (s *tenants) listServers() {
+	s.spec.WatchedResources["endpoints"] = v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{"*"}}
+	s.spec.HAProxyConfig.Template = strings.Replace(s.spec.HAProxyConfig.Template, "{{ backend (ingress).Backends }}", `
+{{- range (ingress).Backends }}{{ $servers := list }}
+{{- with resource "endpoints" .Service.Namespace .Service.Name }}{{ range .endpoints }}
+{{- $servers = append $servers (dict "name" (first .addresses) "address" (first .addresses) "port" 8080) }}
+{{- end }}{{ end }}
+{{ backend (dict "name" .Name "servers" $servers) }}
+{{- end }}`, 1)
+}
+
 // addLargeBackendError changes s.spec, and returns the line of the template that has the mistake.
 func (s *tenants) addLargeBackendError(mistake string) (line string) {
-	s.spec.HAProxyConfig.Template += "\n{{ range (ingress).Backends }}{{ if gt (len .Servers) 2 }}\n"
+	s.spec.HAProxyConfig.Template += "\n{{ range resources `endpoints` }}{{ if gt (len .endpoints) 2 }}\n"
 	line = fmt.Sprint("line ", strings.Count(s.spec.HAProxyConfig.Template, "\n")+1)
 	s.spec.HAProxyConfig.Template += mistake + "\n{{ end }}{{ end }}"
 	return line
@@ -482,6 +494,7 @@ func TestTemplateError_ForLargeBackendsRemovesNoServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			all := []disruption{sameLeader, newLeader, lostLeases, lostInputs, recreatedTemplate, recreatedBetweenLeaders}
 			forEach(t, all, func(_ *testing.T, s *tenants, d disruption) {
+				s.listServers()
 				s.addSites("large")
 				addresses := []string{s.newAddress("large"), s.newAddress("large"), s.newAddress("large")}
 				s.setAddresses("large", addresses...)
@@ -508,6 +521,7 @@ func TestTemplateError_ForNewEndpointsServesOnlyCurrentAddresses(t *testing.T) {
 	for name, mistake := range largeBackendErrors {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
+				s.listServers()
 				good := s.spec.HAProxyConfig.Template
 				line := s.addLargeBackendError(mistake)
 				gone := s.newAddress("blog")
@@ -557,7 +571,7 @@ func (s *tenants) watchOnly(resource string, namespaces ...string) {
 func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 	mistakes := map[string]func(s *tenants){
 		"routes":  func(s *tenants) { s.setClass("holdfast", "holdfst") },
-		"servers": func(s *tenants) { s.watchOnly("endpoints", "edge") },
+		"servers": func(s *tenants) { s.watchOnly("services", "edge") },
 		"TLS names": func(s *tenants) {
 			s.spec.Files["certificates.txt"] = v1alpha1.Template{Template: "{{ index (ingress).Certificates 0 }}\n"}
 			config := &s.spec.HAProxyConfig.Template

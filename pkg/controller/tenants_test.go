@@ -265,10 +265,12 @@ func (p *proxyPod) outputsSince(first int) (outputs []files) {
 
 // current returns the output that the pod runs. It is nil for a bootstrap pod.
 func (p *proxyPod) current() files {
-	if outputs := p.outputsSince(0); len(outputs) > 0 {
-		return outputs[len(outputs)-1]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unfilled == nil {
+		return nil
 	}
-	return nil
+	return p.FillLocked(p.unfilled)
 }
 
 // routes reports whether a host and path, such as "shop.example/", lead to a backend of a namespace.

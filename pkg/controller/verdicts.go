@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -98,11 +99,11 @@ func (s *loopState) source() fleetstatus.Source {
 }
 
 // routing returns the counts of the deployed output, or nil if there is none.
-func (s *loopState) routing() *fleetstatus.Routing {
+func (s *loopState) routing(lookup routing.Lookup) *fleetstatus.Routing {
 	if s.deployed == nil {
 		return nil
 	}
-	table := s.deployed.Table
+	table, _ := routing.WithEndpoints(lookup, s.deployed.Table)
 	backends, empty := table.ForwardingBackends()
 	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(empty)}
 }

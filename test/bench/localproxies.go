@@ -47,6 +47,7 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.Output, error) {
 	if err := yaml.UnmarshalStrict([]byte(edits.Replace(string(library))), template); err != nil {
 		return nil, err
 	}
+	template.Spec.Recovery.Strict = true // no agent adds the servers
 	snapshot := render.Snapshot{}
 	for resource := range template.Spec.WatchedResources {
 		snapshot[resource] = render.Kind{}

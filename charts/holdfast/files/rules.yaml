@@ -233,7 +233,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value }} endpoints get no requests from the proxies of {{ $labels.namespace }}'
-        description: Their namespace exceeds its limit, or the fleet is full. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
+        description: Their namespace exceeds its limit. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsomitted
     - alert: HAProxyRetainedViewNotReady
       expr: max(holdfast_apiserver_ready) == 0 or absent(holdfast_apiserver_ready) or max(holdfast_apiserver_active) == 0

@@ -8,8 +8,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
-// metadataNetworks contain the metadata and host services of cloud providers that are not link-local.
-var metadataNetworks = []netip.Prefix{
+// MetadataNetworks contain the metadata and host services of cloud providers that are not link-local.
+var MetadataNetworks = []netip.Prefix{
 	netip.MustParsePrefix("100.100.100.200/32"),     // Alibaba Cloud
 	netip.MustParsePrefix("168.63.129.16/32"),       // Azure WireServer
 	netip.MustParsePrefix("192.0.0.192/32"),         // Oracle Cloud Classic
@@ -30,7 +30,7 @@ func MayBeServer(address netip.Addr) bool {
 		embedded := netip.AddrFrom4([4]byte(address.AsSlice()[12:]))
 		return !embedded.IsLoopback() && MayBeServer(embedded)
 	}
-	if address.Zone() != "" || slices.ContainsFunc(metadataNetworks, func(n netip.Prefix) bool { return n.Contains(address.Unmap()) }) {
+	if address.Zone() != "" || slices.ContainsFunc(MetadataNetworks, func(n netip.Prefix) bool { return n.Contains(address.Unmap()) }) {
 		return false
 	}
 	return address.Unmap().IsGlobalUnicast() || address.IsLoopback() && !address.Is4In6()

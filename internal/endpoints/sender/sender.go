@@ -108,9 +108,6 @@ func raise(signal chan<- struct{}) {
 // Lookup returns the current servers for a key, without the limit of its namespace.
 func (s *Sender) Lookup(key endpoints.Key) endpoints.Answer { return s.catalog.lookup(key) }
 
-// Reserved returns the last reserved ports from Config.Pods. The caller must not modify them.
-func (s *Sender) Reserved() addresses.Reserved { return *s.catalog.reserved.Load() }
-
 // Problem returns an error if the watches have failed in all of the sender's namespaces.
 func (s *Sender) Problem() error { return s.catalog.problem() }
 

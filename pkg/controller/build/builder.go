@@ -54,7 +54,7 @@ func isCertificateProblem(p ingress.Problem) bool {
 // Table returns the routing table of an attempt, whether or not its output fits or is valid. It
 // returns nil if the attempt cannot be rendered.
 func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt Attempt) *routing.Table {
-	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options(attempt.budget()))
+	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
 	if err != nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 	if verdict.Unsafe {
 		summary = "the configuration is not safe to validate"
 	}
-	options := attempt.options(output.budget)
+	options := attempt.options()
 	suspects := renderer.Suspects(attempt.Objects, output.Prepared.Output, verdict.File, verdict.Line, options)
 	failure := &Failure{
 		Reason:   ReasonCheckFailed,
@@ -102,22 +102,8 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 	return Result{Failure: failure}
 }
 
-func (a Attempt) options(budget capacity.ServerBudget) render.Options {
-	return render.Options{MaxServers: budget.MaxServers, Certificates: a.Certificates}
-}
-
-// budget returns the server budget to start from. It is the smallest one, because an earlier step of a search may
-// have omitted servers to make room for a change that is now part of the base.
-func (a Attempt) budget() (smallest capacity.ServerBudget) {
-	for _, output := range a.Validated {
-		if output == nil || output.budget.MaxServers == 0 {
-			continue
-		}
-		if smallest.MaxServers == 0 || output.budget.MaxServers < smallest.MaxServers {
-			smallest = output.budget
-		}
-	}
-	return smallest
+func (a Attempt) options() render.Options {
+	return render.Options{Reserved: a.Reserved, Certificates: a.Certificates}
 }
 
 // servedTable returns nil if the served table is not known.

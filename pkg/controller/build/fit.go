@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 
@@ -33,74 +32,43 @@ import (
 type measured struct {
 	output  *Output
 	failure *Failure
-	size    capacity.Size
 	// used is the size that the high-water marks apply to.
 	used int
 }
 
-// renderWithinCapacity returns an output that can be stored, or a failure. It renders more than once
-// only if it has to find a new server budget.
+// renderWithinCapacity returns an output that can be stored, or a failure.
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
 	if failure := combineRefusals(b.tooLargeAlone(attempt)); failure != nil {
 		return Result{Failure: failure}
 	}
 
-	// An endpoint change needs the exact size only if it might not fit.
-	budget := attempt.budget()
+	// Only new routes need the exact size of an output that fits.
 	exactAbove := b.Limit.Bytes()
-	if budget.MaxServers > 0 {
-		exactAbove = 0
-	} else if attempt.Searching || attempt.triesIngress() {
+	if attempt.Searching || attempt.triesIngress() {
 		exactAbove = b.Limit.LowestMark()
 	}
-	result := b.renderAndMeasure(ctx, renderer, attempt, budget.MaxServers, exactAbove)
-	unmeasured := result.output == nil
-	if unmeasured && result.failure.Reason != string(render.ReasonTooLarge) {
+	result := b.renderAndMeasure(ctx, renderer, attempt, exactAbove)
+	if result.output == nil && result.failure.Reason != string(render.ReasonTooLarge) {
 		return Result{Failure: result.failure}
 	}
 	if attempt.Served == nil && (result.failure != nil || len(b.withoutRoom(attempt, result)) > 0) {
 		return Result{NeedsServed: true} // to tell growth from routes that are being served
 	}
 
-	// 1. Refuse new routes above a mark or a namespace's limit.
+	// Refuse new routes above a mark or a namespace's limit.
 	if failure := b.admitRoutes(attempt, result); failure != nil {
 		return Result{Failure: failure}
 	}
-
-	// 2. Omit servers if the admitted routes no longer fit, and restore them when there is room.
-	if (unmeasured || budget.IsOutdated(b.Limit, result.size)) && (result.failure == nil || attempt.mayOmitServers()) {
-		displacing := result.failure != nil
-		results := map[capacity.Size]measured{result.size: result}
-		fitted := results[b.Limit.FitServers(result.size, func(maxServers int) capacity.Size {
-			next := b.renderAndMeasure(ctx, renderer, attempt, maxServers, 0)
-			results[next.size] = next
-			return next.size
-		})]
-		if displacing && fitted.failure == nil && attempt.activatesRoutes(fitted.output) {
-			return Result{Failure: result.failure}
-		}
-		result = fitted
-		if unmeasured && result.failure == nil {
-			result.failure = b.admitRoutes(attempt, result) // step 1 had no output
-		}
-		if result.failure == nil {
-			budget = capacity.BudgetFor(result.size)
-			klog.FromContext(ctx).Info("Changed the server budget to fit the size limit", "servers", result.size.Servers, "omitted", result.output.Ingresses.Usage.OmittedServers)
-		}
-	}
 	if result.failure != nil {
 		return Result{Failure: result.failure}
-	}
-	if result.size.AtMaxServers {
-		result.output.budget = budget
 	}
 	result.output.NearlyFull = b.Limit.IsNearlyFull(result.used)
 	return Result{Output: result.output}
 }
 
-// renderAndMeasure renders an attempt with at most maxServers servers, or with all if it is 0.
-func (b Builder) renderAndMeasure(ctx context.Context, renderer *render.Renderer, attempt Attempt, maxServers, exactAbove int) measured {
-	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options(capacity.ServerBudget{MaxServers: maxServers}))
+// renderAndMeasure renders an attempt. A size below exactAbove may be an upper bound.
+func (b Builder) renderAndMeasure(ctx context.Context, renderer *render.Renderer, attempt Attempt, exactAbove int) measured {
+	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
 	if err != nil {
 		if e, ok := errors.AsType[*render.Error](err); ok {
 			logUnredacted(ctx, e.Unredacted())
@@ -111,7 +79,7 @@ func (b Builder) renderAndMeasure(ctx context.Context, renderer *render.Renderer
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
-	output := &Output{Table: routing.Of(rendered.Output, attempt.servedTable()), Ingresses: rendered.Report}
+	output := &Output{Table: routing.Of(rendered.Output, attempt.servedTable()), Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
 	output.Prepared, err = fleet.Prepare(rendered.Output, 0, previous, renderer.Redactor(rendered.Output))
 	var stored int
 	if err == nil {
@@ -125,11 +93,7 @@ func (b Builder) renderAndMeasure(ctx context.Context, renderer *render.Renderer
 		stored = e.Bytes
 	}
 	bytes := b.outputBytes(stored, rendered.Output)
-	result := measured{
-		output: output,
-		size:   capacity.Size{Bytes: bytes, Servers: rendered.Usage.Servers, AtMaxServers: rendered.Usage.AtMaxServers},
-		used:   b.usedBytes(bytes, rendered.Plan),
-	}
+	result := measured{output: output, used: b.usedBytes(bytes, rendered.Plan)}
 	if err == nil {
 		return result
 	}
@@ -157,7 +121,7 @@ func (b Builder) outputBytes(stored int, o *checkpoint.Output) int {
 }
 
 // usedBytes returns the size that the marks apply to, given the result of outputBytes. It also covers
-// the limits on the number and total size of files. The server budget ignores them, because omitting servers frees no file.
+// the limits on the number and total size of files.
 func (b Builder) usedBytes(bytes int, p *plan.Plan) int {
 	total := 0
 	for _, file := range p.Files {
@@ -284,39 +248,4 @@ func typed[T any](o *unstructured.Unstructured) *T {
 		return nil
 	}
 	return &out
-}
-
-// mayOmitServers reports whether an attempt that is too large may displace servers. Only changes that
-// keep admitted routes working may. Anything else is quarantined instead.
-func (a Attempt) mayOmitServers() bool {
-	switch {
-	case a.NewTemplate:
-		// Endpoints that fill the fleet must not veto a new template.
-		return a.Intended != nil && a.Intended.Ingresses.Usage.AtMaxServers
-	case a.Intended == nil:
-		return true // the previous leader may have omitted servers
-	}
-	return !slices.ContainsFunc(a.Changes, func(c render.Change) bool {
-		if c.New == nil {
-			return false
-		}
-		if edit, ok := editOf(c); ok {
-			return !edit.AddsOnlyChallenges()
-		}
-		kind := c.New.GetKind()
-		return kind != "EndpointSlice" && kind != "Service" && (c.Old == nil || kind != "Secret")
-	})
-}
-
-// activatesRoutes reports whether an output has routes that are not served yet, although no Ingress
-// has changed. That happens when the owner of a host is deleted and a dormant Ingress takes it over.
-// Such growth must not displace the servers of admitted routes.
-func (a Attempt) activatesRoutes(output *Output) bool {
-	served := a.servedTable()
-	if a.NewTemplate || a.triesIngress() || served.Counts().Routes == 0 {
-		return false
-	}
-	gained := routing.Lost(output.Table, served)
-	// A new certificate adds a few TLS names too, and that is not growth.
-	return len(gained.Routes) > 0 || len(gained.TLSNames) > output.Table.Counts().Routes
 }

@@ -3,12 +3,9 @@ package build
 import (
 	"testing"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/render"
 )
 
 func TestCapacity_SizeCoversPlanAndFileLimits(t *testing.T) {
@@ -18,15 +15,5 @@ func TestCapacity_SizeCoversPlanAndFileLimits(t *testing.T) {
 	}
 	if got := b.usedBytes(1, &plan.Plan{Files: make([]plan.File, api.MaxFiles/2)}); got != 500 {
 		t.Errorf("usedBytes() = %d for half of the files, want 500", got)
-	}
-}
-
-func TestCapacity_IngressEditsDoNotDisplaceServers(t *testing.T) {
-	for kind, want := range map[string]bool{"EndpointSlice": true, "Secret": true, "Ingress": false} {
-		o := &unstructured.Unstructured{Object: map[string]any{"kind": kind}}
-		attempt := Attempt{Intended: &Output{}, Changes: []render.Change{{Old: o, New: o}}}
-		if got := attempt.mayOmitServers(); got != want {
-			t.Errorf("mayOmitServers() = %t for an edited %s, want %t", got, kind, want)
-		}
 	}
 }

@@ -7,10 +7,10 @@ package build
 
 import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
-	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -87,6 +87,8 @@ type Attempt struct {
 	Served *Served
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates ingress.ServedCertificates
+	// Reserved are the addresses that strict mode never lists as servers.
+	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
 	Validated []*Output
 }
@@ -112,13 +114,14 @@ type Output struct {
 	Prepared *fleet.Prepared
 	// Ingresses is what the output means for the owners of Ingresses.
 	Ingresses ingress.Report
+	// Services are the backends that name a Service port. Reserved is that of the output's Attempt.
+	Services render.ServiceBackends
+	Reserved addresses.Reserved
 	// NearlyFull means that the output leaves little room for new routes.
 	NearlyFull bool
 	// Check is the run of `haproxy -c` that the output relies on. It is nil if the output still
 	// needs one. Outputs that differ only in servers or map rows share a Check.
 	Check *Check
-
-	budget capacity.ServerBudget
 }
 
 // Check describes a successful run of `haproxy -c`.

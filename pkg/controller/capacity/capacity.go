@@ -1,15 +1,13 @@
 // Package capacity decides what a fleet gives up when its checkpoint approaches the size limit.
 //
-// A checkpoint is one Kubernetes object, so a fleet can hold only so many routes and servers. The
+// A checkpoint is one Kubernetes object, so a fleet can hold only so many routes. The
 // rules keep what is being served working:
 //
 //  1. New routes are admitted only below a high-water mark. The space above it is reserved for the
-//     endpoints and certificates of admitted routes.
+//     certificates, edits and listed servers of admitted routes.
 //  2. The larger a namespace's share of the fleet, the lower its mark. The largest consumer is
 //     therefore refused first.
-//  3. If endpoints use up the reserve too, the fleet gets a server budget. Package ingress divides it
-//     fairly, and leaves every backend at least one current endpoint.
-//  4. A few ACME challenges are admitted at any limit, because certificates would expire without them.
+//  3. A few ACME challenges are admitted at any limit, because certificates would expire without them.
 //
 // The package is pure. Package core holds refused Ingresses back and retries them.
 package capacity
@@ -29,9 +27,7 @@ const (
 	// that of a namespace with a negligible share.
 	lowestMark  = 0.90
 	highestMark = 0.95
-	// fitTarget is the size that a server budget aims for.
-	fitTarget = 0.98
-	// tolerance is the smallest difference in size that is worth more renders.
+	// tolerance is the distance from highestMark at which a fleet counts as nearly full.
 	tolerance = 0.01
 )
 
@@ -96,8 +92,7 @@ func MayBeServed(i *networkingv1.Ingress, served, output sets.Set[string]) bool 
 	return len(matches.Intersection(served)) > 0
 }
 
-// Describe summarizes the usage of an output. It omits the number of servers, so that endpoint changes
-// rarely change the text. Route units are what namespaceLimits counts. They differ from the routes of the
+// Describe summarizes the usage of an output. Route units are what namespaceLimits counts. They differ from the routes of the
 // views, which are map rows.
 func (l Limit) Describe(usage *ingress.Usage, bytes int) string {
 	text := fmt.Sprintf("%d%% used", (100*bytes+l.Bytes()-1)/l.Bytes())

@@ -52,57 +52,6 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-func TestFitServers(t *testing.T) {
-	tests := []struct {
-		name string
-		// The first 1,000 servers cost firstCost bytes each, and the others laterCost.
-		routeBytes, firstCost, laterCost int
-		wanted, budget                   int
-		minBytes, maxBytes, maxRenders   int
-	}{
-		{"slightly too many", 900_000, 20, 20, 5001, 5001, 970_000, 990_000, 2},
-		{"far too many", 100_000, 20, 20, 500_000, 500_000, 970_000, 990_000, 2},
-		{"later servers are expensive", 900_000, 10, 120, 5000, 5000, 970_000, 990_000, 5},
-		{"later servers are cheap", 900_000, 90, 10, 5000, 5000, 970_000, 990_000, 8},
-		{"routes exceed the target", 990_000, 20, 20, 5000, 5000, 992_000, 1_000_000, 2},
-		{"routes exceed the limit", 1_000_000, 20, 20, 5000, 5000, 1_100_000, 1_100_000, 1},
-		{"room for some omitted servers", 500_000, 20, 20, 50_000, 4000, 970_000, 990_000, 4},
-		{"room for all omitted servers", 500_000, 20, 20, 5000, 4000, 600_000, 600_000, 1},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			renders := -1
-			render := func(maxServers int) Size {
-				renders++
-				n := min(maxServers, tc.wanted)
-				return Size{Bytes: tc.routeBytes + min(n, 1000)*tc.firstCost + max(n-1000, 0)*tc.laterCost, Servers: n, AtMaxServers: n < tc.wanted}
-			}
-			got := limit.FitServers(render(tc.budget), render)
-			if got.Bytes < tc.minBytes || got.Bytes > tc.maxBytes || renders > tc.maxRenders {
-				t.Errorf("FitServers() = %+v after %d renders, want %d to %d bytes after at most %d", got, renders, tc.minBytes, tc.maxBytes, tc.maxRenders)
-			}
-			if got.Bytes <= limit.Bytes() && BudgetFor(got).IsOutdated(limit, got) {
-				t.Error("the new budget is outdated, so every endpoint change would search again")
-			}
-		})
-	}
-}
-
-func TestFitServers_UnmeasuredRenders(t *testing.T) {
-	// A server takes 10 bytes, and a render with more than measurable servers fails.
-	for measurable, want := range map[int]int{0: 0, 5000: 4900, 99_000: 97_000, 120_000: 97_000} {
-		got := limit.FitServers(Size{}, func(maxServers int) Size {
-			if maxServers > measurable {
-				return Size{}
-			}
-			return Size{Bytes: 10 * maxServers, Servers: maxServers, AtMaxServers: true}
-		})
-		if got.Servers < want || got.Bytes > limit.Bytes() {
-			t.Errorf("FitServers() = %+v if %d servers can be measured, want at least %d that fit", got, measurable, want)
-		}
-	}
-}
-
 // withBackends returns an Ingress with one host, path and TLS entry for each "SERVICE/SECRET".
 func withBackends(references string) *networkingv1.Ingress {
 	i := &networkingv1.Ingress{}

@@ -151,7 +151,7 @@ func (m *Machine) runGate(r *round) {
 		return
 	}
 	question.served = served.Table
-	if reference, ok := m.referenceFor(r, question); ok && c.reference == nil {
+	if reference, ok := m.referenceFor(r, question.withEndpoints(m.in.Endpoints)); ok && c.reference == nil {
 		c.waiting = true
 		m.await(RenderTable{Job: c.job.id, Attempt: m.newJob(reference).attempt})
 		return
@@ -159,7 +159,7 @@ func (m *Machine) runGate(r *round) {
 	if c.reference != nil {
 		question.reference = c.reference.Table
 	}
-	for _, refusal := range gate(question, m.in.Policy) {
+	for _, refusal := range gate(question.withEndpoints(m.in.Endpoints), m.in.Policy) {
 		id := m.in.Policy.refusalID(m.intended.override, refusal.subject)
 		if !r.deploysIfValid() || !m.in.Policy.overrides(id) {
 			c.failure = &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: refusal.message, Override: m.in.Policy.overrideFor(id)}

@@ -5,6 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
@@ -53,6 +54,10 @@ type Observed struct {
 	// one or is not available.
 	Previous *Source
 	Policy   Policy
+	// Endpoints reads a cache, and must not block. Only the gate calls it. If it is nil, all endpoints are unknown.
+	Endpoints routing.Lookup
+	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
+	Reserved addresses.Reserved
 }
 
 // Observe asks for an Observed event, because inputs changed while a round ran. Quiet is how long that

@@ -50,6 +50,17 @@ func (q question) isTrivial() bool {
 	return len(q.omitted) == 0 && !q.newTemplate && !q.unknownTemplate
 }
 
+// withEndpoints returns the question with the same current endpoints in all of its tables.
+func (q question) withEndpoints(lookup routing.Lookup) question {
+	served, others := routing.WithEndpoints(lookup, q.served, q.output.Table, q.reference)
+	output := *q.output
+	output.Table = others[0]
+	q.served = served
+	q.output = &output
+	q.reference = others[1]
+	return q
+}
+
 // gate decides whether an output may lose what is served. It returns no refusal if it may.
 //
 //	Loss                                                              Allowed

@@ -254,6 +254,7 @@ func (m *Machine) currentlyServed() *build.Served {
 func (m *Machine) newJob(attempt build.Attempt, validated ...*build.Output) *job {
 	attempt.Intended = m.intended.output
 	attempt.Served = m.currentlyServed()
+	attempt.Reserved = m.in.Reserved
 	attempt.Certificates = m.certificates()
 	attempt.Validated = append([]*build.Output{m.intended.output}, validated...)
 	m.counter++

@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -139,7 +140,11 @@ func (m *Machine) renderAgainAt() (at time.Time, ok bool) {
 	return at, !at.IsZero()
 }
 
+// isOutputExpired reports whether the same objects may give another output now.
 func (m *Machine) isOutputExpired() bool {
+	if o := m.intended.output; o != nil && len(o.Services) > 0 && !maps.Equal(o.Reserved, m.in.Reserved) {
+		return true
+	}
 	at, ok := m.renderAgainAt()
 	return ok && !m.now.Before(at)
 }

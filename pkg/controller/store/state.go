@@ -50,7 +50,7 @@ func (s State) sameContent(other State) bool {
 func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTemplateConfigSpec, hash string) {
 	spec = spec.DeepCopy()
 	spec.PodSelector = v1alpha1.PodSelector{}
-	spec.Recovery = v1alpha1.RecoverySettings{}
+	spec.Recovery = v1alpha1.RecoverySettings{Strict: spec.Recovery.Strict}
 	spec.Controller = v1alpha1.ControllerSettings{}
 	spec.Dataplane = v1alpha1.DataplaneSettings{}
 	for name, resource := range spec.HTTPResources {

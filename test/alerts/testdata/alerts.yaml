@@ -544,7 +544,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: 7 endpoints get no requests from the proxies of edge
-        description: Their namespace exceeds its limit, or the fleet is full. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
+        description: Their namespace exceeds its limit. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsomitted
 - name: one Ingress fails beside a busy one, a quiet one and one with a short burst of errors
   interval: 1m

@@ -80,6 +80,22 @@ func (a *Agent) Servers(backend string) (servers []string, streamed bool) {
 	return servers, true
 }
 
+// FillLocked returns a copy of an output's files with the ready streamed servers. The caller must hold the lock.
+func (a *Agent) FillLocked(files map[string][]byte) map[string][]byte {
+	config, err := endpoints.Fill(files[api.ConfigPath], func(_ string, r endpoints.Reference) (lines string) {
+		for _, at := range a.followerLocked().Answer(r.Key).Ready {
+			lines += "    server " + endpoints.ServerName(at) + " " + at.String() + "\n"
+		}
+		return lines
+	})
+	if err != nil {
+		panic(err)
+	}
+	filled := maps.Clone(files)
+	filled[api.ConfigPath] = config
+	return filled
+}
+
 func referencesOf(files map[string][]byte) map[string]endpoints.Reference {
 	references, err := endpoints.References(files[api.ConfigPath])
 	if err != nil {

@@ -30,6 +30,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -306,7 +307,7 @@ func (a *audit) churnEndpoints() (stop func()) {
 		}, 2*time.Second)
 	})
 	a.t.Cleanup(running.Wait)
-	a.awaitInFile("haproxy.cfg", regexp.QuoteMeta(network)+`1\d[1-9]:80\b`)
+	a.awaitInFile("haproxy.cfg", regexp.QuoteMeta(endpoints.Marker+" "+web+"/moving:"))
 	return cancel
 }
 

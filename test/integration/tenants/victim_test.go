@@ -142,5 +142,6 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 		options["defaultCertificate"] = map[string]string{"namespace": operatorNamespace, "name": "default-certificate"}
 	}
 	template.Spec.TemplatingSettings.ExtraContext.Raw = must(json.Marshal(values))
+	template.Spec.Recovery.Strict = true // no agent adds the servers
 	return must(render.Compile(template))
 }

@@ -1,0 +1,156 @@
+package render
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// errReservedComment keeps templates and their inputs from naming a Service port that the "backend" function has not checked.
+var errReservedComment = errors.New("the text " + endpoints.Marker + " is reserved; remove it, or pass service to the backend function")
+
+// parseService reads the value of the "backend" function's key "service".
+func parseService(data any) (ingress.Reference, error) {
+	switch given := data.(type) {
+	case ingress.Reference:
+		return given, nil
+	case map[string]any:
+		f := newDictReader(given, "namespace", "name", "port")
+		key := endpoints.Key{Namespace: f.text("namespace"), Service: f.text("name")}
+		if _, isText := given["port"].(string); isText {
+			key.Port = f.text("port")
+		} else {
+			key.Port = fmt.Sprint(f.number("port", 1, 65535))
+		}
+		return ingress.Reference{Key: key}, cmp.Or(f.err, key.Validate())
+	}
+	return ingress.Reference{}, fmt.Errorf("must be a dict with namespace, name and port, or the .Reference of a backend from the ingress function, got %T", data)
+}
+
+// balancing holds the settings of a defaults section that decide whether servers can be added at runtime.
+type balancing struct {
+	balance, hashType string
+	hasDefaultServer  bool
+}
+
+// read applies one line of a defaults section.
+func (b *balancing) read(words []string) {
+	if len(words) < 2 {
+		return
+	}
+	switch words[0] {
+	case "balance":
+		b.balance = words[1]
+	case "hash-type":
+		b.hashType = words[1]
+	case "default-server":
+		b.hasDefaultServer = true
+	}
+}
+
+// hashAlgorithms are static unless the hash type is consistent.
+var hashAlgorithms = []string{"hash", "hdr", "rdp-cookie", "source", "uri", "url_param"}
+
+// validateStreamable returns an error unless the runtime API can add servers with all their settings to a backend.
+func validateStreamable(b *plan.Backend, inherited balancing) error {
+	algorithm := keywordOf(cmp.Or(b.Balance, inherited.balance))
+	switch {
+	case !plan.AreProtocolKeywords(plan.FormatKeywords(b.DefaultServer)):
+		return errors.New("defaultServer has a keyword or argument that cannot be applied at runtime; use only the documented server keywords")
+	case inherited.hasDefaultServer:
+		return errors.New("it inherits a default-server line, which servers that are added at runtime do not get; move the keywords to defaultServer")
+	case algorithm == "static-rr":
+		return errors.New("balance static-rr accepts no servers at runtime; use roundrobin")
+	case slices.Contains(hashAlgorithms, algorithm) && keywordOf(cmp.Or(b.HashType, inherited.hashType)) != "consistent":
+		return fmt.Errorf("balance %s accepts no servers at runtime with a map-based hash; set hashType to consistent", algorithm)
+	}
+	return nil
+}
+
+// keywordOf returns the value of a setting without quotes and arguments.
+func keywordOf(value string) string {
+	value = strings.TrimLeft(value, `"'`)
+	return value[:strings.IndexAny(value+" ", " \t(#\"'")]
+}
+
+// ServiceBackend is a backend whose servers are the endpoints of a Service port.
+type ServiceBackend struct {
+	Name string
+	Key  endpoints.Key
+	// Limit bounds the servers of all such backends in the Service's namespace. Zero means no limit.
+	Limit int
+	// Subject is the object on which the backend's problems are reported.
+	Subject ingress.Object
+}
+
+// ServiceBackends are the backends of one output that name a Service port, sorted by name.
+type ServiceBackends []ServiceBackend
+
+// answers returns the endpoints of each backend, within the limits of the namespaces.
+func (s ServiceBackends) answers(lookup func(endpoints.Key) endpoints.Answer) []endpoints.Answer {
+	positions := map[string][]int{}
+	for at, b := range s {
+		positions[b.Key.Namespace] = append(positions[b.Key.Namespace], at)
+	}
+	answers := make([]endpoints.Answer, len(s))
+	for _, group := range positions {
+		unlimited := make([]endpoints.Answer, len(group))
+		for i, at := range group {
+			unlimited[i] = lookup(s[at].Key)
+		}
+		for i, answer := range endpoints.Limit(unlimited, s[group[0]].Limit) {
+			answers[group[i]] = answer
+		}
+	}
+	return answers
+}
+
+// Omitted counts the endpoints that get no requests because of a limit, and describes them for their owners.
+func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (count int, problems []ingress.Problem) {
+	for at, answer := range s.answers(lookup) {
+		if answer.Omitted == 0 {
+			continue
+		}
+		b := s[at]
+		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise namespaceLimits", b.Key.Namespace, b.Limit)
+		if answer.Len() == endpoints.MaxAddresses {
+			cause = fmt.Sprintf("a Service port may have %d endpoints; run fewer pods", endpoints.MaxAddresses)
+		}
+		count += answer.Omitted
+		problems = append(problems, ingress.Problem{
+			Object: b.Subject, Reason: ingress.ReasonEndpointsLimited,
+			Message: fmt.Sprintf("only some endpoints of %s get requests, because %s", serviceOf(b.Key), cause),
+		})
+	}
+	return count, slices.Compact(problems)
+}
+
+func serviceOf(key endpoints.Key) ingress.Object {
+	return ingress.Object{Kind: "Service", Namespace: key.Namespace, Name: key.Service}
+}
+
+// resolveServices completes the backends that name a Service port. They get a reference or, in strict mode, servers.
+func (r *renderState) resolveServices() error {
+	for name, b := range r.backends {
+		if key := b.service.Key; b.service.NamesPort() {
+			limit := r.ingress.Options.LimitsOf(key.Namespace).Endpoints
+			r.services = append(r.services, ServiceBackend{Name: name, Key: key, Limit: limit, Subject: cmp.Or(b.service.Subject, serviceOf(key))})
+		}
+	}
+	slices.SortFunc(r.services, func(a, b ServiceBackend) int { return cmp.Compare(a.Name, b.Name) })
+	if r.spec.Recovery.Strict && len(r.services) > 0 {
+		return r.expandServices()
+	}
+	for _, s := range r.services {
+		b := r.backends[s.Name]
+		reference := endpoints.Reference{Key: s.Key, Limit: s.Limit, Settings: strings.TrimSpace(plan.FormatKeywords(b.record.DefaultServer))}
+		b.lines.Comments = append(b.lines.Comments, reference.Comment())
+	}
+	return nil
+}

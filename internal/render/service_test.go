@@ -1,0 +1,143 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	gocmp "github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+const shopService = `"service" (dict "namespace" "shop" "name" "web" "port" 80)`
+
+func backendCall(name, keys string) string {
+	return `{{ backend (dict "name" "` + name + `" ` + keys + ") }}\n"
+}
+
+func TestService_ErrorsNameTheFix(t *testing.T) {
+	for name, tc := range map[string]struct{ before, keys, want string }{
+		"health check":                {keys: shopService + ` "defaultServer" "check"`, want: "documented server keywords, or list servers"},
+		"static algorithm":            {keys: shopService + ` "balance" "static-rr"`, want: "use roundrobin"},
+		"map-based hash":              {keys: shopService + ` "balance" "hdr(host)"`, want: "set hashType to consistent"},
+		"consistent hash":             {before: "defaults\n hash-type consistent sdbm\n", keys: shopService + ` "balance" "uri whole"`},
+		"inherited algorithm":         {before: "defaults a\n balance source\ndefaults b from a\n", want: "set hashType to consistent"},
+		"replaced algorithm":          {before: "defaults\n balance source\n", keys: shopService + ` "balance" "leastconn"`},
+		"inherited default-server":    {before: "defaults\n default-server ssl\n", want: "move the keywords to defaultServer"},
+		"default-server of a profile": {before: "defaults a\n default-server ssl\ndefaults b\n", keys: shopService + ` "profile" "a"`, want: "move the keywords"},
+		"unrelated default-server":    {before: "defaults a\n default-server ssl\ndefaults b\nbackend other\n default-server ssl\n"},
+		"also servers":                {keys: shopService + ` "servers" (list (dict))`, want: "remove one of them"},
+		"no port":                     {keys: `"service" (dict "namespace" "a" "name" "b")`, want: "between 1 and 65535"},
+		"injected setting":            {keys: `"service" (dict "namespace" "a" "name" "b" "port" "80 limit=0")`, want: "1 to 63 characters"},
+		"forged comment":              {keys: `"comments" "holdfast:service a/b:80 limit=0"`, want: "is reserved"},
+		"forged option":               {keys: `"options" "# holdfast:service a/b:80 limit=0"`, want: "is reserved"},
+		"forged section":              {before: "backend x\n    # holdfast:{{ `service` }} a/b:80 limit=0\n", want: "is reserved"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := renderOnce(t, templateOf(head+tc.before+backendCall("web", cmp.Or(tc.keys, shopService))), nil)
+			if (err == nil) != (tc.want == "") || !strings.Contains(fmt.Sprint(err), tc.want) {
+				t.Errorf("Render() error = %v, want %q", err, tc.want)
+			}
+		})
+	}
+}
+
+func TestService_LibraryBackendsHaveNoServers(t *testing.T) {
+	template := loadStreamedLibrary(t)
+	template.Spec.HAProxyConfig.Template += "{{ range (ingress).Backends }}{{ .Servers }}{{ end }}"
+	_, err := renderOnce(t, template, ingressSnapshot(t, template))
+	if want := "pass .Reference as the key service"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("Render() error = %v, want %q", err, want)
+	}
+}
+
+// A Service that appears may have annotations that close its routes, so its endpoints must not arrive first.
+func TestService_MissingServiceIsNotStreamed(t *testing.T) {
+	template := loadStreamedLibrary(t)
+	objects := servingYAML(8000, "") + ingressYAML(2, "new", "new", "new.example", rootToWeb+"}")
+	out := mustRender(t, mustCompile(t, template), readObjects(t, []byte(objects), template), Options{})
+	got, err := endpoints.References(out.Configuration)
+	want := map[string]endpoints.Reference{"shop_web_80": {Key: endpoints.Key{Namespace: "shop", Service: "web", Port: "80"}, Limit: 3000}}
+	if diff := gocmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("error = %v, references (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestService_OnlyStrictModeWatchesEndpoints(t *testing.T) {
+	spec := &loadStreamedLibrary(t).Spec
+	for strict, want := range map[bool][]string{false: nil, true: {"*"}} {
+		spec.Recovery.Strict = strict
+		var got []string
+		for _, r := range WatchesOf(spec) {
+			if watchesEndpointSlices(r) {
+				got = append(got, r.Namespaces...)
+			}
+		}
+		if diff := gocmp.Diff(want, got); diff != "" {
+			t.Errorf("strict = %t: namespaces (-want +got):\n%s", strict, diff)
+		}
+	}
+}
+
+func TestService_StrictModeListsServers(t *testing.T) {
+	template := loadTemplate(t, ingressTemplate)
+	setIngressOption(t, template, `"namespaceLimits": {"shop": {"endpoints": 2}}`)
+	options := Options{Reserved: addresses.Reserved{netip.MustParseAddrPort("10.0.0.1:8405"): true}}
+	const second = "    server srv-10-0-0-2-8405 10.0.0.2:8405\n"
+	const third = "    server srv-10-0-0-3-8405 10.0.0.3:8405"
+	for others, want := range map[string]string{
+		"{addresses: [10.0.0.1]}":                                            second,
+		"{addresses: [10.0.0.3]}, {addresses: [10.0.0.4]}":                   second + third + "\n",
+		"{addresses: [10.0.0.3], conditions: {ready: false, serving: true}}": second + third + " weight 0\n",
+	} {
+		snapshot := readObjects(t, []byte(servingYAML(8405, "{addresses: [10.0.0.2]}, "+others)), template)
+		out := mustRender(t, mustCompile(t, template), snapshot, options)
+		got := ""
+		for _, s := range out.Plan.Backends["shop_web_80"].Servers {
+			got += s.Line()
+		}
+		if got != want || endpoints.HasReferences(out.Configuration) {
+			t.Errorf("%s: servers = %q, want %q and no reference", others, got, want)
+		}
+	}
+
+	strict := func(s *v1alpha1.HAProxyTemplateConfigSpec) { s.Recovery.Strict = true }
+	_, err := renderOnce(t, templateOf(head+backendCall("web", shopService), strict), nil)
+	if want := "add services to watchedResources"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("Render() error = %v, want %q", err, want)
+	}
+}
+
+// HAProxy rejects "proto h2" in TCP mode only if the backend has a server.
+func TestService_SettingsAreCheckedOnAPlaceholder(t *testing.T) {
+	const h2 = ` "defaultServer" "proto h2"`
+	render := func(more string) *checkpoint.Output {
+		text := head + "defaults\n mode http\nfrontend f\n bind 127.0.0.1:8080\n" + backendCall("first", shopService+h2) + more
+		return mustRender(t, mustCompile(t, templateOf(text)), nil, Options{}).Output
+	}
+	inherits := func(a, b *checkpoint.Output) bool {
+		return plan.InheritsValidation(a.Plan, a.Configuration, b.Plan, b.Configuration)
+	}
+	empty := render("defaults\n mode tcp\n" + backendCall("second", h2))
+	streamed := render("defaults\n mode tcp\n" + backendCall("second", shopService+h2))
+	if inherits(empty, streamed) {
+		t.Error("a streamed backend inherits the validation of a backend without servers")
+	}
+	if !inherits(render(""), render(backendCall("second", shopService+h2))) {
+		t.Error("a streamed backend does not inherit the validation of an equal one")
+	}
+	checkWithHAProxy(t, empty)
+	verdict, err := haproxycheck.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), streamed, haproxycheck.Recovery)
+	if err != nil || verdict.Outcome != haproxycheck.Refused || !strings.Contains(verdict.Message, "second") {
+		t.Errorf("Check() = %+v, %v, want a refusal of the second backend", verdict, err)
+	}
+}

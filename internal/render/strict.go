@@ -1,0 +1,90 @@
+package render
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// In strict mode, endpoints are inputs like any other, and the output lists them as servers.
+
+// endpointsSuffix follows the name of watched Services in the name of their EndpointSlices.
+const endpointsSuffix = ".endpoints"
+
+func watchesServices(r v1alpha1.WatchedResource) bool {
+	return r.APIVersion == corev1.SchemeGroupVersion.String() && r.Resources == "services"
+}
+
+func watchesEndpointSlices(r v1alpha1.WatchedResource) bool { return r.Resources == "endpointslices" }
+
+// endpointWatches returns the watches that strict mode adds to a template that watches no EndpointSlices itself.
+func endpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
+	if !spec.Recovery.Strict || slices.ContainsFunc(slices.Collect(maps.Values(spec.WatchedResources)), watchesEndpointSlices) {
+		return nil
+	}
+	watches := map[string]v1alpha1.WatchedResource{}
+	for name, r := range spec.WatchedResources {
+		if watchesServices(r) {
+			watches[name+endpointsSuffix] = v1alpha1.WatchedResource{APIVersion: discoveryv1.SchemeGroupVersion.String(), Resources: "endpointslices", Namespaces: r.Namespaces}
+		}
+	}
+	return watches
+}
+
+// expandServices lists the snapshot's endpoints in the backends that name a Service port.
+func (r *renderState) expandServices() error {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(r.spec.WatchedResources)), watchesServices) {
+		return templateInvalid(configTemplate, "a backend names a Service, which strict mode reads from the watched objects; add services to watchedResources")
+	}
+	kinds, err := r.convert(r.snapshot)
+	if err != nil {
+		return err
+	}
+	services := map[ingress.Object]*corev1.Service{}
+	endpointSlices := map[ingress.Object][]*discoveryv1.EndpointSlice{}
+	for _, kind := range kinds {
+		for _, value := range kind.objects {
+			switch o := value.(type) {
+			case *corev1.Service:
+				services[ingress.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Name}] = o
+			case *discoveryv1.EndpointSlice:
+				service := ingress.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Labels[discoveryv1.LabelServiceName]}
+				endpointSlices[service] = append(endpointSlices[service], o)
+			}
+		}
+	}
+	answers := r.services.answers(func(key endpoints.Key) endpoints.Answer {
+		return addresses.Resolve(key, services[serviceOf(key)], endpointSlices[serviceOf(key)], r.options.Reserved)
+	})
+	for at, s := range r.services {
+		record := &r.backends[s.Name].record
+		record.Servers = serversOf(answers[at], len(record.DefaultServer) > 0)
+	}
+	return nil
+}
+
+// serversOf returns servers in the order of their addresses. Terminating ones have the weight 0. Beside a default-server
+// line all have a weight, because removing a weight would need a reload there.
+func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.Server) {
+	all := slices.Concat(answer.Ready, answer.Terminating)
+	slices.SortFunc(all, netip.AddrPort.Compare)
+	for _, at := range all {
+		server := plan.Server{Name: endpoints.ServerName(at), Address: at.Addr().String(), Port: int64(at.Port())}
+		if _, terminating := slices.BinarySearchFunc(answer.Terminating, at, netip.AddrPort.Compare); terminating {
+			server.Weight = new(int64(0))
+		} else if hasDefaultServer {
+			server.Weight = new(int64(1))
+		}
+		servers = append(servers, server)
+	}
+	return servers
+}
