@@ -131,12 +131,6 @@ func MapLines(content string) iter.Seq[MapEntry] {
 // whitespace. Types that occur thousands of times are encoded by hand, which is about four times
 // faster and creates no garbage.
 func (p *Plan) Marshal() ([]byte, error) {
-	raw, _, err := p.marshal()
-	return raw, err
-}
-
-// marshal is like Marshal, and also returns the position of each record.
-func (p *Plan) marshal() ([]byte, recordSpans, error) {
 	// Estimate the size to avoid growing the buffer repeatedly.
 	size := 1<<10 + 128*(len(p.Sections)+len(p.Files))
 	for name := range p.Backends {
@@ -147,29 +141,17 @@ func (p *Plan) marshal() ([]byte, recordSpans, error) {
 	}
 	w := jsonWriter{json: append(make([]byte, 0, size), '{')}
 	w.number(`"schemaVersion":`, int64(p.SchemaVersion))
-	var spans recordSpans
-	spans.id.start = len(w.json)
 	w.text(`"id":`, p.ID)
-	spans.id.end = len(w.json) - 1
-	writeList(&w, `"sections":`, p.Sections, tracked(&w, &spans.sections, w.section))
-	writeMap(&w, `"backends":`, p.Backends, tracked(&w, &spans.backends, w.backend))
+	writeList(&w, `"sections":`, p.Sections, w.section)
+	writeMap(&w, `"backends":`, p.Backends, w.backend)
 	w.marshal(`"profiles":`, p.Profiles)
 	writeMap(&w, `"maps":`, p.Maps, w.mapFile)
 	if len(p.CRTLists) > 0 {
 		w.marshal(`"crtLists":`, p.CRTLists)
 	}
-	writeList(&w, `"files":`, p.Files, tracked(&w, &spans.files, w.file))
+	writeList(&w, `"files":`, p.Files, w.file)
 	w.end('}')
-	return w.take(), spans, w.err
-}
-
-// tracked returns a function that calls write, and appends the position of the written value to spans.
-func tracked[T any](w *jsonWriter, spans *[]span, write func(*T)) func(*T) {
-	return func(value *T) {
-		start := len(w.json)
-		write(value)
-		*spans = append(*spans, span{start, len(w.json) - 1})
-	}
+	return w.take(), w.err
 }
 
 // jsonWriter builds JSON. Every value is followed by a comma, and end removes the last one.
