@@ -59,9 +59,6 @@ func (p *proxyPod) recordLoad(m *api.Manifest, o fakeagent.Output) {
 	p.loads = append(p.loads, kind+" "+m.PlanID)
 }
 
-// keepWorker makes later applies keep the HAProxy worker, as runtime operations do.
-func (p *proxyPod) keepWorker() { p.With(func() { p.KeepWorker = true }) }
-
 // setDelay sets how long an apply takes.
 func (p *proxyPod) setDelay(delay time.Duration) { p.With(func() { p.Delay = delay }) }
 

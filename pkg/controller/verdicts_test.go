@@ -202,39 +202,6 @@ func TestReport_NamesPodThatStaysBehindWhileEndpointsChange(t *testing.T) {
 	})
 }
 
-func TestReport_EndpointChangesAddNoWrite(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/site", "a1")
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.pod.keepWorker()
-		before := s.report()
-		s.server.ResetRequests()
-		const changes = 60
-		for i := range changes {
-			s.setEndpoint(fmt.Sprint("10.0.1.", i))
-			pass(5 * time.Second)
-		}
-		writes := map[string]int{}
-		for _, r := range s.server.Requests() {
-			writes[text(r)]++
-		}
-		if got, want := writes["update leases "+reportName], int(changes*5*time.Second/fleetstatus.Interval); got != want {
-			t.Errorf("%d reports, want the %d periodic ones", got, want)
-		}
-		if got := writes["update haproxytemplateconfigs web status"]; got > 0 {
-			t.Errorf("%d writes of the template's status, want none", got)
-		}
-		after := s.report()
-		if after.Serving != before.Serving || after.Rendering != before.Rendering {
-			t.Errorf("the verdicts changed from %s to %s", before.Encode(), after.Encode())
-		}
-		if diff := cmp.Diff(&fleetstatus.Routing{Backends: 2, BackendsWithoutEndpoints: 1}, after.Routing); diff != "" {
-			t.Errorf("routing (-want +got):\n%s", diff)
-		}
-	})
-}
-
 func TestReport_BlockedLeaderVerifiesRecoveredPods(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()

@@ -110,9 +110,8 @@ type Behavior struct {
 	// ClockSkew is how far the pod's clock is ahead of the controller's.
 	ClockSkew time.Duration
 
-	// ForceReload reloads even if an apply has runtime operations. KeepWorker makes reloads keep the
-	// worker's identity, as runtime operations do.
-	ForceReload, KeepWorker bool
+	// ForceReload reloads even if an apply has runtime operations.
+	ForceReload bool
 
 	// OnApply is called when an apply arrives. Before is called once, just before the fence and the
 	// baseline of the next apply are checked.

@@ -304,10 +304,8 @@ func (a *Agent) reload(up *upload) *api.Result {
 }
 
 func (a *Agent) replaceWorker() {
-	if !a.KeepWorker {
-		a.State.HAProxy.WorkerPID++
-		a.State.HAProxy.WorkerStartTimeUnixMicros += 1000
-	}
+	a.State.HAProxy.WorkerPID++
+	a.State.HAProxy.WorkerStartTimeUnixMicros += 1000
 }
 
 // finish ends an apply whose output HAProxy now runs. Only then does the pod change its template.
