@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // snapshot is an immutable copy of the agent's state and of the journal that it was built from.
@@ -22,7 +23,7 @@ func (a *agent) publishState() {
 	j := a.journal
 	next := &snapshot{journal: *j, accepted: &filestore.Set{}, state: api.State{
 		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: api.SupportedOps(a.workerIdentity().Version),
+		AgentOps: supportedOps(),
 		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
 		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
@@ -138,4 +139,12 @@ func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
 	c.TemplateUID = at.TemplateUID
 	c.TemplateName = at.TemplateName
 	return c
+}
+
+// supportedOps lists the runtime operations of this release, so that a later controller sends no others.
+func supportedOps() (names []string) {
+	for _, kind := range plan.OperationKinds() {
+		names = append(names, string(kind))
+	}
+	return names
 }
