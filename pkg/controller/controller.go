@@ -198,13 +198,14 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
 	electionRegistry := registry
+	holder := name
 	if options.RecoveryOnly {
-		name += fencing.RecoveryHolderSuffix
+		holder += fencing.RecoveryHolderSuffix
 		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
 	}
 	metrics := NewMetrics(registry)
 	c := &Controller{
-		agents: parts.Agents, checker: parts.Checker, transport: parts.Documents, options: options, identity: election.NewIdentity(name),
+		agents: parts.Agents, checker: parts.Checker, transport: parts.Documents, options: options, identity: election.NewIdentity(holder),
 		kubernetes: core, haptic: haptic, dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
 		templateClient: haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
 		events:         newEventWriter(core.CoreV1(), metrics.Events),
