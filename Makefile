@@ -202,15 +202,15 @@ acceptance: build ## Run selected acceptance tests: make acceptance [RUN=regexp]
 	@echo "test: acceptance with the real manifests, controllers, agents and HAProxy"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 20 ))m -v -run '$(RUN)' -count=$(COUNT) ./test/integration/acceptance $(if $(filter 1,$(STRICT)),-strict)
 
-OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 60m -v
+OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 90m -v
 
 .PHONY: outages
-outages: $(if $(CONTEXT),,build) ## Cause outages under traffic and print one row for each: make outages [RUN=regexp] [CONTEXT=name].
+outages: $(if $(CONTEXT),,build etcd-tools) ## Cause outages under traffic and print one row for each: make outages [RUN=regexp] [CONTEXT=name].
 	$(OUTAGES) -run '^TestOutages_/($(RUN))' -context='$(CONTEXT)'
 
 .PHONY: test-outages
 test-outages: build ## Run the outage scenarios that CI runs.
-	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResource|RenderBlockedAfterCrash|ClassTypo)'
+	$(OUTAGES) -run '^TestOutages_/(TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResource|RenderBlockedAfterCrash|SenderFrozen|ClassTypo)'
 
 # Without CONTEXT, e2e and e2e-smoke create their own nodes, of Kubernetes version K8S.
 .PHONY: e2e

@@ -5,7 +5,8 @@
 # known good template, so an application rollout and a new proxy both work.
 #
 # Act 2: the block list, which the demo does not retain, is unreachable and both controllers die.
-# The new leader cannot render anything, so it starts a new proxy from the checkpoint.
+# The new leader cannot render anything, but an application rollout still works, and a new proxy
+# starts from the checkpoint.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -164,6 +165,27 @@ await_new_proxy() {
 	say "the new proxy $new_proxy is Ready, $(elapsed "$killed_at") s after the kill"
 }
 
+# application_addresses prints the IP addresses of the application's pods.
+application_addresses() { kube -n "$web" get pods -l app=shop -o 'jsonpath={.items[*].status.podIP}'; }
+# are_gone PODS succeeds if none of these pods of the application exists.
+are_gone() {
+	local left
+	left=$(pods app=shop "$web")
+	[[ -n $left ]] && ! grep -qFx "$1" <<<"$left"
+}
+
+# move_application replaces all pods of the application.
+move_application() {
+	local old_pods
+	old_pods=$(pods app=shop "$web")
+	say "rolling out the application, which runs on $(application_addresses)"
+	kube -n "$web" rollout restart deployment/shop >/dev/null
+	kube -n "$web" rollout status deployment/shop --timeout="${limit}s" >/dev/null
+	await "the application's old pods to stop" are_gone "$old_pods"
+	await "the application's new pods to be served" served_without "$old_pods"
+	say "all three proxies serve the application's new pods on $(application_addresses); the old pods are gone"
+}
+
 # finish_act waits for a repair to take effect, and removes the third proxy.
 finish_act() {
 	local repaired_at
@@ -177,7 +199,6 @@ finish_act() {
 }
 
 act_one() {
-	local old_pods
 	printf '\nAct 1: a typo in the template\n\n'
 	say "changing \"$correct\" to \"$typo\""
 	await "the template to be updated" edit_template "$correct" "$typo"
@@ -189,14 +210,9 @@ act_one() {
 	show_traffic
 	await_leader
 
-	say "rolling out the application"
-	old_pods=$(pods app=shop "$web")
-	kube -n "$web" rollout restart deployment/shop >/dev/null
 	add_proxy
-	kube -n "$web" rollout status deployment/shop --timeout="${limit}s" >/dev/null
 	await_new_proxy
-	await "the application's new pods to be served" served_without "$old_pods"
-	say "all three proxies serve the application's new pods"
+	move_application
 	show_traffic
 	show_status
 
@@ -227,6 +243,7 @@ act_two() {
 	await "the gauge to report the checkpoint" gauge_is 1
 	say "the leader's metrics: $(gauge)"
 	await "the DeploymentIntent to report the checkpoint" state_is Recovering
+	move_application
 	show_traffic
 	show_status
 

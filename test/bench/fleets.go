@@ -40,10 +40,11 @@ func (f fleetPods) proxyIP() string {
 	return f.proxies[0].Status.PodIP
 }
 
-// scaleFleet runs a fleet with one controller and the given number of proxies. Zero also stops the controller.
+// scaleFleet runs a fleet with one controller, the recovery controller and the given number of proxies. Zero also stops
+// both controllers.
 func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int) (pods fleetPods, err error) {
 	controllers := min(proxies, 1)
-	for name, replicas := range map[string]int{"holdfast-controller": controllers, "proxy": proxies} {
+	for name, replicas := range map[string]int{"holdfast-controller": controllers, "holdfast-recovery": controllers, "proxy": proxies} {
 		scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(replicas)}}
 		if _, err := c.core.AppsV1().Deployments(namespace).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
 			return pods, fmt.Errorf("scaling %s: %w", name, err)
@@ -51,6 +52,9 @@ func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int)
 	}
 	pods.proxies, err = c.awaitPods(ctx, namespace, "holdfast-proxy", proxies)
 	if err != nil {
+		return pods, err
+	}
+	if _, err := c.awaitPods(ctx, namespace, "holdfast-recovery", controllers); err != nil {
 		return pods, err
 	}
 	pods.controllers, err = c.awaitPods(ctx, namespace, "holdfast-controller", controllers)

@@ -21,7 +21,7 @@ const clockTick = 10 * time.Millisecond
 
 // The kernel truncates process names to 15 bytes.
 const (
-	controllerProcess = "holdfast-contro"
+	controllerProcess = "holdfast-contro" // includes the recovery controller
 	serverProcess     = "holdfast-apiser"
 	agentProcess      = "holdfast-agent"
 )

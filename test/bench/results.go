@@ -36,7 +36,8 @@ type scaleResults struct {
 	Rows       []scaleRow `json:"rows"`
 }
 
-// scaleRow is one measurement of the scale benchmark. The leader's CPU usage and memory are means over the fleets.
+// scaleRow is one measurement of the scale benchmark. The leader's CPU usage and memory are means over the fleets,
+// and include the recovery controller.
 type scaleRow struct {
 	Changes          string  `json:"changes"`
 	ChangesPerSecond float64 `json:"changesPerSecond"`

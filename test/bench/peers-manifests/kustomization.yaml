@@ -8,6 +8,7 @@ resources:
 replicas:
 - {name: holdfast-apiserver, count: 1}
 - {name: holdfast-controller, count: 0}
+- {name: holdfast-recovery, count: 0}
 - {name: proxy, count: 0}
 patches:
 - patch: |-

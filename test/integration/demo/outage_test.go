@@ -58,6 +58,7 @@ var outageOutput = []string{
 	`event RetainedConfigActive: Checkpoint `,
 	`is Ready, \d+\.\d s after the kill`,
 	`the leader's metrics: haptic_retained_config_active 1`,
+	`all three proxies serve the application's new pods on [\d. ]+; the old pods are gone`,
 	`https://shop\.example/ through \S+: shop says hello`,
 	`NAME +READY +PROXIES +RECOVERY +REASON +AGE\nedge +False +3/3 +Recovering +InputUnavailable`,
 	`back to normal, \d+\.\d s after the repair`,

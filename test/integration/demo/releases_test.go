@@ -53,8 +53,8 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 	installAuditOnly(t)
 	// Suspend the garbage collector. The exports share UIDs, so it would remember that an owner
 	// was absent between two exports and delete the next export's objects.
-	signalComponent(t, "kube-controller-manager", syscall.SIGSTOP)
-	defer signalComponent(t, "kube-controller-manager", syscall.SIGCONT)
+	owncluster.SignalComponent(t, "kube-controller-manager", syscall.SIGSTOP)
+	defer owncluster.SignalComponent(t, "kube-controller-manager", syscall.SIGCONT)
 	exports, err := filepath.Glob("../../../internal/convert/testdata/exports/*")
 	if err != nil || len(exports) < 10 {
 		t.Fatal(exports, err)

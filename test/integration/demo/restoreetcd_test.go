@@ -4,13 +4,8 @@ package demo
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -48,7 +43,7 @@ func checkEtcdRestore(t *testing.T, command string, restarted []string) {
 	awaitTwoPods(t, fleet, "holdfast-controller")
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
 	before := listCheckpoints(t)
-	restore := snapshot(t, command, restarted)
+	restore := owncluster.SnapshotEtcd(t, command, restarted...)
 	advanceRevision(t)
 	stale := map[string]bool{}
 	for i, name := range routesAfterSnapshot {
@@ -156,56 +151,4 @@ func changeLeader(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// snapshot takes an etcd snapshot. The returned function restores it with the given command and
-// restarts the given control plane components.
-func snapshot(t *testing.T, command string, restarted []string) (restore func()) {
-	t.Helper()
-	state := os.Getenv("HOLDFAST_DEVCLUSTER")
-	dir := t.TempDir()
-	pki := filepath.Join(state, "pki")
-	data := filepath.Join(state, "etcd")
-	run := func(command string) {
-		t.Helper()
-		script := `cd "$1" && PATH=$HOLDFAST_BIN:$PATH && ` + command
-		if out, err := execInCluster(t.Context(), "bash", "-c", script, "bash", dir); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
-	run("etcdctl --endpoints=https://127.0.0.1:2379 --cacert=" + pki + "/etcd-ca.crt --cert=" + pki + "/etcd-client.crt --key=" + pki + "/etcd-client.key snapshot save snapshot.db")
-	return func() {
-		t.Helper()
-		run(command)
-		if err := errors.Join(os.Rename(data, filepath.Join(dir, "before")), os.Rename(filepath.Join(dir, "restored"), data)); err != nil {
-			t.Fatal(err)
-		}
-		for _, component := range restarted {
-			signalComponent(t, component, syscall.SIGKILL) // the development cluster restarts it
-		}
-	}
-}
-
-// signalComponent sends a signal to a control plane process. The development cluster restarts a
-// process that exits.
-func signalComponent(t *testing.T, component string, signal syscall.Signal) {
-	t.Helper()
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		line, _ := os.ReadFile(file) // the process may have exited
-		if strings.HasPrefix(string(line), "devcluster\x00component\x00"+component+"\x00"+os.Getenv("HOLDFAST_DEVCLUSTER")) {
-			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-			if err == nil {
-				err = syscall.Kill(pid, signal)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			return
-		}
-	}
-	t.Fatalf("%s is not running", component)
 }

@@ -74,7 +74,6 @@ func TestBystander_IsUnaffectedByBusyTenant(t *testing.T) {
 		must(s.t, err)
 		b := &bystanderTest{scenario: s, proxies: proxies, hostIP: proxies[0].Status.HostIP}
 		own := s.newHTTPSSite(bystander, "own")
-		own.app.keepOldEndpoints(s.t)
 		s.serve(own)
 		streams := b.openStreams()
 		reloadsBefore := b.reloads()

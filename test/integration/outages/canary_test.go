@@ -270,8 +270,8 @@ func goodTemplateChange(s *scenario) (repair func()) {
 	s.serve(s.newHTTPSSite(bystander, "shop"))
 	var tested, untested []time.Duration
 	for i := range goodChanges {
-		tested = append(tested, s.timeTemplateChange(fmt.Sprint("tested-", i), false))
 		untested = append(untested, s.timeTemplateChange(fmt.Sprint("untested-", i), true))
+		tested = append(tested, s.timeTemplateChange(fmt.Sprint("tested-", i), false))
 	}
 	median := func(d []time.Duration) float64 { return slices.Sorted(slices.Values(d))[len(d)/2].Seconds() }
 	s.report("a change reached every proxy in %.2f s with a canary and in %.2f s without one, so the canary adds %.2f s (medians of %v and %v)",

@@ -12,11 +12,14 @@ const (
 	// defaultChurnRate is the number of endpoint changes per second in the outage scenarios.
 	defaultChurnRate = 0.5
 	// churnGrace is how long a replaced endpoint keeps responding.
-	churnGrace = 60 * time.Second
+	churnGrace = 2 * moveLimit
 )
 
 // churn keeps replacing the endpoints of some sites, one site after the other.
 type churn struct {
+	// running is held during a change and during a pause.
+	running sync.Mutex
+
 	mu    sync.Mutex
 	sites []*site
 	// rate is the number of changes per second over all sites.
@@ -35,6 +38,12 @@ func (c *churn) setRate(rate float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.rate = rate
+}
+
+// pause skips all changes until resume is called. Pauses cannot be nested.
+func (c *churn) pause() (resume func()) {
+	c.running.Lock()
+	return c.running.Unlock
 }
 
 // count returns the number of changes so far.
@@ -57,7 +66,10 @@ func (c *churn) next() (*application, time.Duration) {
 func (c *churn) run(ctx context.Context, change func(*application)) {
 	for due := time.Now(); ctx.Err() == nil; {
 		app, interval := c.next()
-		change(app)
+		if c.running.TryLock() {
+			change(app)
+			c.running.Unlock()
+		}
 		due = due.Add(interval)
 		select {
 		case <-ctx.Done():

@@ -29,9 +29,7 @@ const crashInterval = 200 * time.Millisecond
 // Both controllers are killed whenever they list the Ingresses, as if they ran out of memory. The
 // recovery controller must keep the endpoints live, and start an added proxy.
 func controllersCrashInLoop(s *scenario) (repair func()) {
-	if *kubeContext != "" {
-		s.requireOwnNodes()
-	}
+	s.requireSignals()
 	s.serve(s.newHTTPSSite(bystander, "shop"))
 	s.awaitRecoverable()
 
@@ -88,6 +86,7 @@ func (s *scenario) addProxyWithoutLeader() {
 	must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
 	s.awaitRolledOut(proxyDeployment)
 	s.report("the added proxy was Ready after %.0f s", time.Since(began).Seconds())
+	s.moveApplication()
 	s.await("all proxies serve the newest endpoints", s.served(s.traffic.watched()...))
 	s.await("an event says that no controller led", func(ctx context.Context) error {
 		events, err := s.core.Events(fleetNamespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=RetainedConfigActive"})
@@ -135,17 +134,25 @@ func (s *scenario) killControllersThatWatchIngresses(ctx context.Context) {
 	}
 }
 
-// signalContainer sends a signal to the container "controller", "agent" or "auth". The pod stays, and restarts it if it exits.
+// signalContainer sends a signal to a container of the fleet. The pod stays, and restarts it if it exits.
 func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error {
 	if *kubeContext != "" {
 		at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
 		id := strings.TrimPrefix(pod.Status.ContainerStatuses[at].ContainerID, "containerd://")
 		return controlNode("on", pod.Spec.NodeName, "ctr", "-n", "k8s.io", "tasks", "kill", "--signal="+strconv.Itoa(int(signal)), id)
 	}
-	// The development cluster runs pods as local processes. Pod names have a random suffix.
-	files, err := filepath.Glob("/proc/[0-9]*/environ")
+	pid, err := findProcess(pod, name)
 	if err != nil {
 		return err
+	}
+	return syscall.Kill(pid, signal)
+}
+
+// findProcess returns the PID of a container of the development cluster, which runs pods as local processes.
+func findProcess(pod *corev1.Pod, name string) (int, error) {
+	files, err := filepath.Glob("/proc/[0-9]*/environ")
+	if err != nil {
+		return 0, err
 	}
 	for _, file := range files {
 		environment, err := os.ReadFile(file)
@@ -154,14 +161,11 @@ func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error 
 		}
 		// Skip the pod's other containers, and the probes.
 		command, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
-		if !bytes.Contains(command, []byte("holdfast-"+name+"\x00")) || bytes.HasSuffix(command, []byte("alive\x00")) {
+		program, _, _ := strings.Cut(string(command), "\x00")
+		if !strings.HasSuffix(program, name) || bytes.HasSuffix(command, []byte("alive\x00")) {
 			continue
 		}
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if err != nil {
-			return err
-		}
-		return syscall.Kill(pid, signal)
+		return strconv.Atoi(filepath.Base(filepath.Dir(file)))
 	}
-	return errors.New("it has no process")
+	return 0, errors.New("it has no process")
 }

@@ -8,8 +8,11 @@
 // that the alerts read must return to normal without a restart, and the aggregated API must show
 // the fleet as recoverable while the endpoint keeps changing.
 //
+// Before every repair, an application moves to a new endpoint and its old ones stop. Every proxy must
+// follow within 15 s. Endpoints stand still only while a scenario stops every sender or kube-apiserver.
+//
 // A user with only the viewer role reads the DeploymentIntent throughout. It must not be Ready while no
-// proxy is, or while responses show that an endpoint change has been withheld for 90 s. It must have
+// proxy is, or while responses show that a new route has been withheld for 90 s. It must have
 // the scenario's verdict before the repair, and be Ready after it.
 //
 // One pod plays all applications. Each of its ports is an endpoint, and responds with its port

@@ -70,7 +70,7 @@ if [ "$1" = -c ] && grep -q 'set-log-level .\?emerg' "$config"; then exec sleep 
 exec haproxy "$@"
 `
 
-// haproxy -c hangs on one Ingress. Endpoint changes and deletions must not wait for it.
+// haproxy -c hangs on one Ingress. Endpoint changes must not wait for it. A deletion may.
 func checkHangs(s *scenario) (repair func()) {
 	if *kubeContext != "" {
 		s.t.Skip("the controller's image has no shell")
@@ -88,8 +88,7 @@ func checkHangs(s *scenario) (repair func()) {
 	began := time.Now()
 	s.rollOut(shop)
 	s.remove(ingresses, bystander, old.name)
-	s.awaitNotServed(old)
-	s.reportWithin(checkTimeout*2/3, time.Since(began), "until an endpoint change and a deletion were served during the check")
+	s.reportWithin(moveLimit, time.Since(began), "until an endpoint change was served during the check")
 
 	time.Sleep(time.Until(began.Add(checkTimeout + time.Second)))
 	s.rollOut(shop)
@@ -99,6 +98,7 @@ func checkHangs(s *scenario) (repair func()) {
 	return func() {
 		slow.annotations = nil
 		s.serve(slow)
+		s.awaitNotServed(old)
 	}
 }
 
@@ -172,36 +172,44 @@ func unusableRenewals(s *scenario) (repair func()) {
 	return func() { s.renew(foreign, expired, unseen) }
 }
 
-// addTypoForLargeBackends is a template edit that makes every backend with several servers invalid.
-func addTypoForLargeBackends(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-	spec.HAProxyConfig.Template += `
-{{- range (ingress).Backends }}
-{{- if gt (len .Servers) 1 }}
-    ` + typo + `
+// listServers returns a template edit that serves the tenant's site "large" from listed servers. The option is printed
+// only if there are several.
+func listServers(option string) func(*v1alpha1.HAProxyTemplateConfigSpec) {
+	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+		spec.WatchedResources["slices"] = v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{tenant}}
+		const route = "use_backend %[var(txn.backend)]"
+		spec.HAProxyConfig.Template = strings.Replace(spec.HAProxyConfig.Template, route, "use_backend listed if { req.hdr(Host) -m beg large. }\n    "+route, 1)
+		spec.HAProxyConfig.Template += `
+{{- $servers := list }}
+{{- range resources "slices" }}
+{{- $servers = append $servers (dict "name" .metadata.name "address" (index (index .endpoints 0).addresses 0) "port" (index .ports 0).port) }}
 {{- end }}
-{{- end }}
+{{- $options := list }}
+{{- if gt (len $servers) 1 }}{{ $options = list "` + option + `" }}{{ end }}
+{{ backend (dict "name" "listed" "options" $options "servers" $servers) }}
 `
+	}
 }
 
 // The template has a typo in a branch that only large backends take. It is reported for the
 // template, and no backend loses its servers, even if the last known good template is lost.
+// Listed servers go stale, while streamed ones do not.
 func typoForLargeBackends(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	large := s.newSite(tenant, "large")
-	s.editTemplate(addTypoForLargeBackends)
+	s.editTemplate(listServers(typo))
 	s.serve(shop, large)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	must(s.t, large.app.addSecondEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	s.rollOut(shop)
-	s.restoreTemplate()
+	s.editTemplate(listServers(corrected))
 	s.awaitNormal("the repaired template is deployed")
 
-	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
-	s.recreateTemplate(addTypoForLargeBackends)
+	s.recreateTemplate(listServers(typo))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	time.Sleep(reloadPause) // leaves time to deploy an output without the large backend's servers
-	return s.restoreTemplate
+	return func() { s.editTemplate(listServers(corrected)) }
 }
 
 // The template names the wrong class. Its output is valid and passes all probes, but has no routes.

@@ -337,6 +337,7 @@ func nodeLost(s *scenario) (repair func()) {
 	}
 	s.reportWithin(viewsLimit, max(lastFailure().Sub(lost), 0), "from the loss until the aggregated API responded again")
 	s.awaitEviction(node, lost)
+	s.moveApplication()
 	boot()
 	s.removeAddedProxies()
 	return s.restoreTemplate
@@ -354,14 +355,12 @@ func nodeLostWhileRenderBlocked(s *scenario) (repair func()) {
 	s.replaceStandby() // the old standby has the HTTP resource cached and could still render
 	leader, _ := s.leaderOf(controllerWorkload, leaderLease)
 
-	// Keep the old endpoints responding. The proxies get no endpoint updates until the repair,
-	// which can take longer than churnGrace.
-	s.background.app.keepOldEndpoints(s.t)
 	lost, boot := s.loseNode(leader.Spec.NodeName)
 	s.addProxyAfterLoss(lost, checkpointLimit)
 	s.awaitGauge(renderBlocked)
 	s.awaitGauge(checkpointActive)
 	s.awaitVerdict(notRendering)
+	s.moveApplication()
 	s.switchHTTPResource("on")
 	s.editTemplate(s.unretainedHTTPResource)
 	s.awaitLiveEndpoints()

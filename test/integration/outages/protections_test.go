@@ -36,9 +36,7 @@ type protectionCheck struct {
 
 // A proxy that starts from a checkpoint enforces every protection, and needs no controller of either kind, and no agent, for that.
 func protectionsAfterRecovery(s *scenario) (repair func()) {
-	if *kubeContext != "" {
-		s.requireOwnNodes()
-	}
+	s.requireSignals()
 	enforced := s.enforces(s.protectSites())
 	s.await("the sites are protected", enforced)
 	s.dependOnHTTPResource()
@@ -46,9 +44,7 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 	s.addProxy()
 	must(s.t, enforced(s.t.Context()))
 
-	s.restartControllers(func() {
-		restart := s.stopRecoveryController()
-		defer restart()
+	s.withoutSenders(func() {
 		proxies, err := s.readyPods(s.t.Context(), proxySelector)
 		must(s.t, err)
 		for _, proxy := range proxies {
@@ -62,9 +58,7 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 
 // holdfast-auth freezes in all pods. It is restarted and reported, and the other sites lose no request.
 func authFrozen(s *scenario) (repair func()) {
-	if *kubeContext != "" {
-		s.requireOwnNodes()
-	}
+	s.requireSignals()
 	s.serve(s.newSite(bystander, "shop"))
 	enforced := s.enforces(s.protectSites())
 	s.await("the sites are protected", enforced)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -85,28 +86,43 @@ spec:
 
 // The leader keeps its election Lease, but cannot record intents, and later not even report that.
 func leaseUpdatesDenied(s *scenario) (repair func()) {
-	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
-	repair = func() {
+	allow := func() {
 		kubectl(s.t, "", "delete", "--ignore-not-found", "validatingadmissionpolicybinding/outages", "validatingadmissionpolicy/outages")
 	}
-	s.t.Cleanup(repair)
-	deny := func(unlessName, want string) {
-		applyManifests(s.t, denyLeaseUpdates(unlessName))
+	s.t.Cleanup(allow)
+	awaitReady := func(want string) {
 		took := owncluster.Eventually(s.t, "Ready is "+want, withheldLimit, func(ctx context.Context) error {
 			return s.checkView(ctx, verdict{views.ConditionReady: want, views.ConditionRendering: want}.check)
 		})
 		s.reportWithin(time.Minute, took, "until Ready was "+want)
 	}
-	deny("!= '"+checkpoint.RetainedStateLeaseName(templateName)+"'", "False/IntentNotRecorded")
+	intentLease := checkpoint.RetainedStateLeaseName(templateName)
+	applyManifests(s.t, denyLeaseUpdates("!= '"+intentLease+"'"))
+	s.await("the policy is in effect", func(ctx context.Context) error {
+		_, err := s.leases.Leases(fleetNamespace).Patch(ctx, intentLease, types.MergePatchType, []byte("{}"), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
+		if !apierrors.IsInvalid(err) {
+			return fmt.Errorf("an update returned %v", err)
+		}
+		return nil
+	})
+	added := s.newSite(bystander, "added")
+	s.put(ingresses, added.manifest())
+	s.withheld.Store(&withheldSite{site: added, created: time.Now()})
+	awaitReady("False/IntentNotRecorded")
 	s.awaitView("the view names the policy", func(status *views.DeploymentIntentStatus) error {
 		if c := meta.FindStatusCondition(status.Conditions, views.ConditionReady); c == nil || !containsAll(c.Message, "ValidatingAdmissionPolicy 'outages'") {
 			return fmt.Errorf("the condition is %v", c)
 		}
 		return nil
 	})
-	deny("== '"+leaderLease+"'", "Unknown/ReportMissing")
+	applyManifests(s.t, denyLeaseUpdates("== '"+leaderLease+"'"))
+	awaitReady("Unknown/ReportMissing")
 	s.awaitFaultCompared()
-	return repair
+	return func() {
+		s.withheld.Store(nil)
+		allow()
+		s.keepServing(added)
+	}
 }
 
 // The endpoints of most applications become unready (kubernetes/ingress-nginx#5667). The fleet follows

@@ -21,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // namedScenario is a row of the suite. Its function causes an outage, checks what must still work,
@@ -59,12 +58,22 @@ var scenarios = []namedScenario{
 	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},
 	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen},
 	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen},
-	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, notRendering},
+	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen},
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"NoControllerRuns", noControllerRuns, fleetReady},
+	{"SenderKilled", senderKilled, fleetReady},
+	{"SenderFrozen", senderFrozen, fleetReady},
+	{"SenderCutOff", senderCutOff, fleetReady},
+	{"HAProxyRestartsWithoutSender", haproxyRestartsWithoutSender, fleetReady},
+	{"AgentRestartsWithoutSender", agentRestartsWithoutSender, fleetReady},
+	{"AuthServerMoved", authServerMoved, fleetFrozen},
+	{"ServiceSwitched", serviceSwitched, fleetReady},
+	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady},
+	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady},
+	{"ThousandEndpointChanges", thousandEndpointChanges, fleetReady},
 	{"PortInUse", portInUse, fleetReady},
 	{"CheckHangs", checkHangs, fleetFrozen},
 	{"UnusableRenewals", unusableRenewals, fleetReady},
@@ -78,6 +87,7 @@ var scenarios = []namedScenario{
 	{"AuthFrozen", authFrozen, fleetReady},
 	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
 	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
+	{"EtcdRestored", etcdRestored, fleetReady},
 }
 
 func TestOutages_KeepServing(t *testing.T) {
@@ -106,7 +116,7 @@ func (s *scenario) setBackendOption(option string) {
 			s.t.Fatal("the Ingress library does not print its backends as expected")
 		}
 		spec.HAProxyConfig.Template = before + `{{ range (ingress).Backends }}
-{{ backend (dict "name" .Name "options" "` + option + `" "servers" .Servers) }}
+{{ backend (dict "name" .Name "options" "` + option + `" "service" .Reference) }}
 {{ end }}` + after
 	})
 }
@@ -428,7 +438,6 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 	s.setBackendOption(typo)
 	s.awaitLastKnownGood("template")
 	s.awaitLastKnownGood(kiosk.secret)
-	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.restartControllers(func() {
 		stored, err := s.inputSecrets(s.t.Context())
 		must(s.t, err)
@@ -446,24 +455,14 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 	}
 }
 
-// The leader crashes after endpoint changes that no checkpoint holds. Its successor cannot render,
-// and starts a new proxy with those endpoints.
+// The leader crashes, and its successor cannot render. An application moves, and a new proxy starts with its
+// new endpoint.
 func renderBlockedAfterCrash(s *scenario) (repair func()) {
 	s.dependOnHTTPResource()
 	s.switchHTTPResource("off")
-	s.awaitLiveEndpoints()
-	s.background.app.keepOldEndpoints(s.t) // endpoints are frozen until the repair
 	s.killControllers()
-	served := s.servedRevisions()[s.background]
+	s.moveApplication()
 	s.addProxy()
-	// The added proxy runs the intent. The others lack it if the leader died before it could send it.
-	intended := s.servedRevisions()[s.background]
-	s.t.Logf("endpoint %d was served at the crash, and %d is intended", served, intended)
-	serving := "True"
-	if s.client.everyProxy(s.t.Context(), func(proxy *corev1.Pod) error { return s.client.check(s.t.Context(), proxy, s.background, intended) }) != nil {
-		serving = "False/ProxiesOverdue"
-	}
-	s.awaitVerdict(verdict{views.ConditionServing: serving})
 	return func() { s.switchHTTPResource("on") }
 }
 
@@ -475,6 +474,8 @@ func renderBlockedAfterRestart(s *scenario) (repair func()) {
 	s.switchHTTPResource("off")
 	s.serve(s.newSite(bystander, "new"))
 	s.restartControllers(nil)
+	s.awaitGauge(renderBlocked)
+	s.moveApplication()
 	s.addProxy()
 	return func() {
 		s.switchHTTPResource("on")

@@ -7,10 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 )
 
@@ -31,15 +29,12 @@ type application struct {
 	mu sync.Mutex
 	// endpoints are all endpoints that the application has had, oldest first.
 	endpoints []endpoint
-	// keepOld makes replaced endpoints keep responding.
-	keepOld bool
 	// secondPort is the port of an additional endpoint that is never replaced, or zero.
 	secondPort int
 }
 
 type endpoint struct {
-	port    int
-	created time.Time
+	port int
 	// stops is when the endpoint stops serving the application. It is zero until that is decided.
 	stops time.Time
 }
@@ -51,7 +46,7 @@ var endpointCount atomic.Int64
 func (a *application) replaceEndpoint(ctx context.Context, c *cluster, backendIP string) error {
 	port := firstPort + int(endpointCount.Add(1))%portCount
 	a.mu.Lock()
-	a.endpoints = append(a.endpoints, endpoint{port: port, created: time.Now()})
+	a.endpoints = append(a.endpoints, endpoint{port: port})
 	a.mu.Unlock()
 	return c.apply(ctx, endpointSlices, a.endpointSlice(a.name, backendIP, port))
 }
@@ -65,32 +60,26 @@ func (a *application) addSecondEndpoint(ctx context.Context, c *cluster, backend
 	return c.apply(ctx, endpointSlices, a.endpointSlice(a.name+"-second", backendIP, port))
 }
 
+func (a *application) service() string {
+	return fmt.Sprintf(`{apiVersion: v1, kind: Service, metadata: {namespace: %s, name: %s}, spec: {ports: [{port: 80}]}}`, a.namespace, a.name)
+}
+
 func (a *application) endpointSlice(name, address string, port int) string {
 	return fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice,
 		metadata: {namespace: %s, name: %s, labels: {kubernetes.io/service-name: %s}},
 		addressType: IPv4, ports: [{name: "", port: %d}], endpoints: [{addresses: [%s]}]}`, a.namespace, name, a.name, port, address)
 }
 
-// stopOldEndpoints stops the replaced endpoints after the given time.
+// stopOldEndpoints stops the replaced endpoints after the given time at the latest.
 func (a *application) stopOldEndpoints(after time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	deadline := time.Now().Add(after)
 	for i := range len(a.endpoints) - 1 {
-		if a.endpoints[i].stops.IsZero() {
-			a.endpoints[i].stops = time.Now().Add(after)
+		if e := &a.endpoints[i]; e.stops.IsZero() || e.stops.After(deadline) {
+			e.stops = deadline
 		}
 	}
-}
-
-// keepOldEndpoints makes replaced endpoints respond until the test ends.
-func (a *application) keepOldEndpoints(t *testing.T) {
-	set := func(keep bool) {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.keepOld = keep
-	}
-	set(true)
-	t.Cleanup(func() { set(false) })
 }
 
 // revision returns the number of the newest endpoint.
@@ -111,28 +100,13 @@ func (a *application) revisionOf(port int, at time.Time) (int, error) {
 	for revision, e := range slices.Backward(a.endpoints) {
 		switch {
 		case e.port != port:
-		case !a.keepOld && !e.stops.IsZero() && at.After(e.stops):
+		case !e.stops.IsZero() && at.After(e.stops):
 			return 0, fmt.Errorf("the request was sent to the stopped endpoint %d", port)
 		default:
 			return revision, nil
 		}
 	}
 	return 0, fmt.Errorf("the request was sent to endpoint %d of another application", port)
-}
-
-// replacedFor returns how long before the given time the endpoint that sent a response body was
-// replaced. It returns zero if that endpoint is the newest one, or unknown.
-func (a *application) replacedFor(body string, at time.Time) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	replaced := at
-	for _, e := range slices.Backward(a.endpoints) {
-		if strconv.Itoa(e.port) == body {
-			return at.Sub(replaced)
-		}
-		replaced = e.created
-	}
-	return 0
 }
 
 // site is an Ingress with one host.

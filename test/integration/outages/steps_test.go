@@ -32,6 +32,9 @@ import (
 // rolloutGrace is how long a replaced endpoint keeps responding after all proxies serve the new one.
 const rolloutGrace = 500 * time.Millisecond
 
+// moveLimit is the time in which a proxy must have new endpoints, even if it has to change its sender.
+const moveLimit = 15 * time.Second
+
 // normalConditions are the template's conditions when nothing is wrong. All except Validated may
 // also be absent.
 var normalConditions = map[string]metav1.ConditionStatus{
@@ -73,6 +76,8 @@ type scenario struct {
 	stopTraffic func()
 	// repairStartsProxies exempts the proxies from the rule that a repair restarts nothing.
 	repairStartsProxies bool
+	// withheld is a new site that the outage keeps from being served, if any.
+	withheld atomic.Pointer[withheldSite]
 	// faultsCompared counts the times that monitorVerdict has read the view during a fault.
 	faultsCompared atomic.Int64
 	// shownVerdict is what a viewer saw before the repair.
@@ -343,6 +348,53 @@ func (s *scenario) rollOut(site *site) {
 	site.app.stopOldEndpoints(rolloutGrace)
 }
 
+// moveApplication gives the background application a new endpoint and stops all of its old ones. It returns the time
+// until every proxy served the new one.
+func (s *scenario) moveApplication() time.Duration {
+	s.t.Helper()
+	defer s.churn.pause()()
+	if s.repairStartsProxies {
+		// There is no proxy now. The first request after the repair must reach the new endpoint.
+		must(s.t, s.background.app.replaceEndpoint(s.t.Context(), s.cluster, s.backendIP))
+		s.background.app.stopOldEndpoints(0)
+		return 0
+	}
+	began := time.Now()
+	s.rollOut(s.background)
+	took := time.Since(began)
+	if took > moveLimit {
+		s.t.Errorf("the application's new endpoint was served after %s, want at most %s", took, moveLimit)
+	}
+	return took
+}
+
+// requestWithoutFailures requests a site in quick succession, as requestEveryProxy does. The requests count as
+// the scenario's traffic.
+func (s *scenario) requestWithoutFailures(site *site) (stop func()) {
+	s.t.Helper()
+	stopRequests := s.requestEveryProxy(func(ctx context.Context, proxy *corev1.Pod) error {
+		s.traffic.record(s.client.check(ctx, proxy, site, 0))
+		return nil
+	})
+	return func() { stopRequests() }
+}
+
+// requireDevCluster skips the scenario in any other cluster.
+func (s *scenario) requireDevCluster(because string) {
+	s.t.Helper()
+	if *kubeContext != "" {
+		s.t.Skip("this scenario needs the development cluster, because it " + because)
+	}
+}
+
+// requireSignals skips the scenario unless signalContainer works.
+func (s *scenario) requireSignals() {
+	s.t.Helper()
+	if *kubeContext != "" {
+		s.requireOwnNodes()
+	}
+}
+
 func (s *scenario) putSecret(namespace, name string, certificate, key []byte) {
 	s.t.Helper()
 	s.put(secrets, tlsSecret(namespace, name, certificate, key))
@@ -405,9 +457,15 @@ func (s *scenario) addHTTPResource(spec *v1alpha1.HAProxyTemplateConfigSpec, ret
 // switchHTTPResource turns the server of the HTTP resource "on" or "off".
 func (s *scenario) switchHTTPResource(state string) {
 	s.t.Helper()
-	s.await("the HTTP resource is "+state, func(ctx context.Context) error {
+	s.controlBackend("/resource/" + state)
+}
+
+// controlBackend requests one of the paths that change the behavior of the backend pod.
+func (s *scenario) controlBackend(path string) {
+	s.t.Helper()
+	s.await("the backend has received "+path, func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
-			got, err := s.client.get(ctx, proxy, s.background, "/resource/"+state)
+			got, err := s.client.get(ctx, proxy, s.background, path)
 			if err == nil && got.status != http.StatusOK {
 				return fmt.Errorf("status %d", got.status)
 			}

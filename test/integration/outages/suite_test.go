@@ -154,7 +154,7 @@ func inBackground(t *testing.T, f func(ctx context.Context)) (stop func()) {
 func (s *suite) newApplication(t *testing.T, namespace, name string) *application {
 	t.Helper()
 	a := &application{namespace: namespace, name: name}
-	must(t, s.apply(t.Context(), services, fmt.Sprintf(`{apiVersion: v1, kind: Service, metadata: {namespace: %s, name: %s}, spec: {ports: [{port: 80}]}}`, namespace, name)))
+	must(t, s.apply(t.Context(), services, a.service()))
 	must(t, a.replaceEndpoint(t.Context(), s.cluster, s.backendIP))
 	return a
 }
@@ -185,6 +185,7 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 		inBackground(t, sc.monitorVerdict)
 
 		repair := play(sc)
+		sc.moveApplication()
 		// Give the clients time to notice damage that the repair would hide.
 		time.Sleep(4 * trafficInterval)
 

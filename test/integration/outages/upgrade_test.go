@@ -56,10 +56,9 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		return repair
 	})
 
-	// Controllers may be unable to render the other release's library. Endpoints are then frozen, but new proxies must start.
+	// Controllers may be unable to render the other release's library. Endpoints must stay live, and new proxies must start.
 	suite.run(t, "LibraryLast", func(s *scenario) (repair func()) {
 		shop, repair := s.serveUpgradeSites()
-		s.background.app.keepOldEndpoints(s.t)
 		switchTo := func(r releaseManifests) {
 			// After a rollout, the terminating leader could still configure the new proxies.
 			s.restartControllers(func() { applyManifests(s.t, r.controlPlane) })
@@ -87,7 +86,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 
 	// The gate refuses a rollback that closes many sites, until the operator overrides it.
 	suite.run(t, "RollbackClosesSites", func(s *scenario) (repair func()) {
-		s.background.app.keepOldEndpoints(s.t)
 		s.useLibrary(current)
 		s.useWorkloads(current.controlPlane + current.proxies)
 		for _, name := range []string{"vault-a", "vault-b", "vault-c"} {

@@ -127,14 +127,14 @@ func (c *cluster) checkReady(ctx context.Context, template *v1alpha1.HAProxyTemp
 }
 
 // monitorVerdict fails the test if the view is Ready although no proxy is, or although requests show
-// that an endpoint change has been withheld for too long. It runs until ctx is done.
+// that a new route has been withheld for too long. It runs until ctx is done.
 func (s *scenario) monitorVerdict(ctx context.Context) {
 	var noProxySince time.Time
 	err := wait.PollUntilContextCancel(ctx, verdictInterval, true, func(ctx context.Context) (bool, error) {
 		// Read the view first. A fault that is still there afterwards was also there at that time.
 		readAt := time.Now()
 		intent, viewErr := s.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
-		withheld, err := s.longestWithheldChange(ctx, readAt)
+		withheld, err := s.withheldFor(ctx, readAt)
 		if !errors.Is(err, errNoProxy) {
 			noProxySince = time.Time{}
 		} else if noProxySince.IsZero() {
@@ -142,7 +142,7 @@ func (s *scenario) monitorVerdict(ctx context.Context) {
 		}
 		var fault string
 		if withheld > withheldLimit {
-			fault = fmt.Sprintf("an endpoint change has been withheld for %.0f s", withheld.Seconds())
+			fault = fmt.Sprintf("a new route has been withheld for %.0f s", withheld.Seconds())
 		} else if !noProxySince.IsZero() && readAt.Sub(noProxySince) > podWatchDelay {
 			fault = "no proxy is Ready"
 		}
@@ -159,17 +159,22 @@ func (s *scenario) monitorVerdict(ctx context.Context) {
 	}
 }
 
-// longestWithheldChange requests the background site through every Ready proxy. It returns the age, at
-// the given time, of the oldest endpoint change that one of them lacks.
-func (s *scenario) longestWithheldChange(ctx context.Context, at time.Time) (longest time.Duration, err error) {
+// withheldSite is a site and the time at which its Ingress was created.
+type withheldSite struct {
+	*site
+	created time.Time
+}
+
+// withheldFor returns the age of the withheld site at the given time, or zero if every Ready proxy has its route.
+func (s *scenario) withheldFor(ctx context.Context, at time.Time) (age time.Duration, err error) {
+	withheld := s.withheld.Load()
 	err = s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
-		// The scenario's traffic accounts for failed requests.
-		if got, err := s.client.get(ctx, proxy, s.background, "/"); err == nil {
-			longest = max(longest, s.background.app.replacedFor(got.body, at))
+		if withheld != nil && s.client.check(ctx, proxy, withheld.site, 0) != nil {
+			age = at.Sub(withheld.created)
 		}
 		return nil
 	})
-	return longest, err
+	return age, err
 }
 
 // awaitFaultCompared waits until monitorVerdict has seen a fault for itself, and read the view during it.

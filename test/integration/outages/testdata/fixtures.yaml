@@ -36,8 +36,11 @@ data:
         bind "${POD_IP}:20000-20499"
         http-request set-var(proc.off) bool(true) if { path /resource/off }
         http-request set-var(proc.off) bool(false) if { path /resource/on }
-        # A slow request is a POST whose body arrives slowly.
+        # /authorize is an authentication server, except on the port that was told to admit everyone.
+        http-request set-var(proc.open) url_param(port),add(0) if { path /admit-everyone }
+        http-request return status 403 if { path /authorize } !{ req.hdr(Authorization) -m found } !{ dst_port,sub(proc.open) eq 0 }
         http-request return status 401 if { path /authenticate } !{ req.hdr(Authorization) -m found }
+        # A slow request is a POST whose body arrives slowly.
         http-request wait-for-body time 2m if METH_POST
         http-request return status 200 content-type text/plain lf-string "%[dst_port]"
 
