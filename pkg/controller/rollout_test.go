@@ -288,3 +288,36 @@ func TestCanary_PrefersNewestReadyPod(t *testing.T) {
 		s.expectCanaries(1, want)
 	})
 }
+
+// Between two trials, the pod is sent the unloadable intent again, and schedules its reload.
+func TestCanary_RepairsFirstOutputThatNoPodCanLoad(t *testing.T) {
+	repairs := map[string]func(s *scenario){
+		harmfulLine: func(s *scenario) { s.setConfig(harmlessConfig) },
+		"b1":        func(s *scenario) { s.setSite("b/site", "b2") },
+	}
+	for unloadable, repair := range repairs {
+		runScenario(t, func(t *testing.T, s *scenario) {
+			pods := []*proxyPod{s.pod, s.addPod()}
+			for _, p := range pods {
+				p.RejectContent(unloadable, "cannot bind socket")
+				p.With(func() {
+					p.PacesRejections = true
+					p.ReloadInterval = 2 * time.Second
+				})
+			}
+			s.haproxy.setDelay(100 * time.Millisecond)
+			s.spec.HAProxyConfig.Template = harmfulConfig
+			s.startSites()
+			pass(20 * time.Second)
+			repair(s)
+			pass(30 * time.Second)
+			s.expectCondition(v1alpha1.ConditionReady, "True")
+			s.expectQuarantined()
+			for _, p := range pods {
+				if !p.serves("a1") {
+					t.Errorf("after the repair of %q, pod %s does not serve the sites", unloadable, p.name)
+				}
+			}
+		})
+	}
+}

@@ -39,6 +39,8 @@ type canaryRun struct {
 	Canary
 	// afterReceipt means that the caller knew of a receipt of this term when it started the canary.
 	afterReceipt bool
+	// afterSchedule means that the pod had a scheduled reload when the canary was sent. Only the pod's worker accesses it.
+	afterSchedule bool
 	// reverted means that the pod has rejected the output and is intact. Only the pod's worker accesses it.
 	reverted bool
 	// result is nil until the canary has ended.
@@ -237,6 +239,11 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun, rejected *Prepared) {
 	m.lastState = nil
 	result := f.applyCanary(ctx, m, pod, run)
+	if result.Outcome == fencing.CanaryNotStarted && run.afterSchedule {
+		// The agent runs a scheduled reload before a canary. If that reload fails, the pod's state changes, and it refuses
+		// the canary. Try again now, because the next sync would schedule the same reload again.
+		result = f.applyCanary(ctx, m, pod, run)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	result.Version = m.version
@@ -273,6 +280,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	}
 	request := f.newApplyRequest(o, state, f.currentEpoch(applyCtx))
 	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
+	run.afterSchedule = state.ReloadPendingAt != nil
 	m.version = state.HAProxy.Version
 	m.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)

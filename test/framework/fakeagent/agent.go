@@ -89,6 +89,8 @@ type Behavior struct {
 
 	// Rejects returns HAProxy's error message for an output, or "" if HAProxy loads it.
 	Rejects func(Output) string
+	// PacesRejections makes Rejects apply only when a reload is due, as with the real agent.
+	PacesRejections bool
 	// FailsProbes reports whether all probes of a canary fail while HAProxy runs an output.
 	FailsProbes func(Output) bool
 	// CrashInCanary is the step of the next canary at which the agent crashes and restarts.

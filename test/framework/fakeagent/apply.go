@@ -1,6 +1,7 @@
 package fakeagent
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -176,6 +177,14 @@ func (a *Agent) readUpload(target client.Target, request *client.ApplyRequest) (
 func (a *Agent) activate(up *upload) (*api.Result, error) {
 	m := up.manifest
 	s := a.State
+	wait := max(a.Schedule, time.Until(a.reloaded.Add(a.ReloadInterval)))
+	if m.Canary != nil && s.ReloadPendingAt != nil && a.pacedRejection(a.Applied) != "" {
+		a.store(a.beforeSchedule) // A canary first runs the scheduled reload.
+		return nil, a.conflict(api.ReasonPrevMismatch)
+	}
+	if m.Canary == nil && wait > 0 && a.pacedRejection(up.Output) != "" {
+		return a.scheduleReload(up, wait), nil
+	}
 	if a.Rejects != nil {
 		if message := a.Rejects(up.Output); message != "" {
 			if s.ReloadPendingAt != nil {
@@ -190,7 +199,6 @@ func (a *Agent) activate(up *upload) (*api.Result, error) {
 	if m.InPlaceOps {
 		a.InPlace = append(a.InPlace, *m)
 	}
-	wait := max(a.Schedule, time.Until(a.reloaded.Add(a.ReloadInterval)))
 	switch {
 	case m.Mode == api.ModeAuto && a.isRunning(up):
 		a.store(up.appliedSet)
@@ -204,6 +212,14 @@ func (a *Agent) activate(up *upload) (*api.Result, error) {
 		return a.finish(up, api.OutcomeRuntime), nil
 	}
 	return a.reload(up), nil
+}
+
+// pacedRejection returns the error with which a scheduled reload of the output fails, or "".
+func (a *Agent) pacedRejection(o Output) string {
+	if !a.PacesRejections || a.Rejects == nil {
+		return ""
+	}
+	return a.Rejects(o)
 }
 
 // isRunning reports whether the pod is healthy and its worker has loaded the upload.
@@ -252,7 +268,7 @@ func (a *Agent) scheduleReload(up *upload, wait time.Duration) *api.Result {
 	a.store(up.appliedSet)
 	due := time.Now().Add(wait + a.ClockSkew)
 	s.ReloadPendingAt = &due
-	failure := api.ErrorDetail{Stage: api.StageReload, Message: a.RejectLater}
+	failure := api.ErrorDetail{Stage: api.StageReload, Message: cmp.Or(a.RejectLater, a.pacedRejection(up.Output))}
 	if a.CancelReload {
 		failure = api.ErrorDetail{Stage: api.StageFenced, Message: "canceled by a newer epoch"}
 	}
