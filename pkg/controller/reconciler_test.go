@@ -279,22 +279,6 @@ func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
 	})
 }
 
-func TestReconciler_EndpointChangeDoesNotWaitForCheck(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.haproxy.setDelay(10 * time.Second)
-		s.setSite("new/site", "route")
-		s.setEndpoint("10.0.0.2")
-		pass(time.Second)
-		s.expectServed("10.0.0.2")
-		s.expectTags("")
-		pass(time.Minute)
-		s.expectServed("10.0.0.2")
-		s.expectTags("route")
-	})
-}
-
 // endpointHistory returns the last byte of the endpoint in each output that the pod loaded.
 func (p *proxyPod) endpointHistory() (history []int) {
 	p.mu.Lock()
@@ -308,7 +292,7 @@ func (p *proxyPod) endpointHistory() (history []int) {
 	return history
 }
 
-func TestReconciler_DeploysEndpointsWhileCheckRuns(t *testing.T) {
+func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(*scenario)
@@ -338,14 +322,16 @@ func TestReconciler_DeploysEndpointsWhileCheckRuns(t *testing.T) {
 				const checkTime = 3100 * time.Millisecond
 				s.haproxy.setDelay(checkTime)
 				tc.change(s)
+				var address string
 				for i := range int(tc.checks)*4 + 1 {
 					pass(800*time.Millisecond - 2*maxQuiet)
-					address := fmt.Sprint("10.0.0.", i+2)
+					address = fmt.Sprint("10.0.0.", i+2)
 					s.setEndpoint(address)
 					pass(2 * maxQuiet)
-					s.expectServed(address + ":")
 				}
 				s.expectServed(tc.served)
+				pass(2 * checkTime)
+				s.expectServed(address + ":")
 				if got := s.pod.endpointHistory(); !slices.IsSorted(got) {
 					t.Errorf("endpoints were rolled back: %v", got)
 				}

@@ -34,8 +34,8 @@ func TestRetained_EndpointChangeWhileBlockedLeavesIntentRecoverable(t *testing.T
 			runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 				s.blockRendering()
 				s.churn(3)
-				if got := s.pod.serves(s.address() + ":80"); got == strict {
-					t.Errorf("strict = %t, but the new endpoint is served = %t", strict, got)
+				if s.pod.serves(s.address() + ":80") {
+					t.Error("a listed server has changed although rendering is blocked")
 				}
 				pass(10 * time.Minute)
 				if newest, intent := s.newest().Checksum, s.intent().Checksum; newest != intent {

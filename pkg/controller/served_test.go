@@ -259,7 +259,11 @@ func TestUnfinishedCheck_SimultaneousChangeIsDeployed(t *testing.T) {
 		s.setTag("blog", "edited")
 		s.passWithChurn(time.Minute)
 		s.expectText(0, "'edited'")
-		s.rollOut("shop", promptly)
+		limit := promptly
+		if s.spec.Recovery.Strict {
+			limit += checkTimeout // listed servers wait for a retry of the slow object
+		}
+		s.rollOut("shop", limit)
 	})
 }
 
@@ -305,13 +309,12 @@ func TestUnfinishedCheck_DeletionsAreDeployed(t *testing.T) {
 		s.enableTLS("bank")
 		s.restart()
 		s.keepUp("shop", "blog")
-		s.hangs.Store(int64(time.Hour))
 		s.setTag("blog", "slow")
 		pass(time.Second)
 		s.remove("Ingress", "wiki/web")
-		s.expectDown(10*time.Second, "wiki") // an ordinary check may take that long
+		s.expectDown(2*checkTimeout+maxTenantDelay, "wiki") // the slow object is held after two timeouts
 		s.remove("Secret", "bank/tls")
-		s.within(promptly, "the deleted certificate is gone", func(f files) bool { return f.certificateOf("bank.example") == "" })
+		s.within(maxTenantDelay, "the deleted certificate is gone", func(f files) bool { return f.certificateOf("bank.example") == "" })
 		s.remove("EndpointSlice", "bank/web")
 		s.expectDown(promptly, "bank")
 	})
@@ -517,7 +520,7 @@ func TestTemplateError_ForLargeBackendsRemovesNoServer(t *testing.T) {
 	}
 }
 
-func TestTemplateError_ForNewEndpointsServesOnlyCurrentAddresses(t *testing.T) {
+func TestTemplateError_ForNewEndpointsKeepsListedServers(t *testing.T) {
 	for name, mistake := range largeBackendErrors {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
@@ -532,15 +535,13 @@ func TestTemplateError_ForNewEndpointsServesOnlyCurrentAddresses(t *testing.T) {
 
 				added := []string{s.newAddress("blog"), s.newAddress("blog"), s.newAddress("blog")}
 				s.setAddresses("blog", kept, added[0], added[1])
-				s.within(10*time.Second, "only the remaining address is served", func(f files) bool { return !f.hasServer(gone+":") && f.hasServer(kept+":") })
+				pass(10 * time.Second)
 				d.do(s)
-				s.within(0, "only the remaining address is served", func(f files) bool { return !f.hasServer(gone+":") && f.hasServer(kept+":") })
+				s.within(0, "the accepted addresses are served", func(f files) bool { return f.hasServer(gone+":") && f.hasServer(kept+":") })
 				s.expectCondition(v1alpha1.ConditionValidated, "False", line)
 				s.rollOut("shop", promptly)
 
-				// The address may now belong to a pod of another tenant.
 				s.setAddresses("blog", added...)
-				s.within(10*time.Second, "the last old address is gone", func(f files) bool { return !f.hasServer(kept + ":") })
 				s.rollOut("shop", promptly)
 
 				s.setConfig(good)
