@@ -78,8 +78,10 @@
 //     have stopped. The exception is an object whose configuration check hangs: all other changes
 //     wait for the timeouts that it takes to find that object.
 //
-// Seven more rules are reported by name:
+// These rules are reported by name:
 //
+//   - streams: endpoint changes reach every pod, also while rendering is blocked or only the recovery
+//     controller runs. Package streams simulates the faults of that path.
 //   - stored inputs: the Secrets with the last known good inputs exist before an intent references
 //     them and for as long as it does, and a claim preserves the references.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.

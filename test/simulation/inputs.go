@@ -142,6 +142,9 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 		spec.HAProxyConfig.Template += fmt.Sprintf(tenantsTemplate, i.selector(), i.routeError(), i.largeBackendError())
 		spec.Maps[routesMap] = template(routesTemplate, i.selector())
 	}
+	if p.streamed && !strict {
+		spec.HAProxyConfig.Template += streamedBackend
+	}
 	if p.certificates {
 		i.addCertificates(&spec)
 	}

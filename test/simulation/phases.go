@@ -63,6 +63,8 @@ func (s *schedule) converge(problem func() string) bool {
 	})
 	if !converged {
 		s.violate(invariantLiveness, "not converged %s after faults stopped: %s", livenessLimit, problem())
+	} else if s.profile.streamed {
+		s.checkStreams()
 	}
 	return len(s.currentViolations()) == 0
 }

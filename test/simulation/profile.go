@@ -31,6 +31,8 @@ type profile struct {
 	tenants bool
 	// certificates adds an Ingress and its TLS Secret to the tenants.
 	certificates bool
+	// streamed adds a backend that names a Service, outside strict mode.
+	streamed bool
 	// churn changes the endpoint steadily during the safety phase.
 	churn bool
 	// warmStart lets the fleet converge before the first random decision.

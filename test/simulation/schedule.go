@@ -65,6 +65,7 @@ func Run(t testing.TB, o Options) *Result {
 		s.replay = o.Replay.Decisions
 	}
 	w.profile = newProfile(s.rng)
+	w.profile.streamed = !w.profile.tenants && o.Seed%streamedShare == 0
 	defer s.tearDown()
 	s.setUp()
 	err := s.runSafetyPhase()
@@ -96,6 +97,8 @@ type schedule struct {
 	quotaExceeded bool
 	// rejectionsEdited counts the changes that editRejectedTemplate has made.
 	rejectionsEdited int
+	// streamedMoves numbers the address of the streamed Service.
+	streamedMoves int
 	// churning turns on steady endpoint churn. endpointChanged is the time of the last change.
 	churning        bool
 	endpointChanged time.Time
@@ -104,6 +107,9 @@ type schedule struct {
 func (s *schedule) setUp() {
 	s.strict = s.profile.strict
 	s.checkDuration = s.profile.checkDuration
+	if s.profile.streamed {
+		s.createStreamedService()
+	}
 	if s.profile.tenants {
 		s.createTenants()
 	}
