@@ -302,3 +302,24 @@ func TestRecoveryController_ExitsAfterEtcdRestore(t *testing.T) {
 		}
 	})
 }
+
+func TestRecoveryController_ReportsThatItCannotReadEndpoints(t *testing.T) {
+	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
+		s.setConfig(s.spec.HAProxyConfig.Template + `{{ backend (dict "name" "shop" "service" (dict "namespace" "shop" "name" "web" "port" 80)) }}` + "\n")
+		pass(time.Minute)
+		s.recovery.end()
+		s.stopLeader()
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if c.Resource == "endpointslices" {
+				return errors.New("unavailable")
+			}
+			return nil
+		}})
+		s.start(recoveryName, recoveryOnly)
+		pass(time.Minute)
+		s.expectRehearsal(checkpoint.ReasonEndpointsUnavailable)
+		s.server.Hooks(fakeapi.Hooks{})
+		pass(2 * time.Minute)
+		s.expectRehearsal(checkpoint.ReasonRecoverable)
+	})
+}

@@ -57,7 +57,7 @@ func startStandIn(ctx context.Context, c *Controller, template *v1alpha1.HAProxy
 	}
 	ctx, s.cancel = context.WithCancel(ctx)
 	s.workers.Go(func() { s.startPods(ctx) })
-	s.workers.Go(func() { c.newFleet(template, s.intent, s, nil).Observe(ctx) })
+	s.workers.Go(func() { s.rehearse(ctx) })
 	s.workers.Go(func() { s.report(ctx) })
 	return s
 }
@@ -144,6 +144,16 @@ func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
 	}
 	requests.Wait()
 	return slices.DeleteFunc(waiting, func(uid string) bool { return uid == "" })
+}
+
+// rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
+// sender counts as an obstacle.
+func (s *standIn) rehearse(ctx context.Context) {
+	f := s.controller.newFleet(s.template, s.intent, s, nil)
+	checkSender := func() { f.SetEndpointsProblem(s.controller.sender.Problem()) }
+	checkSender()
+	s.workers.Go(func() { wait.Until(checkSender, recoveryPollInterval, ctx.Done()) })
+	f.Observe(ctx)
 }
 
 // OnRehearsal implements fleet.Sink.
