@@ -47,7 +47,7 @@ func (c *Controller) newSender(name string) *sender.Sender {
 }
 
 // controlPlaneNames are the values of the label app.kubernetes.io/name on the fleet's pods other than proxies.
-var controlPlaneNames = []string{"holdfast-controller", "holdfast-recovery", "holdfast-issuer", "holdfast-apiserver"}
+var controlPlaneNames = []string{"holdfast-controller", "holdfast-recovery", "holdfast-fleet-issuer", "holdfast-issuer", "holdfast-apiserver"}
 
 // streamTargets chooses the pods that get endpoints. A deleted template or a wrong podSelector must not end their
 // streams, so a pod that was chosen once stays chosen.
