@@ -33,7 +33,7 @@ func BenchmarkCapacity(b *testing.B) {
 		b.Fatal(err)
 	}
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
-	for _, shape := range []applicationShape{{1, 0, true}, {1, 0, false}, {10, 0, false}, {1, 2, true}, {1, 10, true}} {
+	for _, shape := range []applicationShape{{1, 0, true}, {1, 0, false}, {1, 2, true}, {1, 10, true}, {1, 2, false}, {1, 10, false}, {10, 2, false}} {
 		template.Spec.Recovery.Strict = shape.endpoints > 0 // streamed endpoints take no space
 		b.Run(fmt.Sprintf("paths=%d,endpoints=%d,tls=%t", shape.paths, shape.endpoints, shape.tls), func(b *testing.B) {
 			mark := capacity.Limit(publish.MaxCheckpointBytes).LowestMark()

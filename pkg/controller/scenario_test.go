@@ -170,9 +170,10 @@ func (s *scenario) remove(kind, key string) {
 	}
 }
 
-// senderClient returns a client for the copy of a watched object that senders read, or nil if they read none.
+// senderClient returns a client for the copy of a watched object that senders read, or nil if they need none.
+// The object of setEndpoint is read only by templates.
 func (s *scenario) senderClient(kind, namespace string) dynamic.ResourceInterface {
-	if kind != "Service" && kind != "EndpointSlice" {
+	if namespace == "app" || kind != "Service" && kind != "EndpointSlice" {
 		return nil
 	}
 	return dynamic.NewForConfigOrDie(s.server.Config(fakeapi.Admin)).Resource(watchedKinds[kind]).Namespace(namespace)
