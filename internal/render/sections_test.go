@@ -30,7 +30,7 @@ func TestAssembleSections_NamedDefaultsAreProfiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			state := &renderState{backends: map[string]*backendSection{"b": made}}
+			state := &renderState{Renderer: &Renderer{}, backends: map[string]*backendSection{"b": made}}
 			assembled, err := state.assembleSections([]byte(tc.text))
 			if err != nil {
 				t.Fatal(err)
