@@ -30,9 +30,7 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 			return endpoints.Answer{State: endpoints.Known, Ready: []netip.AddrPort{netip.AddrPortFrom(address, uint16(port.Port))}}
 		}
 	}
-	// Kubernetes keeps at least one EndpointSlice for a Service with a selector. If there is none, the Service is being
-	// created or deleted, and one watch is ahead of the other.
-	if len(from) == 0 && len(service.Spec.Selector) > 0 {
+	if len(service.Spec.Selector) > 0 && isInTransition(service, port.Name, from) {
 		return absent
 	}
 
@@ -65,6 +63,24 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 		}
 	}
 	return newAnswer(sorted(ready), sorted(serving)).Truncate(endpoints.MaxAddresses)
+}
+
+// isInTransition reports whether the slices that Kubernetes manages lack a port only because they belong to another
+// version of the Service. There are none while it is created or deleted, and they have another name for a renamed port.
+func isInTransition(service *corev1.Service, portName string, from []*discoveryv1.EndpointSlice) bool {
+	undeclared := map[string]bool{}
+	for _, slice := range from {
+		if len(service.Spec.Ports) == 0 || targetPort(slice, portName) != 0 {
+			return false
+		}
+		for _, p := range slice.Ports {
+			undeclared[ptr.Deref(p.Name, "")] = true
+		}
+	}
+	for i := range service.Spec.Ports {
+		delete(undeclared, service.Spec.Ports[i].Name)
+	}
+	return len(from) == 0 || len(undeclared) > 0
 }
 
 func newAnswer(ready, serving []netip.AddrPort) endpoints.Answer {
