@@ -65,15 +65,18 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 	return !same
 }
 
-// topics omits stored keys until subscribe has provided their limits.
+// topics omits stored keys until subscribe has provided their limits. A sender ends the stream above stream.MaxTopics,
+// so the keys without an answer yield to those of the running output.
 func (t *table) topics() stream.Topics {
 	topics := make(stream.Topics, 0, len(t.entries))
-	for key, e := range t.entries {
-		if limit, subscribed := t.limits[key.Namespace]; subscribed {
-			topics = append(topics, stream.Topic{Key: key, Limit: limit, Resend: !e.current})
+	for _, answered := range []bool{true, false} {
+		for key, e := range t.entries {
+			if limit, subscribed := t.limits[key.Namespace]; subscribed && e.answered == answered {
+				topics = append(topics, stream.Topic{Key: key, Limit: limit, Resend: !e.current})
+			}
 		}
 	}
-	return topics
+	return topics[:min(len(topics), stream.MaxTopics)]
 }
 
 // requestAll makes the next subscription ask for every answer.
