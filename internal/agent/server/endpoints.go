@@ -59,6 +59,9 @@ func (a *agent) trackOutputs(ctx context.Context) {
 		if s == nil {
 			continue
 		}
+		if _, parsed := a.outputs[configProof(s)]; !parsed {
+			continue // Unreadable references are not the same as none: the repair needs the stored answers.
+		}
 		proofs[configProof(s)] = true
 		tracked[s.Nonce()] = a.outputOf(s)
 		tracked[s.ID] = a.outputOf(s) // No worker reports this key. It keeps the subscription for a rollback.

@@ -403,3 +403,33 @@ func TestEndpoints_StreamNeedsControllerAndPod(t *testing.T) {
 		t.Error("the stream outlived the trust in its CA")
 	}
 }
+
+func TestEndpoints_RepairOfUnreadableConfigurationKeepsServers(t *testing.T) {
+	t.Parallel()
+	p, _, o := newStreamedPod(t)
+	p.stop()
+	must(t, os.WriteFile(filepath.Join(p.layout.Current(), api.UnfilledConfigPath), nil, 0o640))
+	p.startAgent()
+	if status := p.state(false).Endpoints; status.UnconfirmedFor == 0 {
+		t.Errorf("frozen endpoints are reported as current: %+v", status)
+	}
+	p.mustLoad(o)
+	p.mustReach("one")
+}
+
+func TestEndpoints_ReplacedServersDoNotAccumulate(t *testing.T) {
+	t.Parallel()
+	const size = 600
+	p, sender, _ := newStreamedPod(t)
+	for round := range 12 {
+		addresses := unusedAddresses(round*size, size)
+		sender.set("shop", readyAt(addresses...))
+		eventually(t, "the first new server", func() bool {
+			servers := p.serversOf("b")
+			if len(servers) > size*3/2 {
+				t.Fatalf("round %d: %d servers for %d endpoints", round, len(servers), size)
+			}
+			return len(servers) > size*3/4 && slices.ContainsFunc(servers, func(s haproxy.Server) bool { return s.Address == addresses[0] })
+		})
+	}
+}

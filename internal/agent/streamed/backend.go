@@ -2,6 +2,7 @@ package streamed
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
@@ -24,7 +25,8 @@ type backend struct {
 }
 
 // commands returns the runtime commands that turn the worker's servers into the wanted ones, and the names of the
-// servers that only remain to be deleted. Removals come last, so that capacity does not drop in between.
+// servers that only remain to be deleted. Removals follow one turn's additions, so that capacity does not drop, and
+// endpoints that keep changing cannot postpone them.
 func (b *backend) commands(actual []haproxy.Server) (commands, removed []string) {
 	if b.want.State == endpoints.Unknown && b.want.Len() > 0 {
 		return nil, nil // See Updater.Inherit.
@@ -51,6 +53,7 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 			commands = append(commands, "set server "+name+" state ready")
 		}
 	}
+	var removals []string
 	for _, s := range actual {
 		if _, unwanted := extra[s.Name]; !unwanted || !IsServerName(s.Name) {
 			continue
@@ -58,10 +61,10 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 		if s.State == haproxy.ServerMaintenance {
 			removed = append(removed, s.Name)
 		} else {
-			commands = append(commands, "set server "+b.name+"/"+s.Name+" state maint")
+			removals = append(removals, "set server "+b.name+"/"+s.Name+" state maint")
 		}
 	}
-	return commands, removed
+	return slices.Insert(commands, min(len(commands), 2*maxReplacements), removals...), removed
 }
 
 // isDue reports whether the backend has work that waited for a time.

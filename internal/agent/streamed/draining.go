@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// maxDeletions limits the deletions of one turn, because each briefly stops all of HAProxy's threads.
+	// maxDeletions limits the deletions of one turn, because each briefly stops all of HAProxy's threads. A turn that
+	// adds more servers may delete as many, so that they cannot accumulate.
 	maxDeletions = 16
 	// maxDeleteDelay is the longest time between attempts to delete one server. The delay grows with its age.
 	maxDeleteDelay = time.Minute
@@ -27,8 +28,8 @@ type drainingServer struct {
 	excess bool
 }
 
-// deleteRemoved tries to delete those of a backend's removed servers that are due.
-func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backend, removed []string) error {
+// deleteRemoved tries to delete up to limit of a backend's removed servers that are due.
+func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backend, removed []string, limit int) error {
 	now := time.Now()
 	draining := map[string]*drainingServer{}
 	var due []string
@@ -42,8 +43,8 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 		}
 	}
 	b.draining = draining
-	if len(due) > maxDeletions {
-		due = due[:maxDeletions]
+	if len(due) > limit {
+		due = due[:limit]
 		w.queue.push(b)
 	}
 	for _, name := range due {

@@ -14,8 +14,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
-// maxCommands limits the commands of one turn. Adding a server takes two.
-const maxCommands = 128
+// The limits of one turn. Adding a server takes two commands, and removing one takes a third.
+const (
+	maxReplacements = 42
+	maxCommands     = 3 * maxReplacements
+)
 
 // worker is the state of one HAProxy worker. It is discarded when another worker starts.
 type worker struct {
@@ -120,6 +123,7 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 	if err := w.countFailures(ctx, conn, b); err != nil {
 		return err
 	}
+	before := len(actual[b.name])
 	commands, removed := b.commands(actual[b.name])
 	if len(commands) > 0 {
 		w.noteDifference(b)
@@ -143,7 +147,8 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 	} else {
 		w.finish(b)
 	}
-	return w.deleteRemoved(ctx, conn, b, removed)
+	added := len(actual[b.name]) - before
+	return w.deleteRemoved(ctx, conn, b, removed, max(added, maxDeletions))
 }
 
 // noteDifference records drift if a backend differs although no change is waiting.
