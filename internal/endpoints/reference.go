@@ -65,20 +65,6 @@ func References(config []byte) (map[string]Reference, error) {
 	return found, err
 }
 
-// Fill returns a copy of config in which each reference is followed by the result of lines, which must be empty or end
-// with a newline. Those lines precede the backend's default-server line, so each must repeat Reference.Settings. Fill
-// fails like References.
-func Fill(config []byte, lines func(backend string, r Reference) string) ([]byte, error) {
-	filled := make([]byte, 0, len(config))
-	copied := 0
-	err := Scan(config, func(backend string, r Reference, end int) {
-		filled = append(filled, config[copied:end]...)
-		filled = append(filled, lines(backend, r)...)
-		copied = end
-	})
-	return append(filled, config[copied:]...), err
-}
-
 // Scan calls visit for each reference, with the offset after its line. A backend has at most one reference, among the
 // comments that directly follow its first line.
 func Scan(config []byte, visit func(backend string, r Reference, end int)) error {

@@ -6,13 +6,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestFill_InsertsLinesAfterEachReference(t *testing.T) {
+func TestScan_ReportsTheEndOfEachReference(t *testing.T) {
 	const first = "global\nbackend a from web\n    # Service web/shop\n    # holdfast:service web/shop:http limit=3 proto h2\n"
 	const second = "backend listed\n    server s 192.0.2.1:80\nbackend b\n    # holdfast:service web/blog:80@cluster-ip limit=0\n"
-	got, err := Fill([]byte(first+second), func(backend string, r Reference) string { return backend + "|" + r.String() + "|" + r.Settings + "\n" })
-	want := first + "a|web/shop:http|proto h2\n" + second + "b|web/blog:80@cluster-ip|\n"
-	if diff := cmp.Diff(want, string(got)); diff != "" || err != nil {
-		t.Errorf("Fill() = %v (-want +got):\n%s", err, diff)
+	got := map[int]string{}
+	err := Scan([]byte(first+second), func(backend string, r Reference, end int) { got[end] = backend + "|" + r.String() + "|" + r.Settings })
+	want := map[int]string{len(first): "a|web/shop:http|proto h2", len(first + second): "b|web/blog:80@cluster-ip|"}
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("Scan() = %v (-want +got):\n%s", err, diff)
 	}
 }
 

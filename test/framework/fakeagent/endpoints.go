@@ -82,12 +82,17 @@ func (a *Agent) Servers(backend string) (servers []string, streamed bool) {
 
 // FillLocked returns a copy of an output's files with the ready streamed servers. The caller must hold the lock.
 func (a *Agent) FillLocked(files map[string][]byte) map[string][]byte {
-	config, err := endpoints.Fill(files[api.ConfigPath], func(_ string, r endpoints.Reference) (lines string) {
+	unfilled := files[api.ConfigPath]
+	var config []byte
+	copied := 0
+	err := endpoints.Scan(unfilled, func(_ string, r endpoints.Reference, end int) {
+		config = append(config, unfilled[copied:end]...)
+		copied = end
 		for _, at := range a.followerLocked().Answer(r.Key).Ready {
-			lines += "    server " + endpoints.ServerName(at) + " " + at.String() + "\n"
+			config = append(config, "    server "+endpoints.ServerName(at)+" "+at.String()+"\n"...)
 		}
-		return lines
 	})
+	config = append(config, unfilled[copied:]...)
 	if err != nil {
 		panic(err)
 	}
