@@ -6,7 +6,7 @@ const (
 	// MaxChangeNames bounds each list of a Change.
 	MaxChangeNames = 10
 	// changeDetailsFor is how long the history keeps the lists of a Change. They only have to outlast a restart of
-	// the API server, and every endpoint change writes them again.
+	// the API server, and every deployment writes them again.
 	changeDetailsFor = time.Hour
 )
 

@@ -26,14 +26,17 @@ func watchesServices(r v1alpha1.WatchedResource) bool {
 
 func watchesEndpointSlices(r v1alpha1.WatchedResource) bool { return r.Resources == "endpointslices" }
 
-// endpointWatches returns the watches that strict mode adds to a template that watches no EndpointSlices itself.
+// endpointWatches returns the watches that strict mode adds for the Services whose EndpointSlices the template does not watch.
 func endpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
-	if !spec.Recovery.Strict || slices.ContainsFunc(slices.Collect(maps.Values(spec.WatchedResources)), watchesEndpointSlices) {
+	if !spec.Recovery.Strict {
 		return nil
 	}
 	watches := map[string]v1alpha1.WatchedResource{}
 	for name, r := range spec.WatchedResources {
-		if watchesServices(r) {
+		covers := func(own v1alpha1.WatchedResource) bool {
+			return watchesEndpointSlices(own) && own.LabelSelector == "" && own.FieldSelector == "" && slices.Equal(own.Namespaces, r.Namespaces)
+		}
+		if watchesServices(r) && !slices.ContainsFunc(slices.Collect(maps.Values(spec.WatchedResources)), covers) {
 			watches[name+endpointsSuffix] = v1alpha1.WatchedResource{APIVersion: discoveryv1.SchemeGroupVersion.String(), Resources: "endpointslices", Namespaces: r.Namespaces}
 		}
 	}

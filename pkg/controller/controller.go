@@ -10,6 +10,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
@@ -254,13 +255,17 @@ func (c *Controller) Work(ctx context.Context) error {
 }
 
 func (c *Controller) serve(ctx, processCtx context.Context, background *sync.WaitGroup) error {
+	podsSynced, err := c.startSender(processCtx, background)
+	if err != nil {
+		return err
+	}
 	if err := c.allowExistingFleet(ctx, c.preflight(ctx)); err != nil {
 		if ctx.Err() != nil {
 			return nil // stopped during startup
 		}
 		return err
 	}
-	if err := c.startWatches(ctx, processCtx, background); err != nil || ctx.Err() != nil {
+	if err := c.startWatches(ctx, processCtx, background, podsSynced); err != nil || ctx.Err() != nil {
 		return err
 	}
 	pods, _ := c.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
@@ -276,7 +281,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 
 // startWatches starts the informers and fetchers that outlive terms. They run until processCtx
 // ends. The template's own resources are read only after inputs.open.
-func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup) error {
+func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	c.inputs = &inputs{
 		watches: render.NewInputs(processCtx, render.InputsConfig{
 			Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.inputsChanged.Raise,
@@ -289,30 +294,54 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	only := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
 	template := templateinformers.NewFilteredHAProxyTemplateConfigInformer(c.haptic, c.options.Namespace, 0, cache.Indexers{},
 		func(o *metav1.ListOptions) { o.FieldSelector = only })
+	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
+		return err
+	}
+	background.Go(func() { template.RunWithContext(processCtx) })
+	c.health.set(componentStart, "waiting for the template and pod caches to sync")
+	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, podsSynced) && ctx.Err() == nil {
+		return errors.New("the template and pod watches stopped before they synced")
+	}
+	return nil
+}
+
+// startSender runs the pod informer and the sender until ctx ends. Neither waits for the CRDs or the template.
+func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup) (podsSynced cache.InformerSynced, _ error) {
 	pods := informers.NewSharedInformerFactoryWithOptions(c.kubernetes, 0,
 		informers.WithNamespace(c.options.Namespace), informers.WithTransform(fleet.TrimPod),
 	).Core().V1().Pods()
 	c.pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.templates.current, Port: c.options.AgentPort}
-
-	_, templateErr := template.AddEventHandler(c.templateHandler(processCtx))
+	informer := pods.Informer()
 	wake := func(any) { c.wakeFleet() }
-	_, podsErr := pods.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: wake, DeleteFunc: wake, UpdateFunc: func(before, after any) {
+	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: wake, DeleteFunc: wake, UpdateFunc: func(before, after any) {
 		if fleet.NeedsRediscovery(before.(*corev1.Pod), after.(*corev1.Pod)) {
 			c.wakeFleet()
 		}
 	}})
-	if err := errors.Join(templateErr, podsErr); err != nil {
-		return err
+	if err != nil {
+		return nil, err
 	}
-	for _, informer := range []cache.SharedIndexInformer{template, pods.Informer()} {
-		background.Go(func() { informer.RunWithContext(processCtx) })
+	background.Go(func() {
+		// Wait for kube-apiserver here, because the informer's own backoff would delay the start by up to a minute.
+		for ctx.Err() == nil && !c.canListPods(ctx) {
+			sleep(ctx, 2*time.Second, nil)
+		}
+		informer.RunWithContext(ctx)
+	})
+	background.Go(func() {
+		if cache.WaitFor(ctx, "", informer.HasSyncedChecker()) {
+			c.sender.Run(ctx)
+		}
+	})
+	return informer.HasSynced, nil
+}
+
+func (c *Controller) canListPods(ctx context.Context) bool {
+	_, err := c.kubernetes.CoreV1().Pods(c.options.Namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "Cannot list the fleet's pods, will retry")
 	}
-	c.health.set(componentStart, "waiting for the template and pod caches to sync")
-	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, pods.Informer().HasSynced) && ctx.Err() == nil {
-		return errors.New("the template and pod watches stopped before they synced")
-	}
-	background.Go(func() { c.sender.Run(processCtx) })
-	return nil
+	return err == nil
 }
 
 // resyncTemplateStatus makes the running term restore the status if another client changed it.

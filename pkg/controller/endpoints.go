@@ -50,7 +50,7 @@ func (c *Controller) newSender(name string) *sender.Sender {
 var controlPlaneNames = []string{"holdfast-controller", "holdfast-recovery", "holdfast-fleet-issuer", "holdfast-issuer", "holdfast-apiserver"}
 
 // streamTargets chooses the pods that get endpoints. A deleted template or a wrong podSelector must not end their
-// streams, so a pod that was chosen once stays chosen.
+// streams, so a pod that a template has selected once stays chosen.
 type streamTargets struct {
 	port   int
 	chosen sets.Set[types.UID]
@@ -59,17 +59,21 @@ type streamTargets struct {
 // update returns the proxies among the pods of the fleet's namespace, and the administrative ports of the fleet's pods.
 // If selector matches no pod, the label of the shipped proxies takes its place.
 func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]sender.Pod, addresses.Reserved) {
-	if !slices.ContainsFunc(all, func(pod *corev1.Pod) bool { return selector.Matches(labels.Set(pod.Labels)) }) {
-		selector = labels.SelectorFromSet(labels.Set{fleetstatus.ProxyLabel: fleetstatus.ProxyLabelValue})
+	chosen := sets.New[types.UID]()
+	selectsNothing := true
+	for _, pod := range all {
+		matches := selector.Matches(labels.Set(pod.Labels))
+		selectsNothing = selectsNothing && !matches
+		if matches || t.chosen.Has(pod.UID) {
+			chosen.Insert(pod.UID)
+		}
 	}
 	var proxies []sender.Pod
 	reserved := addresses.Reserved{}
-	chosen := sets.New[types.UID]()
 	for _, pod := range all {
 		switch {
 		case pod.Status.PodIP == "", pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
-		case t.chosen.Has(pod.UID), selector.Matches(labels.Set(pod.Labels)):
-			chosen.Insert(pod.UID)
+		case chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
 			reserved.AddPod(pod)
 			proxies = append(proxies, sender.Pod{Name: pod.Name, UID: string(pod.UID), Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port))})
 		case slices.Contains(controlPlaneNames, pod.Labels["app.kubernetes.io/name"]):

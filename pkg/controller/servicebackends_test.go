@@ -1,13 +1,20 @@
 package controller
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 const shopBackend = "shop_web_80"
@@ -83,5 +90,45 @@ func TestServiceBackends_GateRefusesAPortWithoutEndpoints(t *testing.T) {
 		pass(30 * time.Second)
 		s.expectServed("shop/web:http")
 		s.expectStreamed("10.0.0.1:8080")
+
+		// The refusal ends when the port gets endpoints, although no input of the template changes.
+		s.setConfig(config("82"))
+		pass(30 * time.Second)
+		s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes", "1 of 1 backends with servers")
+		s.putYAML("Service", "shop/web", `spec: {ports: [{name: http, port: 82}]}`)
+		pass(90 * time.Second)
+		s.expectServed("shop/web:82")
+	})
+}
+
+func TestServiceBackends_StrictModeCompletesANarrowWatch(t *testing.T) {
+	runScenario(t, func(_ *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.spec.Recovery.Strict = true
+		s.spec.WatchedResources["own"] = v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{"other"}}
+		s.setShopEndpoint("10.0.0.3")
+		s.restart()
+		s.expectServed(" 10.0.0.3:8080\n")
+	})
+}
+
+func TestSender_NeedsNoTemplate(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.restart()
+		s.leader.end()
+		label := fmt.Appendf(nil, `{"metadata":{"labels":{%q:%q}}}`, fleetstatus.ProxyLabel, fleetstatus.ProxyLabelValue)
+		_, err := s.core.CoreV1().Pods(namespace).Patch(t.Context(), "p1", types.MergePatchType, label, metav1.PatchOptions{})
+		s.must(err)
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if c.Group == v1alpha1.SchemeGroupVersion.Group {
+				return apierrors.NewServiceUnavailable("the CRDs are not served")
+			}
+			return nil
+		}})
+		s.start("successor")
+		s.setShopEndpoint("10.0.0.2")
+		pass(2 * time.Second)
+		s.expectStreamed("10.0.0.2:8080")
 	})
 }

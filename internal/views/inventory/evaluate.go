@@ -116,7 +116,7 @@ type verification struct {
 
 // verify verifies a checkpoint, and lists in result the data that the caller must still supply.
 //
-// Every endpoint change writes a Lease, and a checkpoint can have thousands of files. A complete
+// Every report writes a Lease, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. To bound the memory, this applies
 // only to promoted checkpoints.
 func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {

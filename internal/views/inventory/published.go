@@ -20,7 +20,7 @@ type publication struct {
 	// complete is the last set that passed verification, or nil.
 	complete *views.PublishedSet
 	// verified is the True verdict about the current set, or nil if the set must be verified. Every
-	// endpoint change evaluates the template, and a set can have thousands of files.
+	// write of a Lease evaluates the template, and a set can have thousands of files.
 	verified *fleetstatus.Verdict
 	// awaited is a referenced file whose watch event may still arrive. overdue is such a file for
 	// which the caller has stopped waiting. At most one of them is set.

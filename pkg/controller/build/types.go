@@ -54,6 +54,8 @@ type Failure struct {
 	NoRoom map[render.ObjectKey]*Failure
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string
+	// DependsOnStreams means that a change of streamed endpoints, which are not inputs, may lift this failure.
+	DependsOnStreams bool
 }
 
 // Outcome returns the outcome that f stands for. A nil failure is Valid.

@@ -45,11 +45,6 @@ func NewEdit(accepted, revision *networkingv1.Ingress) Edit {
 	return e
 }
 
-// AddsOnlyChallenges reports whether the edit adds ACME challenges, and no other routes.
-func (e Edit) AddsOnlyChallenges() bool {
-	return len(e.added) > 0 && (e.after == nil || e.before != nil && !ingress.AddsRoutes(e.before, e.after))
-}
-
 // Refusals explains for each edit why it is not admitted, or has "" for it. usage and bytes describe an output that
 // contains all edits. If there is room for only some challenges, the first ones get it.
 func (l Limit) Refusals(edits []Edit, usage *ingress.Usage, bytes int) []string {

@@ -163,6 +163,7 @@ func (m *Machine) runGate(r *round) {
 		id := m.in.Policy.refusalID(m.intended.override, refusal.subject)
 		if !r.deploysIfValid() || !m.in.Policy.overrides(id) {
 			c.failure = &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: refusal.message, Override: m.in.Policy.overrideFor(id)}
+			c.failure.DependsOnStreams = len(question.output.Services) > 0
 			return
 		}
 		c.overridden = id

@@ -16,7 +16,7 @@ const (
 	never urgency = iota
 	// eventually means that an unrelated input has changed, such as an EndpointSlice.
 	eventually
-	// later means that nothing has changed, but the outcome was Undecided.
+	// later means that no input has changed, but the outcome was Undecided or depends on streamed endpoints.
 	later
 	// soon means that the failed input or a related input has changed.
 	soon
@@ -105,6 +105,8 @@ func (s *setback) next(failure *build.Failure, r *round, now time.Time) *setback
 	next.fail(now)
 	if failure.Undecided {
 		next.undecidedSince = since
+	}
+	if failure.Undecided || failure.DependsOnStreams {
 		next.raise(later)
 	}
 	return next

@@ -8,6 +8,6 @@
 // by SHA-256 and is signed, so they are fenced and authenticated like the intent.
 //
 // A term calls Load once. It then calls Save before each intent write, Recorded after it, and both
-// again when Changed is raised. Run sends every request except those of Load and ReadKeys, so an
-// endpoint change never waits for a Secret. docs/design/stored-format.md describes the format.
+// again when Changed is raised. Run sends every request except those of Load and ReadKeys, so the
+// loop never waits for a Secret. docs/design/stored-format.md describes the format.
 package store

@@ -36,7 +36,7 @@ type State struct {
 }
 
 // sameContent reports whether two states need the same Secrets. It compares pointers, so
-// it is cheap enough to call for every endpoint change.
+// it is cheap enough to call for every output.
 func (s State) sameContent(other State) bool {
 	return s.Spec == other.Spec && maps.Equal(s.HTTPResources, other.HTTPResources) &&
 		slices.EqualFunc(s.Quarantined, other.Quarantined, func(a, b core.Entry) bool {

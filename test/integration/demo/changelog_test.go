@@ -308,6 +308,7 @@ func (a *audit) churnEndpoints() (stop func()) {
 	})
 	a.t.Cleanup(running.Wait)
 	a.awaitInFile("haproxy.cfg", regexp.QuoteMeta(endpoints.Marker+" "+web+"/moving:"))
+	a.awaitInFile("haproxy.cfg", `server srv-\S+ `+regexp.QuoteMeta(network)+`[12]\d\d:`)
 	return cancel
 }
 

@@ -53,6 +53,6 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 // counts.
 func restartCounts(t *testing.T) string {
 	t.Helper()
-	return kube(t, "-n", fleet, "get", "pods", "-l", "app.kubernetes.io/name in (holdfast-controller,holdfast-proxy)", "-o",
+	return kube(t, "-n", fleet, "get", "pods", "-l", "app.kubernetes.io/name in (holdfast-controller,holdfast-recovery,holdfast-proxy)", "-o",
 		`go-template={{range .items}}{{.metadata.uid}}{{range .status.initContainerStatuses}} {{.restartCount}}{{end}}{{range .status.containerStatuses}} {{.restartCount}}{{end}}{{"\n"}}{{end}}`)
 }
