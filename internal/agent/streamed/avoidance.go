@@ -67,14 +67,17 @@ func (a *avoidance) expire(now time.Time) bool {
 	return len(a.until) < before
 }
 
-// apply treats the avoided addresses like terminating ones, unless no ready address would remain.
+// apply treats the avoided addresses like terminating ones, unless no ready address would remain. It avoids at most half of
+// them, rounded up, so that an overloaded application does not lose one server after another.
 func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 	if len(a.until) == 0 {
 		return answer
 	}
 	result := endpoints.Answer{State: answer.State, Terminating: slices.Clone(answer.Terminating)}
+	allowed := (len(answer.Ready) + 1) / 2
 	for _, at := range answer.Ready {
-		if _, avoided := a.until[at]; avoided {
+		if _, avoided := a.until[at]; avoided && allowed > 0 {
+			allowed--
 			result.Terminating = append(result.Terminating, at)
 		} else {
 			result.Ready = append(result.Ready, at)

@@ -76,6 +76,21 @@ func TestAvoidance_KeepsTheLastServer(t *testing.T) {
 	check("when both fail", both, one, two)
 }
 
+func TestAvoidance_KeepsHalfOfTheServers(t *testing.T) {
+	var ready []netip.AddrPort
+	failures := map[string]int{}
+	for port := range 10 {
+		at := netip.AddrPortFrom(netip.IPv6Loopback(), uint16(port))
+		ready = append(ready, at)
+		failures[endpoints.ServerName(at)] = port * maxFailures
+	}
+	var a avoidance
+	a.count(ready, failures, time.Time{})
+	if got := a.apply(endpoints.Answer{Ready: ready}).Ready; len(got) != 5 {
+		t.Errorf("with nine of ten servers failing, %v get new sessions, want five", got)
+	}
+}
+
 func FuzzDerives(f *testing.F) {
 	const config = "backend b\n    # holdfast:service web/shop:80 limit=0 proto h2\n"
 	f.Add(config + "    server srv-192-0-2-1-80 192.0.2.1:80 weight 0 proto h2\n")
