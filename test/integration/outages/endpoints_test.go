@@ -163,7 +163,7 @@ func adminPortsAsEndpoints(s *scenario) (repair func()) {
 	return func() {}
 }
 
-// Endpoint changes cause no render, no reload, and no write to etcd except the periodic renewals of Leases.
+// Endpoint changes cause no render, no reload, and no write to etcd except the periodic ones.
 func thousandEndpointChanges(s *scenario) (repair func()) {
 	const (
 		changes = 1000
@@ -202,13 +202,15 @@ func thousandEndpointChanges(s *scenario) (repair func()) {
 }
 
 // checkOnlyPeriodicWrites returns an error if Holdfast has stored anything since the given time, except for renewing
-// Leases at most once a second. The Lease with the intent is never renewed.
+// Leases at most once a second. The Lease with the intent is never renewed. The periodic resync may also add each pod
+// once to the status of each file of an earlier output.
 func checkOnlyPeriodicWrites(since time.Time) error {
 	log, err := os.ReadFile(filepath.Join(owncluster.StateDir(), "logs", "audit.log"))
 	if err != nil {
 		return err
 	}
 	renewals := map[string]int{}
+	resynced := map[string]bool{}
 	for _, line := range slices.Backward(bytes.Split(log, []byte("\n"))) {
 		var event auditv1.Event
 		if json.Unmarshal(line, &event) != nil { // the last line may be incomplete
@@ -223,6 +225,8 @@ func checkOnlyPeriodicWrites(since time.Time) error {
 		case strings.HasSuffix(target.Resource, "reviews"), strings.Contains(event.RequestURI, "dryRun="): // not stored
 		case target.Resource == "leases" && target.Name != checkpoint.RetainedStateLeaseName(templateName):
 			renewals[target.Name]++
+		case strings.HasSuffix(target.Resource, "files") && target.Subresource == "status" && !resynced[event.RequestURI]:
+			resynced[event.RequestURI] = true
 		default:
 			return fmt.Errorf("%s sent %s %s", event.User.Username, event.Verb, event.RequestURI)
 		}
