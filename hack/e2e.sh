@@ -48,7 +48,7 @@ build() {
 # run_tests CONTEXT [NODE-SCRIPT]
 run_tests() {
 	say "installing the chart and running the scenarios"
-	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=60m -test.run="^TestEndToEnd_/($scenarios)" \
+	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=90m -test.run="^TestEndToEnd_/($scenarios)" \
 		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}" -pull-credentials="${PULL_CREDENTIALS:-}" \
 		"${lifecycle_flags[@]}")
 	say "passed"

@@ -27,14 +27,14 @@ func changeCPUGrowth(baseline int) quantity {
 }
 
 var (
-	endpointLatency              = atMost("Endpoint change served, ms", 1.0/50, traefik)
-	endpointLatencyDuringRenewal = atMost("Endpoint change during a renewal, ms", 1.0/50, traefik)
+	endpointLatency              = atMost("Endpoint change served, ms", 1.0/200, traefik)
+	endpointLatencyDuringRenewal = atMost("Endpoint change during a renewal, ms", 1.0/200, traefik)
 	hostLatency                  = atMost("New TLS host for a known backend, ms", 1.0/15, traefik)
 	hostReloads                  = atMost("Reloads for these new hosts", 0, "")
 	renewalLatency               = atMost("Certificate renewal, ms", 1.0/15, traefik)
 	applicationLatency           = atMost("New application, ms", 1.0/10, traefik)
 	idleCPU                      = quantity{Title: "CPU when idle, % of a core", Peer: traefik}
-	churnCPU                     = atMost("CPU under churn, % of a core", 1.0/8, traefik)
+	churnCPU                     = atMost("CPU under churn, % of a core", 1.0/20, traefik)
 	changeCPU                    = quantity{Title: "CPU per endpoint change, ms", Peer: traefik}
 	outputMegabytes              = quantity{Title: "Size of the output with its plan, MB"}
 	hashFloor                    = quantity{Title: "Floor for a change: one pass of SHA-256, ms"}

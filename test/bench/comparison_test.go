@@ -10,7 +10,7 @@ import (
 func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 	c := newComparison(300)
 	c.set(endpointLatency, holdfast, 20.44)
-	c.set(endpointLatency, traefik, 2000)
+	c.set(endpointLatency, traefik, 5000)
 	c.set(renewalLatency, holdfast, 500)
 	c.set(renewalLatency, traefik, 2000)
 	c.set(hostReloads, holdfast, 0)
@@ -21,11 +21,11 @@ func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 	const want = `
 | 300 applications | Holdfast | Traefik | Ratio | Target | Met |
 |---|--:|--:|--:|---|---|
-| Endpoint change served, ms | 20.4 | 2000 | 1/97.8 | ≤ 1/50 × Traefik | yes |
+| Endpoint change served, ms | 20.4 | 5000 | 1/245 | ≤ 1/200 × Traefik | yes |
 | Certificate renewal, ms | 500 | 2000 | 1/4 | ≤ 1/15 × Traefik | no |
 | Reloads for these new hosts | 0 | | | ≤ 0 | yes |
 | CPU when idle, % of a core | 0 | | | | |
-| CPU under churn, % of a core | 5 | | | ≤ 1/8 × Traefik | unknown |
+| CPU under churn, % of a core | 5 | | | ≤ 1/20 × Traefik | unknown |
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("table (-want +got):\n%s", diff)
