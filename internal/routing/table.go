@@ -82,8 +82,9 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 		content = func(string) []byte { return nil }
 	}
 	previous = previous.orEmpty()
-	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, content, previous)}
-	t.services = servicesOf(p, content(plan.ConfigPath), previous)
+	configuration := content(plan.ConfigPath)
+	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, configuration, content, previous)}
+	t.services = servicesOf(p, configuration, previous)
 	t.countBackendsWithServers()
 	t.counts.Backends = len(p.Backends)
 	t.counts.TLSNames = len(t.tls.names)

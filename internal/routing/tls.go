@@ -84,12 +84,12 @@ type leaf struct {
 	names sets.Set[string]
 }
 
-func newTLSTable(p *plan.Plan, content func(string) []byte, previous *Table) *tlsTable {
+func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte, previous *Table) *tlsTable {
 	t := &tlsTable{}
 	before := previous.tls
 
 	// 1. Find out what the listeners load.
-	if configuration := content(plan.ConfigPath); configuration != nil {
+	if configuration != nil {
 		t.sources = listenerSources(configuration)
 		t.sourcesKnown = true
 	} else if before.sourcesKnown && slices.Equal(coreSections(p), coreSections(previous.plan)) {
