@@ -54,7 +54,7 @@ type scaleRow struct {
 
 var scaleColumns = []string{
 	"Changes", "Changes a second", "Fleets × proxies", "Applications in the cluster", "Renders of one fleet",
-	"Leader CPU, %", "Leader memory, MiB", "API server CPU, %", "API server memory, MiB", "etcd writes, MB a minute",
+	"Controllers CPU, %", "Controllers memory, MiB", "API server CPU, %", "API server memory, MiB", "etcd writes, MB a minute",
 }
 
 func (r scaleRow) cells() []string {
