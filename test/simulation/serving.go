@@ -170,6 +170,10 @@ func (s *schedule) mayBeBlocked() bool {
 	if o := s.output(intent.PlanID); o == nil || s.strict && o.template != s.inputs || o.template.state == inputsUnloadable {
 		return true
 	}
+	// Turning strict mode on makes a new revision of the template, which has no fallback either.
+	if s.strict && s.stored.secretOf(intent.Inputs.Template).defaultMode {
+		return true
+	}
 	// A new leader has no earlier revision of an EndpointSlice that the template cannot render, and must not omit it.
 	if !s.rendersEndpoints(s.output(intent.PlanID).template) && s.stored.warmClaim != intent.Claim {
 		return true

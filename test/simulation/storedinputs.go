@@ -30,6 +30,8 @@ type inputSecret struct {
 	reference string
 	// revisions are the references that a quarantine list contains.
 	revisions map[string]string
+	// defaultMode is true unless the content is a template in strict mode.
+	defaultMode bool
 }
 
 // storedInputsChecker checks that the Secrets that the intent references exist, and that a claim
@@ -66,12 +68,25 @@ func parseInputSecret(raw []byte) inputSecret {
 		return inputSecret{}
 	}
 	content, err := io.ReadAll(r)
-	var list struct{ Revisions map[string]string }
+	var list struct {
+		Revisions map[string]string
+		Recovery  v1alpha1.RecoverySettings
+	}
 	if err != nil || json.Unmarshal(content, &list) != nil {
 		return inputSecret{}
 	}
 	sum := sha256.Sum256(content)
-	return inputSecret{hex.EncodeToString(sum[:]), list.Revisions}
+	return inputSecret{hex.EncodeToString(sum[:]), list.Revisions, !list.Recovery.Strict}
+}
+
+// secretOf returns the Secret with a reference, or the zero value.
+func (c *storedInputsChecker) secretOf(reference string) inputSecret {
+	for _, secret := range c.secrets {
+		if secret.reference == reference {
+			return secret
+		}
+	}
+	return inputSecret{}
 }
 
 func (c *storedInputsChecker) onChange(change fakeapi.Change) {
