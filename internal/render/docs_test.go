@@ -107,7 +107,7 @@ func (e *docExample) check(t *testing.T) {
 		}
 		snapshot := readObjects(t, e.objects, template)
 		for name, omitted := range readObjects(t, e.omitted, template) {
-			snapshot[name] = Kind{Objects: snapshot[name].Objects, Omitted: omitted.Objects}
+			snapshot[name] = Kind{Objects: snapshot[name].Objects, Held: omitted.Objects}
 		}
 		out, renderErr := r.Render(t.Context(), snapshot.withDocuments(e.http), Options{})
 		err = renderErr

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // ingressValue is the key in extraContext that holds the options of the "ingress" function.
@@ -128,7 +129,9 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	if kind.equal(previous.source) {
 		return previous, nil
 	}
-	all := slices.Concat(kind.Objects, kind.Omitted, kind.Rejected)
+	omitted := kind.omitted()
+	edits, _ := sliceutil.Diff(kind.Held, omitted)
+	all := slices.Concat(kind.Objects, omitted, edits)
 	values := make([]any, len(all))
 	byObject := make(map[*unstructured.Unstructured]any, len(all))
 	for i, o := range all {
@@ -149,7 +152,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	quarantined := values[len(kind.Objects):]
 	return &typedKind{
 		source: kind, byObject: byObject,
-		objects: values[:len(kind.Objects)], omitted: quarantined[:len(kind.Omitted)], rejected: quarantined[len(kind.Omitted):],
+		objects: values[:len(kind.Objects)], omitted: quarantined[:len(omitted)], rejected: quarantined[len(omitted):],
 	}, nil
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // startWithOmitted serves objects and Secrets with the Ingress library. Objects whose name is
-// "omitted" are in Kind.Omitted. option is passed to setIngressOption.
+// "omitted" are in Kind.Held. option is passed to setIngressOption.
 func startWithOmitted(t *testing.T, option, objects string, secrets ...*unstructured.Unstructured) ingressProxy {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)

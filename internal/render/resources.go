@@ -117,8 +117,8 @@ func (r *renderState) omitted(name string) ([]any, error) {
 		return nil, err
 	}
 	byKey := func(a, b *unstructured.Unstructured) int { return KeyOf(name, a).Compare(KeyOf(name, b)) }
-	out := make([]any, 0, len(kind.Omitted))
-	for _, o := range slices.SortedFunc(slices.Values(kind.Omitted), byKey) {
+	out := []any{}
+	for _, o := range slices.SortedFunc(slices.Values(kind.omitted()), byKey) {
 		out = append(out, map[string]any{"kind": o.GetKind(), "namespace": o.GetNamespace(), "name": o.GetName()})
 	}
 	return out, nil

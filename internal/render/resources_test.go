@@ -10,7 +10,7 @@ import (
 func TestOmitted_ListsSortedIdentitiesOnly(t *testing.T) {
 	snapshot := Snapshot{"secrets": {
 		Objects: []*unstructured.Unstructured{tlsSecret("a", "served", nil, nil)},
-		Omitted: []*unstructured.Unstructured{tlsSecret("b", "one", nil, []byte("key")), tlsSecret("a", "two", nil, []byte("key"))},
+		Held:    []*unstructured.Unstructured{tlsSecret("b", "one", nil, []byte("key")), tlsSecret("a", "two", nil, []byte("key"))},
 	}}
 	out, err := renderOnce(t, templateOf(docHead+`# {{ omitted "secrets" | toJson }}`+"\n"), snapshot)
 	if err != nil {

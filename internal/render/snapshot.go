@@ -17,17 +17,27 @@ import (
 // not be modified.
 type Kind struct {
 	Objects []*unstructured.Unstructured
-	// Omitted are objects that exist but are not rendered, because they are quarantined and have no
-	// earlier accepted revision.
-	Omitted []*unstructured.Unstructured
-	// Rejected are the newest revisions of the objects that are quarantined. Objects contains their last accepted
-	// revisions.
-	Rejected []*unstructured.Unstructured
+	// Waiting and Held are the newest revisions that are not rendered, whether or not Objects has an earlier one. A
+	// held revision has failed, and a waiting one has no verdict yet. Both reserve hosts and close protected paths.
+	Waiting, Held []*unstructured.Unstructured
+}
+
+// omitted returns the waiting and held objects of which no revision is rendered.
+func (k Kind) omitted() []*unstructured.Unstructured {
+	left := slices.Concat(k.Waiting, k.Held)
+	if len(left) == 0 {
+		return nil
+	}
+	rendered := sets.New[ObjectKey]()
+	for _, o := range k.Objects {
+		rendered.Insert(KeyOf("", o))
+	}
+	return slices.DeleteFunc(left, func(o *unstructured.Unstructured) bool { return rendered.Has(KeyOf("", o)) })
 }
 
 // equal reports whether both have the same objects in the same order. It compares pointers.
 func (k Kind) equal(other Kind) bool {
-	return slices.Equal(k.Objects, other.Objects) && slices.Equal(k.Omitted, other.Omitted) && slices.Equal(k.Rejected, other.Rejected)
+	return slices.Equal(k.Objects, other.Objects) && slices.Equal(k.Waiting, other.Waiting) && slices.Equal(k.Held, other.Held)
 }
 
 // Snapshot is the complete input of a render, keyed by the names in watchedResources.
@@ -120,7 +130,7 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 }
 
 // With returns a copy of s in which the given revisions replace, or are added to, the objects. A
-// replaced object moves to Rejected, or to Omitted if the revision is nil. Keys of resources that
+// replaced object moves to Held, also if the revision is nil. Keys of resources that
 // s does not watch are ignored. s is not modified and shares all other objects with the copy.
 func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snapshot {
 	out := maps.Clone(s)
@@ -134,20 +144,16 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 			continue
 		}
 		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
-		omitted := slices.Clone(kind.Omitted)
-		rejected := slices.Clone(kind.Rejected)
+		held := slices.Clone(kind.Held)
 		for _, o := range kind.Objects {
 			if revision, other := revisions[KeyOf(resource, o)]; !other {
 				objects = append(objects, o)
-			} else if revision == nil {
-				omitted = append(omitted, o)
 			} else if revision != o {
-				rejected = append(rejected, o)
+				held = append(held, o)
 			}
 		}
 		kind.Objects = objects
-		kind.Omitted = omitted
-		kind.Rejected = rejected
+		kind.Held = held
 		out[resource] = kind
 	}
 	for key, o := range revisions {

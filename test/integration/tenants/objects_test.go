@@ -98,9 +98,9 @@ func snapshotOf(objects []*unstructured.Unstructured) render.Snapshot {
 		kind := out[resources[o.GetKind()]]
 		switch o.GetLabels()[quarantineLabel] {
 		case "omitted":
-			kind.Omitted = append(kind.Omitted, o)
+			kind.Held = append(kind.Held, o)
 		case "rejected":
-			kind.Rejected = append(kind.Rejected, o)
+			kind.Held = append(kind.Held, o)
 		default:
 			kind.Objects = append(kind.Objects, o)
 		}
