@@ -96,6 +96,7 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/agent, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: views are computed from stored objects only}
+          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/issuer, desc: views are computed from stored objects only}
         # The containers of a proxy pod have no access to the Kubernetes API.
         agent:
@@ -110,6 +111,7 @@ linters:
           - {pkg: k8s.io/client-go/kubernetes, desc: the agent only talks to HAProxy and the controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: the agent only talks to HAProxy and the controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: the agent only talks to HAProxy and the controller}
+          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: the agent only talks to HAProxy and the controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: the agent only talks to HAProxy and the controller}
         # Only package controller combines the steps of the controller.
         controller-parts:
@@ -127,11 +129,17 @@ linters:
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: pass it in from package controller}
+          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/httpsource, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/agent/server, desc: pass it in from package controller}
+        watches:
+          list-mode: lax
+          files: ["**/internal/watches/*.go", "!$test"]
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
         # Test helpers stay out of the binaries.
         product:
           list-mode: lax

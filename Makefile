@@ -115,7 +115,7 @@ test-unit: haproxy ## Run the tests that need no cluster, with the HAProxy that 
 
 # Packages that start goroutines. The race detector would only slow down the others.
 CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
-	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render \
+	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render ./internal/watches \
 	./internal/util/kubeconfig ./internal/util/probes \
 	./test/framework/agenttest ./test/framework/fakeapi ./test/simulation/streams
 

@@ -68,7 +68,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.indexPaths, err = validateResources(spec.WatchedResources)
+	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {
 		return nil, err
 	}
@@ -242,4 +242,11 @@ func declaredPath(dir, name string) string {
 		return name
 	}
 	return dir + name
+}
+
+// IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.
+func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) ingress.Options {
+	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
+	options, _ := ingressOptions(values)
+	return options
 }

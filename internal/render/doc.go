@@ -6,9 +6,8 @@
 // clock, environment, network or randomness. Object lists are sorted, and maps are iterated in key
 // order.
 //
-// Nothing is rendered from incomplete input: if a watched resource has not synced, taking a
-// snapshot fails with an error that names the resource. Documents (the content of httpResources)
-// are part of the snapshot, so a render never waits for the network.
+// The input is a Snapshot, which package watches provides. Documents (the content of httpResources)
+// are part of it, so a render never waits for the network.
 //
 // Package ingress computes the routes for Ingresses. Templates only print the result.
 //

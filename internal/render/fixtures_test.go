@@ -17,7 +17,7 @@ func loadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 	template := readTemplate(t, path)
 	if path == ingressTemplate {
 		template.Spec.Recovery.Strict = true
-		template.Spec.WatchedResources["endpoints"] = WatchesOf(&template.Spec)["services"+endpointsSuffix]
+		template.Spec.WatchedResources["endpoints"] = EndpointWatches(&template.Spec)["services"+endpointsSuffix]
 	}
 	return template
 }

@@ -113,7 +113,7 @@ func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 	return kinds, nil
 }
 
-// typedKind holds the results of toTyped for the objects of one watched resource.
+// typedKind holds the results of ToTyped for the objects of one watched resource.
 type typedKind struct {
 	source                     Kind
 	objects, omitted, rejected []any
@@ -138,7 +138,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 		value, known := previous.byObject[o]
 		if !known {
 			var err error
-			value, err = toTyped(o)
+			value, err = ToTyped(o)
 			if err != nil && i < len(kind.Objects) {
 				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
 			}
@@ -173,9 +173,9 @@ func addToInput(in *ingress.Input, values []any) {
 	}
 }
 
-// toTyped converts an object to the type that package ingress expects. It returns nil for kinds
+// ToTyped converts an object to the type that package ingress expects. It returns nil for kinds
 // that affect neither routes nor servers.
-func toTyped(o *unstructured.Unstructured) (any, error) {
+func ToTyped(o *unstructured.Unstructured) (any, error) {
 	var out any
 	switch o.GroupVersionKind() {
 	case networkingv1.SchemeGroupVersion.WithKind("Ingress"):

@@ -2,13 +2,18 @@ package render
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	fieldselector "k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/util/jsonpath"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // resourceView holds the objects of one watched resource for the duration of a render.
@@ -213,4 +218,36 @@ func (r *renderState) addresses(name string) ([]string, error) {
 		out = append(out, line)
 	}
 	return out, nil
+}
+
+// ValidateResources returns an *Error if watchedResources is invalid.
+func ValidateResources(resources map[string]v1alpha1.WatchedResource) error {
+	_, err := parseResources(resources)
+	return err
+}
+
+// parseResources validates watchedResources and returns their parsed indexBy expressions.
+func parseResources(resources map[string]v1alpha1.WatchedResource) (map[string][]*jsonpath.JSONPath, error) {
+	paths := make(map[string][]*jsonpath.JSONPath, len(resources))
+	for _, name := range slices.Sorted(maps.Keys(resources)) {
+		r := resources[name]
+		if _, err := labels.Parse(r.LabelSelector); err != nil {
+			return nil, templateInvalid("", "watched resource %q: labelSelector: %w", name, err)
+		}
+		if _, err := fieldselector.ParseSelector(r.FieldSelector); err != nil {
+			return nil, templateInvalid("", "watched resource %q: fieldSelector: %w", name, err)
+		}
+		if slices.Contains(r.Namespaces, "*") && len(r.Namespaces) > 1 {
+			return nil, templateInvalid("", "watched resource %q: namespaces must not list other entries together with \"*\"", name)
+		}
+		if strings.Contains(r.Resources, "/") {
+			return nil, templateInvalid("", "watched resource %q: subresource %q cannot be watched", name, r.Resources)
+		}
+		var err error
+		paths[name], err = parseIndexPaths(name, r.IndexBy)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return paths, nil
 }

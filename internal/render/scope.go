@@ -42,7 +42,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	if f.scope == nil {
 		return newest
 	}
-	f.extendScope(append(newest.objectsOfKinds("Ingress"), accepted...))
+	f.extendScope(append(newest.ObjectsOfKinds("Ingress"), accepted...))
 	out := maps.Clone(newest)
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
@@ -61,7 +61,7 @@ func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
 		if !f.isInScope(o) {
 			continue
 		}
-		typed, _ := toTyped(o) // the render reports a malformed object
+		typed, _ := ToTyped(o) // the render reports a malformed object
 		if i, ok := typed.(*networkingv1.Ingress); ok {
 			f.scope.Add(i)
 		}
@@ -95,4 +95,14 @@ func mayReadObjects(node parse.Node) bool {
 		return list != nil && slices.ContainsFunc(list.Nodes, mayReadObjects)
 	}
 	return node.Type() != parse.NodeText && objectFunctions.MatchString(node.String())
+}
+
+// ObjectsOfKinds returns the objects of some kinds, in the same order for equal snapshots.
+func (s Snapshot) ObjectsOfKinds(kinds ...string) (out []*unstructured.Unstructured) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if objects := s[name].Objects; len(objects) > 0 && slices.Contains(kinds, objects[0].GetKind()) {
+			out = append(out, objects...)
+		}
+	}
+	return out
 }

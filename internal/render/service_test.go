@@ -3,7 +3,9 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -77,7 +79,7 @@ func TestService_OnlyStrictModeWatchesEndpoints(t *testing.T) {
 	for strict, want := range map[bool][]string{false: nil, true: {"*"}} {
 		spec.Recovery.Strict = strict
 		var got []string
-		for _, r := range WatchesOf(spec) {
+		for _, r := range slices.AppendSeq(slices.Collect(maps.Values(spec.WatchedResources)), maps.Values(EndpointWatches(spec))) {
 			if watchesEndpointSlices(r) {
 				got = append(got, r.Namespaces...)
 			}

@@ -26,8 +26,8 @@ func watchesServices(r v1alpha1.WatchedResource) bool {
 
 func watchesEndpointSlices(r v1alpha1.WatchedResource) bool { return r.Resources == "endpointslices" }
 
-// endpointWatches returns the watches that strict mode adds for the Services whose EndpointSlices the template does not watch.
-func endpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
+// EndpointWatches returns the watches that strict mode adds for the Services whose EndpointSlices the template does not watch.
+func EndpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
 	if !spec.Recovery.Strict {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/watches"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -114,7 +115,7 @@ func causeOf(c render.Change) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
 	if c.New != nil && c.Key.Resource != render.DocumentResource {
 		cause.ResourceVersion = c.New.GetResourceVersion()
-		cause.FieldManager = render.FieldManagerOf(c.New)
+		cause.FieldManager = watches.FieldManagerOf(c.New)
 	}
 	return cause
 }

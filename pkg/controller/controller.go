@@ -39,9 +39,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/internal/watches"
 	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -138,7 +139,7 @@ type Controller struct {
 	inputs *inputs
 	pods   *fleet.Discovery
 	// inputsChanged is raised when the next render might differ.
-	inputsChanged fleet.Signal
+	inputsChanged wakeup.Signal
 	// certificates are those of the last output that this process deployed, or nil.
 	certificates atomic.Pointer[ingress.ServedCertificates]
 	// term is the running term, or nil.
@@ -212,7 +213,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		events:         newEventWriter(core.CoreV1(), metrics.Events),
 		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(electionRegistry),
 		publishMetrics: publish.NewMetrics(registry), fleetMetrics: fleet.NewMetrics(registry), health: newHealth(),
-		templates: &templateWatch{changed: fleet.NewSignal()}, inputsChanged: fleet.NewSignal(), sizeLimit: publish.MaxCheckpointBytes,
+		templates: &templateWatch{changed: wakeup.New()}, inputsChanged: wakeup.New(), sizeLimit: publish.MaxCheckpointBytes,
 	}
 	c.sender = c.newSender(name)
 	return c, nil
@@ -283,7 +284,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 // ends. The template's own resources are read only after inputs.open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	c.inputs = &inputs{
-		watches: render.NewInputs(processCtx, render.InputsConfig{
+		watches: watches.New(processCtx, watches.Config{
 			Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.inputsChanged.Raise,
 		}),
 		documents: httpsource.New(processCtx, httpsource.Config{

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -51,7 +52,7 @@ const (
 type eventWriter struct {
 	client  typedcorev1.EventsGetter
 	results *prometheus.CounterVec
-	wake    fleet.Signal
+	wake    wakeup.Signal
 
 	mu       sync.Mutex
 	limiters *lru.Cache
@@ -75,7 +76,7 @@ type waitingEvent struct {
 }
 
 func newEventWriter(client typedcorev1.EventsGetter, results *prometheus.CounterVec) *eventWriter {
-	return &eventWriter{client: client, results: results, wake: fleet.NewSignal(), limiters: lru.New(maxLimiters)}
+	return &eventWriter{client: client, results: results, wake: wakeup.New(), limiters: lru.New(maxLimiters)}
 }
 
 // Event queues an event without blocking.

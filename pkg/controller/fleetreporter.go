@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -40,7 +41,7 @@ type fleetReporter struct {
 	endpoints       routing.Lookup
 	writer          status.ReportWriter
 	status          *status.TemplateWriter
-	changed         fleet.Signal
+	changed         wakeup.Signal
 
 	// Only run uses the following fields. rejectedSince is when it first saw rejectedGeneration rejected outside a rollout.
 	rejectedGeneration int64
@@ -146,7 +147,7 @@ func (r *fleetReporter) controllerPods() []*corev1.Pod {
 }
 
 // sleep waits for d, or until ctx ends or wake is raised. wake may be nil.
-func sleep(ctx context.Context, d time.Duration, wake fleet.Signal) {
+func sleep(ctx context.Context, d time.Duration, wake wakeup.Signal) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

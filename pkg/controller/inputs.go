@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/watches"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -23,7 +24,7 @@ const syncGrace = 10 * time.Second
 // inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the last known good template.
 // It outlives terms, so a replica has already fetched the HTTP resources when it becomes the leader.
 type inputs struct {
-	watches   *render.Inputs
+	watches   *watches.Set
 	documents *httpsource.Sources
 
 	mu               sync.Mutex
@@ -65,7 +66,7 @@ func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplate
 // update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
 func (in *inputs) update(ctx context.Context) {
 	err := errors.Join(
-		in.watches.Update(render.WatchesOf(&in.newest), render.WatchesOf(&in.lastGood)),
+		in.watches.Update(watches.Of(&in.newest), watches.Of(&in.lastGood)),
 		in.documents.Update(in.newest.HTTPResources, in.lastGood.HTTPResources))
 	if err != nil {
 		// The leader reports the same error when it compiles the template.
@@ -120,7 +121,7 @@ func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 	if err == nil {
 		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted())
 	}
-	syncing := errors.Is(err, render.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
+	syncing := errors.Is(err, watches.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
 	source.Pending = syncing && time.Since(rev.firstSeen) < syncGrace
 	if err != nil && !source.Pending {
 		source.Failure = build.FailureOf(err, nil)
@@ -129,7 +130,7 @@ func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 }
 
 func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
-	objects, err := in.watches.Snapshot(ctx, render.WatchesOf(spec))
+	objects, err := in.watches.Snapshot(ctx, watches.Of(spec))
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -56,7 +57,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	started := time.Now()
 	t.fleetReporter = &fleetReporter{
-		holder: c.identity, podName: c.options.Identity, pods: c.pods, sender: c.sender, status: t.reporter.status, changed: fleet.NewSignal(),
+		holder: c.identity, podName: c.options.Identity, pods: c.pods, sender: c.sender, status: t.reporter.status, changed: wakeup.New(),
 		endpoints: c.sender.Lookup, waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
 		writer: status.ReportWriter{Leases: c.kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
 	}

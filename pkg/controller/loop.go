@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -41,7 +42,7 @@ type loop struct {
 	// certificates are those of the last output that this process deployed. They outlive the template.
 	certificates *atomic.Pointer[ingress.ServedCertificates]
 	// changed is raised when the next render might differ.
-	changed fleet.Signal
+	changed wakeup.Signal
 
 	// machine is nil until the predecessor's state has been restored.
 	machine *core.Machine

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
@@ -15,7 +16,7 @@ import (
 func TestMetrics_CountFailingPods(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics := NewMetrics(registry)
-	w := newObserver(&reporter{metrics: metrics, events: newEventWriter(nil, metrics.Events), template: newFakeTemplateAPI().object}, &fleetReporter{changed: fleet.NewSignal()})
+	w := newObserver(&reporter{metrics: metrics, events: newEventWriter(nil, metrics.Events), template: newFakeTemplateAPI().object}, &fleetReporter{changed: wakeup.New()})
 	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))
 	output := outputOf(t, version(1))
 	served := func(pod string, change func(*fleet.Report)) func() {

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -42,7 +43,7 @@ type standIn struct {
 
 	// rehearsal is the latest result, or nil. rehearsed is raised when it is set.
 	rehearsal atomic.Pointer[fencing.Rehearsal]
-	rehearsed fleet.Signal
+	rehearsed wakeup.Signal
 
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
@@ -53,7 +54,7 @@ func startStandIn(ctx context.Context, c *Controller, template *v1alpha1.HAProxy
 	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
 	s := &standIn{
 		candidate: &candidate{controller: c, template: template}, leases: leases,
-		intent: storedIntent{leases: leases, template: template}, rehearsed: fleet.NewSignal(),
+		intent: storedIntent{leases: leases, template: template}, rehearsed: wakeup.New(),
 	}
 	ctx, s.cancel = context.WithCancel(ctx)
 	s.workers.Go(func() { s.startPods(ctx) })

@@ -7,15 +7,15 @@ import (
 
 	"k8s.io/client-go/tools/cache"
 
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // templateWatch holds the newest version of the controller's template.
 type templateWatch struct {
 	template atomic.Pointer[v1alpha1.HAProxyTemplateConfig]
 	// changed is raised when the template is created or deleted, or its spec changes.
-	changed fleet.Signal
+	changed wakeup.Signal
 }
 
 // current returns the template, or nil if it does not exist.

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/agent/streamed"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // Names of invariants, as reported in the state and in metrics.
@@ -63,7 +64,7 @@ type agent struct {
 	lastReload      time.Time
 	scheduled       *filestore.Set // the set named by journal.Scheduled
 	opsAppliedEarly bool           // the worker already has parts of the scheduled set
-	wake            chan struct{}  // tells the watch loop that a reload was scheduled
+	wake            wakeup.Signal  // tells the watch loop that a reload was scheduled
 	lastStoppedPID  int64          // the last old worker whose sessions were closed
 	lastStoppedAt   time.Time
 	lastEviction    *api.Eviction
@@ -88,7 +89,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
 		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
 		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: routingWait,
-		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
+		lock: semaphore.NewWeighted(1), wake: wakeup.New(),
 		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
 	}
 	a.endpoints = streamed.New(streamed.Config{

@@ -70,10 +70,7 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 	}
 	a.scheduled = staged
 	a.metrics.applies.WithLabelValues(string(api.OutcomeScheduled)).Inc()
-	select {
-	case a.wake <- struct{}{}:
-	default: // A wake-up is already pending.
-	}
+	a.wake.Raise()
 	klog.FromContext(ctx).V(2).Info("Scheduled a reload", "plan", staged.PlanID, "token", act.pending.Token, "due", due)
 	a.removeUnusedSets(ctx)
 	if before.Scheduled != nil {

@@ -71,7 +71,7 @@ func (u *Updater) runPortion(ctx context.Context) error {
 			return err
 		}
 	}
-	u.Wake()
+	u.wake.Raise()
 	return nil
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/follower"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // maxRejections is the number of attempts after which only a reload can give a backend its servers.
@@ -43,7 +44,7 @@ type Config struct {
 type Updater struct {
 	config   Config
 	follower *follower.Follower
-	wake     chan struct{}
+	wake     wakeup.Signal
 	retried  chan string
 	report   atomic.Pointer[report]
 	revision atomic.Uint64
@@ -77,7 +78,7 @@ type report struct {
 func New(config Config) *Updater {
 	stored, confirmedAt := config.Files.Load()
 	u := &Updater{
-		config: config, wake: make(chan struct{}, 1), retried: make(chan string, maxRetried),
+		config: config, wake: wakeup.New(), retried: make(chan string, maxRetried),
 		lines: map[string]serverLines{}, answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
 	}
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
@@ -138,7 +139,7 @@ func (u *Updater) Track(ctx context.Context, outputs map[string]*Output) {
 	if o := outputs[u.worker.nonce]; o != u.worker.output {
 		u.worker.switchTo(o, u.answers)
 	}
-	u.Wake()
+	u.wake.Raise()
 }
 
 func distinct(outputs map[string]*Output) map[*Output]bool {
@@ -164,14 +165,6 @@ func (u *Updater) subscribe(ctx context.Context, outputs map[*Output]bool) {
 	for key := range unused {
 		delete(u.answers, key)
 		u.save(ctx, key)
-	}
-}
-
-// Wake makes the Updater look at the worker now, instead of at the next tick.
-func (u *Updater) Wake() {
-	select {
-	case u.wake <- struct{}{}:
-	default:
 	}
 }
 
@@ -215,7 +208,7 @@ var errRejected = errors.New("worker rejected the servers")
 // Sync waits until a worker has the servers of the backends that are new to it. It fails if the worker rejects them or
 // ctx ends. The worker's output must be tracked, and must not be nil.
 func (u *Updater) Sync(ctx context.Context, id haproxy.WorkerID) error {
-	u.Wake()
+	u.wake.Raise()
 	for {
 		progress, err := u.awaitedProgress(id)
 		if progress == nil {

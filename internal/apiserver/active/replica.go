@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 const (
@@ -72,7 +73,7 @@ type Replica struct {
 	// stopping is closed by HandOver. stopped is closed when Run returns.
 	stopping, stopped chan struct{}
 	// wake triggers an immediate reconciliation of the EndpointSlice.
-	wake chan struct{}
+	wake wakeup.Signal
 
 	mu   sync.Mutex
 	role role
@@ -86,7 +87,7 @@ type Replica struct {
 // New returns a Replica in the standby role and switches the views to standby resource versions.
 func New(config Config) (*Replica, error) {
 	r := &Replica{
-		Config: config, stopping: make(chan struct{}), stopped: make(chan struct{}), wake: make(chan struct{}, 1),
+		Config: config, stopping: make(chan struct{}), stopped: make(chan struct{}), wake: wakeup.New(),
 		active: promauto.With(config.Metrics).NewGauge(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "apiserver", Name: "active",
 			Help: "1 if this replica is the active one, otherwise 0.",
@@ -212,8 +213,5 @@ func (r *Replica) becomeStandby() (retired bool) {
 }
 
 func (r *Replica) triggerSync() {
-	select {
-	case r.wake <- struct{}{}:
-	default: // a reconciliation is already pending
-	}
+	r.wake.Raise()
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 const (
@@ -166,7 +167,7 @@ func (f *Follower) Serve(ctx context.Context, conn stream.AgentEnd) error {
 	if err != nil {
 		return err
 	}
-	s := &sender{name: first.Sender, progress: first.Progress, outdated: make(chan struct{}, 1)}
+	s := &sender{name: first.Sender, progress: first.Progress, outdated: wakeup.New()}
 	if err := f.add(ctx, s); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // maxLag is how long the followed sender may lack a change that another sender has.
@@ -20,17 +21,10 @@ type sender struct {
 	lead      stream.Progress
 	leadSince time.Time
 	// outdated has a value if the sender needs a new subscription.
-	outdated chan struct{}
+	outdated wakeup.Signal
 }
 
-func (s *sender) resubscribe() { raise(s.outdated) }
-
-func raise(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
-}
+func (s *sender) resubscribe() { s.outdated.Raise() }
 
 // senders decides which of the connected senders to follow.
 type senders struct {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // gracePeriod is how long a deleted Service keeps its servers. One sync often points a route at a new Service and
@@ -30,13 +31,13 @@ type table struct {
 	// graceEnds has the absent keys that still have addresses.
 	graceEnds map[endpoints.Key]time.Time
 	changed   map[endpoints.Key]bool
-	signal    chan struct{}
+	signal    wakeup.Signal
 }
 
 func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
 	t := &table{
 		entries: map[endpoints.Key]entry{}, graceEnds: map[endpoints.Key]time.Time{},
-		changed: map[endpoints.Key]bool{}, signal: make(chan struct{}, 1),
+		changed: map[endpoints.Key]bool{}, signal: wakeup.New(),
 	}
 	for key, answer := range stored {
 		t.entries[key] = entry{answer: answer, answered: true, unknown: answer.State == endpoints.Unknown}
@@ -125,7 +126,7 @@ func (t *table) expire(now time.Time) {
 func (t *table) store(key endpoints.Key, e entry) {
 	if !e.answer.Equal(t.entries[key].answer) {
 		t.changed[key] = true
-		raise(t.signal)
+		t.signal.Raise()
 	}
 	t.entries[key] = e
 }

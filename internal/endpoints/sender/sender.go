@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // reconnectBackoff is short, because a new pod cannot start without a stream.
@@ -42,7 +43,7 @@ type Config struct {
 type Sender struct {
 	config      Config
 	catalog     *catalog
-	podsChanged chan struct{}
+	podsChanged wakeup.Signal
 
 	mu sync.Mutex
 	// reports is keyed by pod UID.
@@ -59,7 +60,7 @@ type report struct {
 func New(config Config) *Sender {
 	return &Sender{
 		config: config, catalog: newCatalog(config.Client, config.Namespaces),
-		podsChanged: make(chan struct{}, 1), reports: map[string]report{},
+		podsChanged: wakeup.New(), reports: map[string]report{},
 	}
 }
 
@@ -96,14 +97,7 @@ func (s *Sender) Run(ctx context.Context) {
 }
 
 // PodsChanged makes Run call Config.Pods again. It does not block.
-func (s *Sender) PodsChanged() { raise(s.podsChanged) }
-
-func raise(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
-}
+func (s *Sender) PodsChanged() { s.podsChanged.Raise() }
 
 // Lookup returns the current servers for a key, without the limit of its namespace.
 func (s *Sender) Lookup(key endpoints.Key) endpoints.Answer { return s.catalog.lookup(key) }

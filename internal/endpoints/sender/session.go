@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // agentLimits bound the work that one agent can cause in the sender and in kube-apiserver.
@@ -33,7 +34,7 @@ type session struct {
 	name    string
 	catalog *catalog
 	limits  agentLimits
-	wake    chan struct{}
+	wake    wakeup.Signal
 
 	// These fields belong to the goroutine that sends.
 	serial, relist uint64
@@ -49,7 +50,7 @@ type session struct {
 
 func newSession(name string, c *catalog, limits agentLimits) *session {
 	return &session{
-		name: name, catalog: c, limits: limits, wake: make(chan struct{}, 1), changed: sets.New[cache.ObjectName](),
+		name: name, catalog: c, limits: limits, wake: wakeup.New(), changed: sets.New[cache.ObjectName](),
 		requiredLists: map[*watcher]uint64{}, readiness: map[scope]readiness{}, outbox: &outbox{},
 	}
 }
@@ -104,7 +105,7 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 		}
 		answers := s.outbox.take(s.answer)
 		if !s.outbox.isEmpty() {
-			raise(s.wake)
+			s.wake.Raise()
 		}
 		if len(answers) == 0 && !due && !readinessChanged {
 			continue
@@ -178,7 +179,7 @@ func (s *session) notify(services []cache.ObjectName) {
 			s.changed.Insert(service)
 		}
 	}
-	raise(s.wake)
+	s.wake.Raise()
 }
 
 func (s *session) takeChanged() sets.Set[cache.ObjectName] {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 const (
@@ -46,7 +47,7 @@ type watcher struct {
 	watch               func(context.Context, metav1.ListOptions) (watch.Interface, error)
 	notify              func(services ...cache.ObjectName)
 	store               cache.Indexer
-	relistRequested     chan struct{}
+	relistRequested     wakeup.Signal
 
 	mu      sync.Mutex
 	current watchState
@@ -69,7 +70,7 @@ type resourceClient[List runtime.Object] interface {
 
 func newWatcher[List runtime.Object](client resourceClient[List], resource, namespace string, notify func(...cache.ObjectName)) *watcher {
 	return &watcher{
-		resource: resource, namespace: namespace, watch: client.Watch, notify: notify, relistRequested: make(chan struct{}, 1),
+		resource: resource, namespace: namespace, watch: client.Watch, notify: notify, relistRequested: wakeup.New(),
 		list: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()
@@ -103,7 +104,7 @@ func (w *watcher) objectsOf(service cache.ObjectName) []any {
 func (w *watcher) relist() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	raise(w.relistRequested)
+	w.relistRequested.Raise()
 	return w.current.started + 1
 }
 

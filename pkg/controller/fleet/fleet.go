@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // maxParallel limits concurrent applies. It can be high because all pods share the output's bytes,
@@ -31,9 +32,9 @@ const maxParallel = 128
 // for concurrent use.
 type Fleet struct {
 	// CanaryEnded is raised when a canary has a result.
-	CanaryEnded Signal
+	CanaryEnded wakeup.Signal
 	// ResultsChanged is raised when Results would return something else.
-	ResultsChanged Signal
+	ResultsChanged wakeup.Signal
 
 	settings Settings
 	deps     Dependencies
@@ -44,9 +45,9 @@ type Fleet struct {
 	plans         *lru.Cache
 	planFetchLock *semaphore.Weighted
 	// wake triggers pod discovery and recovery. podsChanged triggers a rehearsal.
-	wake, podsChanged Signal
+	wake, podsChanged wakeup.Signal
 	// progress wakes Drain whenever a pod was synced or removed.
-	progress Signal
+	progress wakeup.Signal
 	// epochLock is held while the epoch is being raised and announced.
 	epochLock *semaphore.Weighted
 	// applies counts in-flight applies. Acquiring the semaphore's full weight waits for them to finish. They are
@@ -106,7 +107,7 @@ type member struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	// wake triggers a sync of the pod.
-	wake Signal
+	wake wakeup.Signal
 	// discoveredAt is when this term first discovered the pod.
 	discoveredAt time.Time
 
@@ -191,7 +192,7 @@ func New(settings Settings, deps Dependencies, metrics *Metrics) *Fleet {
 	}
 	f := &Fleet{
 		settings: settings, deps: deps, metrics: metrics, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
-		wake: NewSignal(), podsChanged: NewSignal(), progress: NewSignal(), CanaryEnded: NewSignal(), ResultsChanged: NewSignal(),
+		wake: wakeup.New(), podsChanged: wakeup.New(), progress: wakeup.New(), CanaryEnded: wakeup.New(), ResultsChanged: wakeup.New(),
 		epochLock: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
 	}
 	f.recoveryCtx, f.cancelRecovery = context.WithCancel(context.Background())
@@ -226,21 +227,6 @@ func (f *Fleet) Run(ctx context.Context) {
 
 // Wake triggers pod discovery. It does not block.
 func (f *Fleet) Wake() { f.wake.Raise() }
-
-// Signal holds at most one pending notification, so that any number of changes trigger only one
-// reconciliation.
-type Signal chan struct{}
-
-// NewSignal returns a Signal with no pending notification.
-func NewSignal() Signal { return make(Signal, 1) }
-
-// Raise sends a notification unless one is already pending. It does not block.
-func (s Signal) Raise() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
 
 // StopRecovery stops recovery for the rest of the term. Call it when a new render has been
 // accepted, and record the new intent only after it has returned nil.
@@ -365,7 +351,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 		m, known := f.members[pod.UID]
 		switch {
 		case !known:
-			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: NewSignal()}
+			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: wakeup.New()}
 			m.ctx, m.cancel = context.WithCancel(ctx)
 			f.members[pod.UID] = m
 			if f.deployed != nil {

@@ -41,10 +41,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 		p.metrics.DroppedPointers.Add(float64(len(dropped)))
 		klog.FromContext(ctx).Info("Promoted a checkpoint", "checkpoint", klog.KObj(cfg), "checksum", cfg.Spec.Checksum, "pointers", len(kept))
 		p.gcPending = true
-		select {
-		case p.Promoted <- struct{}{}:
-		default:
-		}
+		p.Promoted.Raise()
 	}
 	p.metrics.Pointers.Set(float64(len(kept)))
 	p.mu.Lock()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -27,7 +28,7 @@ import (
 type Publisher struct {
 	// Promoted receives a signal when the pointer list changes. It buffers one signal, and further
 	// signals are dropped while that one is pending.
-	Promoted chan struct{}
+	Promoted wakeup.Signal
 
 	settings Settings
 	clients  Clients
@@ -35,7 +36,7 @@ type Publisher struct {
 	sink     Sink
 	metrics  *Metrics
 
-	wake chan struct{}
+	wake wakeup.Signal
 	// busy is held during a step of Run and during Flush.
 	busy *semaphore.Weighted
 
@@ -107,8 +108,8 @@ type Sink interface {
 func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Metrics) *Publisher {
 	return &Publisher{
 		settings: settings, clients: clients, fence: fence, sink: sink, metrics: metrics,
-		Promoted: make(chan struct{}, 1),
-		wake:     make(chan struct{}, 1), busy: semaphore.NewWeighted(1),
+		Promoted: wakeup.New(),
+		wake:     wakeup.New(), busy: semaphore.NewWeighted(1),
 		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
 		entries: map[string]v1alpha1.PodDeploymentStatus{}, encodings: map[string]*encodedOutput{},
 		ordinarySecrets: secretVersions{maxAge: settings.refreshInterval()}, sharedSecrets: secretVersions{maxAge: verifyInterval},
@@ -230,10 +231,7 @@ func (p *Publisher) updateAndWake(do func()) {
 	p.mu.Lock()
 	do()
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	p.wake.Raise()
 }
 
 // Run publishes until ctx is done. It must be called only once.

@@ -1,4 +1,4 @@
-package render
+package watches
 
 import (
 	"context"
@@ -38,7 +38,7 @@ var errListVersionExpired = errors.New("the resourceVersion of the latest list h
 type watch struct {
 	name     string
 	resource v1alpha1.WatchedResource
-	config   InputsConfig
+	config   Config
 	cancel   context.CancelFunc
 	// references replaces the informers if the resource selects the Secrets that Ingresses name.
 	references *referenceWatch

@@ -1,4 +1,4 @@
-package render
+package watches
 
 import (
 	"errors"
@@ -109,10 +109,10 @@ func (w *watch) problem(now time.Time) string {
 // Problems returns a message for each watched resource whose list and watch requests have failed
 // for at least a minute, with the start time and the API server's error. Such resources are
 // rendered from their cached objects. Changed is called whenever the result changes.
-func (i *Inputs) Problems() []string {
+func (s *Set) Problems() []string {
 	var out []string
 	now := time.Now()
-	for _, w := range i.sorted() {
+	for _, w := range s.sorted() {
 		if problem := w.problem(now); problem != "" {
 			out = append(out, problem)
 		}
@@ -120,10 +120,10 @@ func (i *Inputs) Problems() []string {
 	return out
 }
 
-func (i *Inputs) sorted() []*watch {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.watches
+func (s *Set) sorted() []*watch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.watches
 }
 
 var staleInputs = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "controller", "stale_inputs"),
@@ -131,13 +131,13 @@ var staleInputs = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "control
 	[]string{"resource"}, nil)
 
 // Describe implements prometheus.Collector.
-func (i *Inputs) Describe(to chan<- *prometheus.Desc) { to <- staleInputs }
+func (s *Set) Describe(to chan<- *prometheus.Desc) { to <- staleInputs }
 
 // Collect implements prometheus.Collector. It reports one gauge per watched resource.
-func (i *Inputs) Collect(to chan<- prometheus.Metric) {
+func (s *Set) Collect(to chan<- prometheus.Metric) {
 	now := time.Now()
 	stale := map[string]float64{}
-	for _, w := range i.sorted() {
+	for _, w := range s.sorted() {
 		value := stale[w.name]
 		if w.problem(now) != "" {
 			value = 1

@@ -1,4 +1,4 @@
-package render
+package watches
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -34,9 +35,9 @@ const (
 	referenceLinger = 5 * time.Minute
 )
 
-// WatchesOf returns the watchedResources of a template in the form that Inputs needs: a selector for referenced
+// Of returns the watchedResources of a template in the form that Set needs: a selector for referenced
 // Secrets ends with the served class and the shared CA Secrets, and strict mode also watches EndpointSlices.
-func WatchesOf(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
+func Of(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
 	resources := maps.Clone(spec.WatchedResources)
 	for name, r := range resources {
 		if selectsReferences(r) {
@@ -44,20 +45,18 @@ func WatchesOf(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.Wat
 			resources[name] = r
 		}
 	}
-	maps.Copy(resources, endpointWatches(spec))
+	maps.Copy(resources, render.EndpointWatches(spec))
 	return resources
 }
 
-// WatchesOf appends these selectors. They are never sent to the API server.
+// Of appends these selectors. They are never sent to the API server.
 const (
 	classSelector  = ",$class="
 	sharedSelector = ",$shared="
 )
 
 func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
-	// Compile reports these errors.
-	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
-	options, _ := ingressOptions(values)
+	options := render.IngressOptions(spec)
 	return classSelector + strings.Join(slices.Concat([]string{fieldselector.EscapeValue(options.Class)}, options.SharedClientCAs, options.SharedAuthSecrets), sharedSelector)
 }
 
@@ -85,7 +84,7 @@ type referenceWatch struct {
 	// waiting are the Ingresses that name a Secret that has not been read yet.
 	waiting []*referrer
 	// previous is the last snapshot, or nil before the first one.
-	previous Snapshot
+	previous render.Snapshot
 }
 
 // referrer is one revision of an Ingress.
@@ -109,19 +108,19 @@ type secretWatch struct {
 func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *referenceWatch {
 	selector, rest, _ := strings.Cut(parent.resource.FieldSelector, classSelector)
 	options := strings.Split(rest, sharedSelector)
-	class, _ := fieldselector.UnescapeValue(options[0]) // WatchesOf has escaped it
+	class, _ := fieldselector.UnescapeValue(options[0]) // Of has escaped it
 	return &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, class: class, shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
 }
 
 // addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
 // ErrNotSynced until the Secrets of its first call are read. Later, only the Ingress that names an unread Secret waits.
-func (r *referenceWatch) addTo(s Snapshot, accepted []*unstructured.Unstructured) error {
+func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 
 	// 1. Watch the Secrets that are named now.
-	sources := slices.Concat(s.objectsOfKinds("Ingress", "IngressClass", "Secret"), accepted)
+	sources := slices.Concat(s.ObjectsOfKinds("Ingress", "IngressClass", "Secret"), accepted)
 	if r.previous == nil || !slices.Equal(sources, r.sources) {
 		r.sources = sources
 		r.reconcile(now)
@@ -134,7 +133,7 @@ func (r *referenceWatch) addTo(s Snapshot, accepted []*unstructured.Unstructured
 	r.previous = maps.Clone(s)
 
 	// 3. Add the Secrets in a stable order.
-	var kind Kind
+	var kind render.Kind
 	for _, name := range slices.SortedFunc(maps.Keys(r.secrets), compareNames) {
 		w := r.secrets[name]
 		if w.initial && w.isPending() {
@@ -151,16 +150,6 @@ func (r *referenceWatch) addTo(s Snapshot, accepted []*unstructured.Unstructured
 
 func compareNames(a, b cache.ObjectName) int {
 	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
-}
-
-// objectsOfKinds returns the objects of some kinds, in the same order for equal snapshots.
-func (s Snapshot) objectsOfKinds(kinds ...string) (out []*unstructured.Unstructured) {
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		if objects := s[name].Objects; len(objects) > 0 && slices.Contains(kinds, objects[0].GetKind()) {
-			out = append(out, objects...)
-		}
-	}
-	return out
 }
 
 // reconcile starts the watches that r.sources need, and marks the others as unused.
@@ -210,7 +199,7 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 			present.Insert(cache.MetaObjectToName(o))
 			continue
 		}
-		typed, _ := toTyped(o) // the render reports a malformed object
+		typed, _ := render.ToTyped(o) // the render reports a malformed object
 		switch typed := typed.(type) {
 		case *networkingv1.IngressClass:
 			classes = append(classes, typed)
@@ -319,12 +308,12 @@ func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
 
 // holdBack replaces each waiting Ingress with its revision in the previous snapshot. A new Ingress is not held back,
 // because it must claim its hosts and close its protected paths.
-func (r *referenceWatch) holdBack(s Snapshot) {
+func (r *referenceWatch) holdBack(s render.Snapshot) {
 	if len(r.waiting) == 0 {
 		return
 	}
 	earlier := map[types.UID]*unstructured.Unstructured{}
-	for _, o := range r.previous.objectsOfKinds("Ingress") {
+	for _, o := range r.previous.ObjectsOfKinds("Ingress") {
 		earlier[o.GetUID()] = o
 	}
 	replacements := map[*unstructured.Unstructured]*unstructured.Unstructured{}
@@ -336,6 +325,6 @@ func (r *referenceWatch) holdBack(s Snapshot) {
 		for at, o := range objects {
 			objects[at] = cmp.Or(replacements[o], o)
 		}
-		s[name] = Kind{Objects: objects}
+		s[name] = render.Kind{Objects: objects}
 	}
 }

@@ -1,4 +1,6 @@
-package render
+// Package watches caches the objects of a template's watchedResources, and takes the snapshots that package render
+// reads. A snapshot is never incomplete: if a resource has not synced, taking one fails with an error that names it.
+package watches
 
 import (
 	"context"
@@ -13,12 +15,10 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	fieldselector "k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/util/jsonpath"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -31,8 +31,8 @@ type Discovery interface {
 	ServerResourcesForGroupVersionWithContext(ctx context.Context, groupVersion string) (*metav1.APIResourceList, error)
 }
 
-// InputsConfig configures NewInputs.
-type InputsConfig struct {
+// Config configures New.
+type Config struct {
 	Client    dynamic.Interface
 	Discovery Discovery
 	// Namespace is watched for resources whose namespaces field is empty.
@@ -42,9 +42,9 @@ type InputsConfig struct {
 	Changed func()
 }
 
-// Inputs runs the informers for a template's watchedResources. It is safe for concurrent use.
-type Inputs struct {
-	config InputsConfig
+// Set runs the informers for a template's watchedResources. It is safe for concurrent use.
+type Set struct {
+	config Config
 	ctx    context.Context
 	wg     sync.WaitGroup
 
@@ -56,24 +56,24 @@ type Inputs struct {
 	accepted []*unstructured.Unstructured
 }
 
-// NewInputs returns Inputs that watch nothing until Update is called. All watches stop when ctx is
+// New returns a Set that watches nothing until Update is called. All watches stop when ctx is
 // canceled.
-func NewInputs(ctx context.Context, config InputsConfig) *Inputs {
-	return &Inputs{config: config, ctx: ctx}
+func New(ctx context.Context, config Config) *Set {
+	return &Set{config: config, ctx: ctx}
 }
 
 // Wait blocks until all watches have stopped. Cancel the context first.
-func (i *Inputs) Wait() { i.wg.Wait() }
+func (s *Set) Wait() { s.wg.Wait() }
 
 // Update runs exactly the watches that the given template revisions need. Watches that stay
-// keep running without a relist. An invalid revision is skipped and reported as an *Error.
-func (i *Inputs) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+// keep running without a relist. An invalid revision is skipped and reported as a *render.Error.
+func (s *Set) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var wanted []*watch
 	var errs []error
 	for _, resources := range revisions {
-		if _, err := validateResources(resources); err != nil {
+		if err := render.ValidateResources(resources); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -81,70 +81,70 @@ func (i *Inputs) Update(revisions ...map[string]v1alpha1.WatchedResource) error 
 			if findWatch(wanted, name, resource) != nil {
 				continue
 			}
-			w := findWatch(i.watches, name, resource)
+			w := findWatch(s.watches, name, resource)
 			if w == nil {
-				w = i.start(name, resource)
+				w = s.start(name, resource)
 			}
 			wanted = append(wanted, w)
 		}
 	}
-	for _, w := range i.watches {
+	for _, w := range s.watches {
 		if !slices.Contains(wanted, w) {
 			w.cancel()
 		}
 	}
 	slices.SortStableFunc(wanted, func(a, b *watch) int { return strings.Compare(a.name, b.name) })
-	i.watches = wanted
+	s.watches = wanted
 	return errors.Join(errs...)
 }
 
 // Relist discards all caches and starts the watches again. The next complete snapshot is
 // therefore no older than this call, even if a watch had stalled.
-func (i *Inputs) Relist() {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	restarted := make([]*watch, len(i.watches))
-	for at, w := range i.watches {
+func (s *Set) Relist() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	restarted := make([]*watch, len(s.watches))
+	for at, w := range s.watches {
 		w.cancel()
-		restarted[at] = i.start(w.name, w.resource)
+		restarted[at] = s.start(w.name, w.resource)
 	}
-	i.watches = restarted
+	s.watches = restarted
 }
 
-func (i *Inputs) start(name string, resource v1alpha1.WatchedResource) *watch {
-	ctx, cancel := context.WithCancel(i.ctx)
-	w := &watch{name: name, resource: *resource.DeepCopy(), config: i.config, cancel: cancel, failures: map[string]watchFailure{}}
+func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
+	ctx, cancel := context.WithCancel(s.ctx)
+	w := &watch{name: name, resource: *resource.DeepCopy(), config: s.config, cancel: cancel, failures: map[string]watchFailure{}}
 	if selectsReferences(resource) {
-		w.references = newReferenceWatch(ctx, &i.wg, w)
+		w.references = newReferenceWatch(ctx, &s.wg, w)
 	} else {
-		i.wg.Go(func() { w.run(ctx) })
+		s.wg.Go(func() { w.run(ctx) })
 	}
 	return w
 }
 
 // SetAccepted sets the revisions that stand in for quarantined objects. The Secrets that they name stay watched.
-func (i *Inputs) SetAccepted(objects []*unstructured.Unstructured) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
+func (s *Set) SetAccepted(objects []*unstructured.Unstructured) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
 }
 
 // Accepted returns the earlier revisions that are served in place of quarantined Ingresses.
-func (i *Inputs) Accepted() []*unstructured.Unstructured {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.accepted
+func (s *Set) Accepted() []*unstructured.Unstructured {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.accepted
 }
 
 // Snapshot returns the cached objects of the given resources, which must have been passed to
-// Update. If a resource has not synced or is unavailable, it returns an *Error that names it:
+// Update. If a resource has not synced or is unavailable, it returns a *render.Error that names it:
 // partial input could render a valid configuration that lacks routes.
-func (i *Inputs) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource) (Snapshot, error) {
-	out := Snapshot{}
-	i.mu.Lock()
-	watches := i.watches
-	accepted := i.accepted
-	i.mu.Unlock()
+func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource) (render.Snapshot, error) {
+	out := render.Snapshot{}
+	s.mu.Lock()
+	watches := s.watches
+	accepted := s.accepted
+	s.mu.Unlock()
 	var dependent []*watch
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
 		w := findWatch(watches, name, resources[name])
@@ -159,7 +159,7 @@ func (i *Inputs) Snapshot(ctx context.Context, resources map[string]v1alpha1.Wat
 		if err != nil {
 			return nil, inputUnavailable(name, w.resource, err)
 		}
-		out[name] = Kind{Objects: objects}
+		out[name] = render.Kind{Objects: objects}
 	}
 	for _, w := range dependent {
 		if err := w.references.addTo(out, accepted); err != nil {
@@ -170,13 +170,13 @@ func (i *Inputs) Snapshot(ctx context.Context, resources map[string]v1alpha1.Wat
 }
 
 func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error) error {
-	return &Error{Reason: ReasonInputUnavailable, Err: fmt.Errorf("watched resource %q (%s %s): %w", name, resource.APIVersion, resource.Resources, err)}
+	return &render.Error{Reason: render.ReasonInputUnavailable, Err: fmt.Errorf("watched resource %q (%s %s): %w", name, resource.APIVersion, resource.Resources, err)}
 }
 
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a
 // rendered revision, it has the current status.
-func (i *Inputs) Ingress(name cache.ObjectName) *networkingv1.Ingress {
-	for _, w := range i.sorted() {
+func (s *Set) Ingress(name cache.ObjectName) *networkingv1.Ingress {
+	for _, w := range s.sorted() {
 		if w.resource.Resources != "ingresses" {
 			continue
 		}
@@ -185,7 +185,7 @@ func (i *Inputs) Ingress(name cache.ObjectName) *networkingv1.Ingress {
 		w.mu.Unlock()
 		for _, informer := range informers {
 			if object, found, _ := informer.GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
-				typed, err := toTyped(object.(*unstructured.Unstructured))
+				typed, err := render.ToTyped(object.(*unstructured.Unstructured))
 				if cached, ok := typed.(*networkingv1.Ingress); ok && err == nil {
 					return cached
 				}
@@ -209,30 +209,4 @@ func sameWatch(a, b v1alpha1.WatchedResource) bool {
 	a.IndexBy = nil
 	b.IndexBy = nil
 	return reflect.DeepEqual(a, b)
-}
-
-// validateResources validates watchedResources and returns their parsed indexBy expressions.
-func validateResources(resources map[string]v1alpha1.WatchedResource) (map[string][]*jsonpath.JSONPath, error) {
-	paths := make(map[string][]*jsonpath.JSONPath, len(resources))
-	for _, name := range slices.Sorted(maps.Keys(resources)) {
-		r := resources[name]
-		if _, err := labels.Parse(r.LabelSelector); err != nil {
-			return nil, templateInvalid("", "watched resource %q: labelSelector: %w", name, err)
-		}
-		if _, err := fieldselector.ParseSelector(r.FieldSelector); err != nil {
-			return nil, templateInvalid("", "watched resource %q: fieldSelector: %w", name, err)
-		}
-		if slices.Contains(r.Namespaces, "*") && len(r.Namespaces) > 1 {
-			return nil, templateInvalid("", "watched resource %q: namespaces must not list other entries together with \"*\"", name)
-		}
-		if strings.Contains(r.Resources, "/") {
-			return nil, templateInvalid("", "watched resource %q: subresource %q cannot be watched", name, r.Resources)
-		}
-		var err error
-		paths[name], err = parseIndexPaths(name, r.IndexBy)
-		if err != nil {
-			return nil, err
-		}
-	}
-	return paths, nil
 }

@@ -1,9 +1,10 @@
-package render
+package watches
 
 import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
+	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -50,14 +52,24 @@ func newReferences(t *testing.T, objects ...runtime.Object) *referencesFixture {
 		}
 		return f.unavailable.Load(), nil, errors.New("unavailable")
 	})
-	template := loadTemplate(t, ingressTemplate)
-	setIngressOption(t, template, `"sharedClientCAs":["pki/ca"],"sharedAuthSecrets":["pki/users"]`)
-	resources := WatchesOf(&template.Spec)
+	template := library(t)
+	template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(`{"ingress":{"class":"holdfast","sharedClientCAs":["pki/ca"],"sharedAuthSecrets":["pki/users"]}}`)
+	resources := Of(&template.Spec)
 	maps.DeleteFunc(resources, func(name string, _ v1alpha1.WatchedResource) bool { return name != "ingresses" && name != "referenced" })
 	if err := f.update(resources); err != nil {
 		t.Fatal(err)
 	}
 	return f
+}
+
+func library(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	template := &v1alpha1.HAProxyTemplateConfig{}
+	raw, err := os.ReadFile("../../manifests/examples/ingress.yaml")
+	if err := errors.Join(err, yaml.UnmarshalStrict(raw, template)); err != nil {
+		t.Fatal(err)
+	}
+	return template
 }
 
 func referringIngress(t *testing.T, name, secret, spec string) *unstructured.Unstructured {

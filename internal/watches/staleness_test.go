@@ -1,4 +1,4 @@
-package render
+package watches
 
 import (
 	"context"
@@ -74,7 +74,7 @@ func (s *fakeAPIServer) set(broken string, watches bool) {
 	s.open = nil
 }
 
-func TestInputs_ReportsStaleResourceAfterOneMinute(t *testing.T) {
+func TestSet_ReportsStaleResourceAfterOneMinute(t *testing.T) {
 	t.Run("lists and watches fail", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { testStaleResource(t, false) })
 	})
@@ -94,7 +94,7 @@ func testStaleResource(t *testing.T, watches bool) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var changes atomic.Int32
 	discovery := &fakeDiscovery{resources: map[string][]metav1.APIResource{"v1": {{Name: "configmaps", Namespaced: true, Verbs: anyVerb}}}}
-	inputs := NewInputs(ctx, InputsConfig{Client: client, Discovery: discovery, Namespace: "edge", Changed: func() { changes.Add(1) }})
+	inputs := New(ctx, Config{Client: client, Discovery: discovery, Namespace: "edge", Changed: func() { changes.Add(1) }})
 	defer func() {
 		cancel()
 		api.set("", false)
@@ -158,7 +158,7 @@ func (s *brokenWatches) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-func TestInputs_ReportsFailingWatchesWhileListsSucceed(t *testing.T) {
+func TestSet_ReportsFailingWatchesWhileListsSucceed(t *testing.T) {
 	const event = `{"type": "ERROR", "object": {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": "no progress", "reason": %q, "code": %d}}`
 	for want, body := range map[string]string{
 		"no progress":       fmt.Sprintf(event, "InternalError", 500),
@@ -173,7 +173,7 @@ func TestInputs_ReportsFailingWatchesWhileListsSucceed(t *testing.T) {
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				discovery := &fakeDiscovery{resources: map[string][]metav1.APIResource{"v1": {{Name: "configmaps", Namespaced: true, Verbs: anyVerb}}}}
-				inputs := NewInputs(ctx, InputsConfig{Client: client, Discovery: discovery, Namespace: "edge", Changed: func() {}})
+				inputs := New(ctx, Config{Client: client, Discovery: discovery, Namespace: "edge", Changed: func() {}})
 				defer inputs.Wait()
 				defer cancel()
 				if err := inputs.Update(map[string]v1alpha1.WatchedResource{"maps": {APIVersion: "v1", Resources: "configmaps"}}); err != nil {

@@ -1,4 +1,4 @@
-package render
+package watches
 
 import (
 	"context"
@@ -13,11 +13,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 	clienttesting "k8s.io/client-go/testing"
+	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -46,7 +49,7 @@ func (s *fakeDiscovery) set(groupVersion string, resources ...metav1.APIResource
 var anyVerb = metav1.Verbs{"create", "delete", "get", "list", "watch"}
 
 type inputsFixture struct {
-	*Inputs
+	*Set
 	discovery *fakeDiscovery
 	client    *dynamicfake.FakeDynamicClient
 	// resources is the revision that await reads.
@@ -70,7 +73,7 @@ func newInputs(t *testing.T, objects ...runtime.Object) *inputsFixture {
 		metav1.APIResource{Name: "nodes", Verbs: anyVerb})
 	f.discovery.set("x.io/v1", metav1.APIResource{Name: "routes", Namespaced: true, Verbs: anyVerb})
 	ctx, cancel := context.WithCancel(context.Background())
-	f.Inputs = NewInputs(ctx, InputsConfig{Client: f.client, Discovery: f.discovery, Namespace: "edge", Changed: func() {}})
+	f.Set = New(ctx, Config{Client: f.client, Discovery: f.discovery, Namespace: "edge", Changed: func() {}})
 	t.Cleanup(func() {
 		cancel()
 		f.Wait()
@@ -84,7 +87,7 @@ func (f *inputsFixture) update(resources map[string]v1alpha1.WatchedResource) er
 }
 
 // await polls Snapshot until check returns true.
-func (f *inputsFixture) await(t *testing.T, check func(Snapshot, error) bool) {
+func (f *inputsFixture) await(t *testing.T, check func(render.Snapshot, error) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		s, err := f.Snapshot(t.Context(), f.resources)
@@ -98,19 +101,25 @@ func (f *inputsFixture) await(t *testing.T, check func(Snapshot, error) bool) {
 	}
 }
 
-func namesOf(s Snapshot, kind string) string {
-	v, err := (&renderState{Renderer: &Renderer{}, snapshot: s, views: map[string]*resourceView{}}).view(kind)
-	if err != nil {
-		return err.Error()
+func namesOf(s render.Snapshot, resource string) string {
+	var names []string
+	for _, o := range s[resource].Objects {
+		names = append(names, o.GetNamespace()+"/"+o.GetName())
 	}
-	var out []string
-	for _, o := range v.objects {
-		out = append(out, o.key.Namespace+"/"+o.key.Name)
-	}
-	return strings.Join(out, " ")
+	slices.Sort(names)
+	return strings.Join(names, " ")
 }
 
-func TestInputs_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
+func object(t *testing.T, text string) *unstructured.Unstructured {
+	t.Helper()
+	out := &unstructured.Unstructured{}
+	if err := yaml.Unmarshal([]byte(text), out); err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestSet_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var objects []runtime.Object
 		for name := 'a'; name <= 'z'; name++ {
@@ -132,7 +141,7 @@ func TestInputs_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
 	})
 }
 
-func TestInputs_WatchesDeclaredNamespaces(t *testing.T) {
+func TestSet_WatchesDeclaredNamespaces(t *testing.T) {
 	configMap := func(namespace, name string) runtime.Object {
 		return object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: "+namespace+", name: "+name+", managedFields: [{manager: m}]}}")
 	}
@@ -150,7 +159,7 @@ func TestInputs_WatchesDeclaredNamespaces(t *testing.T) {
 		if err := f.update(map[string]v1alpha1.WatchedResource{"maps": resource}); err != nil {
 			t.Fatal(err)
 		}
-		f.await(t, func(s Snapshot, err error) bool { return err == nil && namesOf(s, "maps") == tc.want })
+		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "maps") == tc.want })
 	}
 	s, err := f.Snapshot(t.Context(), f.resources)
 	if err != nil {
@@ -161,7 +170,7 @@ func TestInputs_WatchesDeclaredNamespaces(t *testing.T) {
 	}
 }
 
-func TestInputs_WatchesSeveralRevisions(t *testing.T) {
+func TestSet_WatchesSeveralRevisions(t *testing.T) {
 	f := newInputs(t, object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: a, name: one}}"),
 		object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: b, name: two}}"))
 	revision := func(namespaces ...string) map[string]v1alpha1.WatchedResource {
@@ -172,7 +181,7 @@ func TestInputs_WatchesSeveralRevisions(t *testing.T) {
 	}
 	for namespace, want := range map[string]string{"a": "a/one", "b": "b/two"} {
 		f.resources = revision(namespace)
-		f.await(t, func(s Snapshot, err error) bool { return err == nil && namesOf(s, "maps") == want })
+		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "maps") == want })
 	}
 	if err := f.Update(revision("b")); err != nil {
 		t.Fatal(err)
@@ -185,7 +194,7 @@ func TestInputs_WatchesSeveralRevisions(t *testing.T) {
 	}
 }
 
-func TestInputs_ErrorNamesUnavailableResource(t *testing.T) {
+func TestSet_ErrorNamesUnavailableResource(t *testing.T) {
 	routes := v1alpha1.WatchedResource{APIVersion: "x.io/v1", Resources: "routes"}
 	tests := []struct {
 		name     string
@@ -213,30 +222,30 @@ func TestInputs_ErrorNamesUnavailableResource(t *testing.T) {
 			if err := f.update(map[string]v1alpha1.WatchedResource{"r": tc.resource}); err != nil {
 				t.Fatal(err)
 			}
-			f.await(t, func(s Snapshot, err error) bool {
+			f.await(t, func(s render.Snapshot, err error) bool {
 				if err == nil {
 					t.Fatalf("Snapshot() = %v without an error", s)
 				}
-				var e *Error
-				return errors.As(err, &e) && e.Reason == ReasonInputUnavailable && strings.HasPrefix(err.Error(), tc.want)
+				var e *render.Error
+				return errors.As(err, &e) && e.Reason == render.ReasonInputUnavailable && strings.HasPrefix(err.Error(), tc.want)
 			})
 		})
 	}
 }
 
-func TestInputs_CRDDeletionFailsSnapshot(t *testing.T) {
+func TestSet_CRDDeletionFailsSnapshot(t *testing.T) {
 	f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
 	if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
 		t.Fatal(err)
 	}
-	f.await(t, func(s Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
+	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
 	// While a CRD is being deleted, discovery no longer lists the create verb.
 	f.discovery.set("x.io/v1", metav1.APIResource{Name: "routes", Namespaced: true, Verbs: metav1.Verbs{"delete", "get", "list", "watch"}})
 	gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
 	if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	f.await(t, func(s Snapshot, err error) bool {
+	f.await(t, func(s render.Snapshot, err error) bool {
 		if err == nil && namesOf(s, "r") == "" {
 			t.Fatal("Snapshot() succeeded without the objects of a CRD that is being deleted")
 		}
@@ -244,20 +253,20 @@ func TestInputs_CRDDeletionFailsSnapshot(t *testing.T) {
 	})
 }
 
-func TestInputs_DeletedObjectLeavesSnapshot(t *testing.T) {
+func TestSet_DeletedObjectLeavesSnapshot(t *testing.T) {
 	f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
 	if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
 		t.Fatal(err)
 	}
-	f.await(t, func(s Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
+	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
 	gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
 	if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	f.await(t, func(s Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "" })
+	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "" })
 }
 
-func TestInputs_UpdateRejectsInvalidResources(t *testing.T) {
+func TestSet_UpdateRejectsInvalidResources(t *testing.T) {
 	tests := []struct {
 		name     string
 		resource v1alpha1.WatchedResource
@@ -274,10 +283,9 @@ func TestInputs_UpdateRejectsInvalidResources(t *testing.T) {
 			if err == nil || !strings.HasPrefix(err.Error(), tc.want) {
 				t.Errorf("Update() error = %v, want %s…", err, tc.want)
 			}
-			template := templateOf(head, func(s *v1alpha1.HAProxyTemplateConfigSpec) {
-				s.WatchedResources = map[string]v1alpha1.WatchedResource{"r": tc.resource}
-			})
-			if _, compileErr := Compile(template); compileErr == nil || cmp.Diff(compileErr.Error(), err.Error()) != "" {
+			template := library(t)
+			template.Spec.WatchedResources = map[string]v1alpha1.WatchedResource{"r": tc.resource}
+			if _, compileErr := render.Compile(template); compileErr == nil || cmp.Diff(compileErr.Error(), err.Error()) != "" {
 				t.Errorf("Compile() error = %v, want %v", compileErr, err)
 			}
 		})

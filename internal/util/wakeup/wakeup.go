@@ -1,0 +1,17 @@
+// Package wakeup tells a goroutine that it has work.
+package wakeup
+
+// Signal holds at most one pending notification, so that any number of changes trigger only one
+// reconciliation.
+type Signal chan struct{}
+
+// New returns a Signal with no pending notification.
+func New() Signal { return make(Signal, 1) }
+
+// Raise sends a notification unless one is already pending. It does not block.
+func (s Signal) Raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
