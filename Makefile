@@ -155,8 +155,8 @@ path-readings: haproxy ## Search for paths that Tomcat, Node, Go or nginx read a
 	$(GO) test -count=1 $(GOTESTFLAGS) -timeout 0 -v ./internal/render -run RealServers -real-servers-for $(FOR) -real-servers-seed $(SEED)
 
 .PHONY: mutants
-mutants: ## Remove each safety check from the controller in turn and verify that the simulation fails.
-	$(GO) run ./test/simulation/mutants
+mutants: ## Remove each safety check from the controller in turn and verify that the simulation fails: make mutants [MUTANTS=regexp].
+	$(GO) run ./test/simulation/mutants -run '$(MUTANTS)'
 
 .PHONY: test-browser
 test-browser: haproxy ## Open WebSockets from headless Chromium, which is installed if it is missing.

@@ -76,3 +76,10 @@ func TestRecovery_PodAheadOfRestoredStoreBlocks(t *testing.T) {
 		return len(s.currentViolations()) == 0
 	})
 }
+
+func TestRecovery_UnreachableReadyPodBlocks(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.must(s.cutOff(s.addConfiguredPod().name))
+		return s.wantRecovery(false)
+	})
+}

@@ -33,6 +33,7 @@ var (
 	verbose   = flag.Bool("history", false, "add controller logs and store changes to the history, and print it")
 	until     = flag.Int("until", 0, "maximum number of schedules for TestUntilViolation")
 	tenants   = flag.Bool("tenants", false, "skip the seeds whose schedules have no watched objects")
+	failures  = flag.Int("failures", 10, "number of failed schedules after which a worker process stops")
 	repeats   = flag.Int("repeats", 0, "number of seeds that TestRepeats runs twice to measure determinism")
 )
 
@@ -123,7 +124,7 @@ func runWorker(n int) workerResult {
 	command := exec.Command(os.Args[0], "-test.run=^TestWorker$", "-test.timeout=0",
 		"-schedules", strconv.Itoa(share), "-seed", strconv.FormatUint(*firstSeed+uint64(n), 10),
 		"-stride", strconv.Itoa(*workers), "-traces", *traces, "-history="+strconv.FormatBool(*verbose),
-		"-tenants="+strconv.FormatBool(*tenants))
+		"-tenants="+strconv.FormatBool(*tenants), "-failures", strconv.Itoa(*failures))
 	// A schedule uses one thread at a time. Its goroutines are short-lived, so shrinking their
 	// stacks only makes them grow again.
 	command.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GODEBUG=gcshrinkstackoff=1")
@@ -180,6 +181,11 @@ func TestWorker(t *testing.T) {
 		if len(result.Trace.Violations) > 0 {
 			outcome.Violations++
 			report(t, result)
+			fmt.Printf("%sseed %d: %s\n", progressLine, result.Trace.Seed, result.Trace.Violations[0])
+		}
+		if outcome.Violations >= *failures {
+			t.Errorf("stopped after %d of %d schedules", n+1, *schedules)
+			break
 		}
 		if (n+1)%progressEvery == 0 {
 			fmt.Printf("%s%d of %d schedules, %d violations\n", progressLine, n+1, *schedules, outcome.Violations)
@@ -246,17 +252,17 @@ func TestRepeats(t *testing.T) {
 	fmt.Printf("sim seeds %d repeated %d share %.2f\n", *repeats, same, float64(same)/float64(*repeats))
 }
 
-// TestUntilViolation runs schedules until the first violation and prints how many it took. The
+// TestUntilViolation runs schedules until the first violation and prints its seed. The
 // mutants command parses that output.
 func TestUntilViolation(t *testing.T) {
 	if *until == 0 {
 		t.Skip("-until is not set")
 	}
 	nextSeed := seeds()
-	for n := range *until {
+	for range *until {
 		result := runOne(t, Options{Seed: nextSeed()})
 		if len(result.Trace.Violations) > 0 {
-			fmt.Printf("\nfirst violation after %d schedules: %s\n", n+1, result.Trace.Violations[0])
+			fmt.Printf("\nfirst violation with seed %d: %s\n", result.Trace.Seed, result.Trace.Violations[0])
 			return
 		}
 	}
