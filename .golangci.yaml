@@ -135,6 +135,14 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/agent/server, desc: pass it in from package controller}
+        recovery:
+          list-mode: lax
+          files: ["**/pkg/controller/recovery/*.go", "!$test"]
+          allow: [github.com/holdfast-project/holdfast/pkg/controller/fleet]
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
+          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: recovery must work while rendering fails}
+          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: recovery must work while rendering fails}
         watches:
           list-mode: lax
           files: ["**/internal/watches/*.go", "!$test"]

@@ -47,6 +47,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
 // Options holds the controller's command-line flags.
@@ -128,7 +129,7 @@ type Controller struct {
 	metrics         *Metrics
 	electionMetrics *election.Metrics
 	publishMetrics  *publish.Metrics
-	fleetMetrics    *fleet.Metrics
+	recoveryMetrics *recovery.Metrics
 	health          *health
 
 	templates *templateWatch
@@ -212,7 +213,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		templateClient: haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
 		events:         newEventWriter(core.CoreV1(), metrics.Events),
 		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(electionRegistry),
-		publishMetrics: publish.NewMetrics(registry), fleetMetrics: fleet.NewMetrics(registry), health: newHealth(),
+		publishMetrics: publish.NewMetrics(registry), recoveryMetrics: recovery.NewMetrics(registry), health: newHealth(),
 		templates: &templateWatch{changed: wakeup.New()}, inputsChanged: wakeup.New(), sizeLimit: publish.MaxCheckpointBytes,
 	}
 	c.sender = c.newSender(name)

@@ -94,7 +94,7 @@ func (l *loop) loadCheckpoint(ctx context.Context, intent fencing.Intent) *check
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadCheckpointTimeout)
 	defer cancel()
-	output, err := l.fleet.LoadCheckpoint(ctx, intent)
+	output, err := l.recovery.LoadCheckpoint(ctx, intent)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Could not load the previous leader's checkpoint", "err", err)
 	}
@@ -104,7 +104,7 @@ func (l *loop) loadCheckpoint(ctx context.Context, intent fencing.Intent) *check
 // readServed takes the served certificates from the checkpoint. A recreated template has none, but this process may
 // remember them.
 func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
-	found, err := l.fleet.Served(ctx, e.Canary)
+	found, err := l.recovery.Served(ctx, e.Canary)
 	served := build.Served{Table: found.Table}
 	if found.Checkpoint != nil {
 		served.Certificates = render.CertificatesOf(found.Checkpoint)
@@ -238,7 +238,7 @@ func (l *loop) recoverWhileSearching() {
 		return
 	}
 	if failure := l.machine.Status().Searching; failure != nil {
-		l.fleet.SetRenderError(failure.Reason, failure.Message)
+		l.recovery.SetRenderError(failure.Reason, failure.Message)
 	}
 }
 
@@ -307,14 +307,14 @@ func (l *loop) reportStatus(ctx context.Context, status core.Status) {
 		return // the term is ending
 	}
 	blocked := status.Blocked
-	l.fleet.SetBlocked(blocked != nil)
+	l.recovery.SetBlocked(blocked != nil)
 	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
 		l.publisher.Block()
 	} else {
 		l.publisher.Unblock()
 	}
 	if blocked != nil && l.intent.current == nil {
-		l.fleet.SetRenderError(blocked.Reason, blocked.Message)
+		l.recovery.SetRenderError(blocked.Reason, blocked.Message)
 	}
 	if l.intent.current == nil {
 		status.Output = nil

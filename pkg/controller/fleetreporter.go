@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -37,6 +38,7 @@ type fleetReporter struct {
 	holder, podName string
 	pods            *fleet.Discovery
 	fleet           *fleet.Fleet
+	recovery        *recovery.Recovery
 	sender          endpointSender
 	endpoints       routing.Lookup
 	writer          status.ReportWriter
@@ -81,7 +83,7 @@ func (r *fleetReporter) setRehearsal(result fencing.Rehearsal) {
 func (r *fleetReporter) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		report, state := r.compose()
-		r.fleet.SetEndpointsProblem(endpointsProblem(report.Pods, r.sender))
+		r.recovery.SetEndpointsProblem(endpointsProblem(report.Pods, r.sender))
 		r.status.Set(readiness{
 			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report),
 			awaitsCanaryPod: state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
@@ -112,7 +114,7 @@ func (r *fleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.
 	if time.Since(r.podsDesiredAt) >= fleetstatus.Interval {
 		ctx, cancel := context.WithTimeout(ctx, verdictInterval)
 		defer cancel()
-		desired, err := r.fleet.PodsDesired(ctx)
+		desired, err := r.recovery.PodsDesired(ctx)
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Could not determine whether proxy pods are desired", "err", err)
 		}
@@ -199,8 +201,8 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 			pod.Error = progress[pod.UID].Error
 		}
 		reportEndpoints(&report, &pod, progress[pod.UID].NamesServices, r.sender)
-		if pod.StartError == "" && fleet.IsStuckInPending(selected) {
-			pod.StartError = fleet.MessageStuckInPending
+		if pod.StartError == "" && recovery.IsStuckInPending(selected) {
+			pod.StartError = recovery.MessageStuckInPending
 		}
 		report.UnlabeledPods = report.UnlabeledPods || selected.Labels[fleetstatus.ProxyLabel] != fleetstatus.ProxyLabelValue
 		pods = append(pods, pod)

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
@@ -27,6 +28,7 @@ const flushReserve = 4 * time.Second
 // leaderTerm owns the components that exist only during one leadership term.
 type leaderTerm struct {
 	fleet     *fleet.Fleet
+	recovery  *recovery.Recovery
 	publisher *publish.Publisher
 	store     *store.Store
 	reporter  *reporter
@@ -68,11 +70,12 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	observer.publisher = t.publisher
 
 	t.store = store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
-	t.fleet = c.newFleet(template, term, observer, t.publisher.Promoted)
+	t.fleet, t.recovery = c.newFleet(template, term, observer, t.publisher.Promoted)
 	t.fleetReporter.fleet = t.fleet
+	t.fleetReporter.recovery = t.recovery
 
 	t.loop = &loop{
-		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, publisher: t.publisher, reporter: t.reporter,
+		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher, reporter: t.reporter,
 		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started, pods: c.pods,
 		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, endpoints: c.sender.Lookup, reserved: &c.reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
@@ -82,22 +85,26 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	return t
 }
 
-// newFleet returns the Fleet of a term. promoted may be nil if the term publishes no checkpoints.
-func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term fleet.Term, sink fleet.Sink, promoted <-chan struct{}) *fleet.Fleet {
+// newFleet returns the Fleet and the Recovery of a term. promoted may be nil if the term publishes no checkpoints.
+func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, promoted <-chan struct{}) (*fleet.Fleet, *recovery.Recovery) {
 	settings := publish.SettingsFor(template)
 	secrets := store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
 	dataplane := template.Spec.Dataplane
-	return fleet.New(fleet.Settings{
+	_, readOnly := term.(storedIntent)
+	driftInterval := ptr.Deref(dataplane.DriftPreventionInterval, metav1.Duration{}).Duration
+	f := fleet.New(fleet.Settings{
 		Template:          settings.Template,
 		MinReloadInterval: ptr.Deref(dataplane.MinDeploymentInterval, metav1.Duration{}).Duration,
-		DriftInterval:     ptr.Deref(dataplane.DriftPreventionInterval, metav1.Duration{}).Duration,
+		DriftInterval:     driftInterval,
 		Timeout:           ptr.Deref(dataplane.DeploymentTimeout, metav1.Duration{}).Duration,
-		PublishInterval:   settings.Interval,
-	}, fleet.Dependencies{
-		Agents: c.agents, Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
+		ReadOnly:          readOnly,
+	}, fleet.Dependencies{Agents: c.agents, Term: term, Sink: sink, Pods: c.pods.Pods})
+	return f, recovery.New(f, recovery.Config{
+		Template: settings.Template, DriftInterval: driftInterval, PublishInterval: settings.Interval,
+		Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
 		Check: c.checker.Check, Promoted: promoted, Keys: secrets.ReadKeys,
 		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
-	}, c.fleetMetrics)
+	}, c.recoveryMetrics)
 }
 
 // run works until ctx ends and all goroutines have stopped.
@@ -107,8 +114,8 @@ func (t *leaderTerm) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { t.publisher.Run(ctx) })
 	wg.Go(func() { t.store.Run(t.renderCtx) })
-	wg.Go(func() { t.fleet.Run(ctx) })
-	wg.Go(func() { t.fleet.Rehearse(ctx) })
+	wg.Go(func() { t.recovery.Run(ctx) })
+	wg.Go(func() { t.recovery.Rehearse(ctx) })
 	wg.Go(func() { t.reporter.status.Run(ctx) })
 	wg.Go(func() { t.reporter.ingresses.Run(ctx) })
 	wg.Go(func() { t.fleetReporter.run(t.renderCtx) })

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
@@ -35,6 +36,7 @@ type loop struct {
 	store          *store.Store
 	intent         *intentWriter
 	fleet          *fleet.Fleet
+	recovery       *recovery.Recovery
 	pods           *fleet.Discovery
 	publisher      *publish.Publisher
 	reporter       *reporter

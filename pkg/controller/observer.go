@@ -24,7 +24,7 @@ const failuresBeforeEvent = 3
 const podStartLimit = 2 * time.Minute
 
 // observer receives the results of the fleet and the publisher. It passes receipts to the
-// publisher and problems to the reporter. It implements fleet.Sink and publish.Sink.
+// publisher and problems to the reporter. It implements recovery.Sink and publish.Sink.
 type observer struct {
 	reporter      *reporter
 	fleetReporter *fleetReporter

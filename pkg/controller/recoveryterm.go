@@ -18,7 +18,7 @@ import (
 )
 
 // recoveryTerm is a term of the recovery controller. It only starts pods from the checkpoint: it renders nothing,
-// records no output and publishes nothing. It implements election.Leader and fleet.Sink.
+// records no output and publishes nothing. It implements election.Leader and recovery.Sink.
 type recoveryTerm struct {
 	*candidate
 	discardSink
@@ -31,14 +31,14 @@ type recoveryTerm struct {
 // Lead configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
 func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	defer r.end()
-	f := r.controller.newFleet(r.template, term, r, nil)
+	f, recoverer := r.controller.newFleet(r.template, term, r, nil)
 	r.fleet.Store(f)
-	f.SetRenderError(string(checkpoint.ReasonNoLeader), "no controller leads")
+	recoverer.SetRenderError(string(checkpoint.ReasonNoLeader), "no controller leads")
 	var background sync.WaitGroup
 	defer background.Wait()
 	// The pod informer wakes only the fleets of ordinary terms.
 	background.Go(func() { wait.Until(f.Wake, recoveryPollInterval, ctx.Done()) })
-	f.Run(ctx)
+	recoverer.Run(ctx)
 }
 
 // Drain waits for the pods that are being started.
@@ -66,7 +66,7 @@ func (r *recoveryTerm) Event(reason, note string) {
 // Health sets the recovery component of /healthz.
 func (r *recoveryTerm) Health(text string) { r.controller.health.set(componentRecovery, text) }
 
-// discardSink is a fleet.Sink that ignores every result.
+// discardSink is a recovery.Sink that ignores every result.
 type discardSink struct{}
 
 func (discardSink) OnReport(fleet.Report)         {}

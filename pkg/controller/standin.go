@@ -150,14 +150,14 @@ func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
 // rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
 // sender counts as an obstacle.
 func (s *standIn) rehearse(ctx context.Context) {
-	f := s.controller.newFleet(s.template, s.intent, s, nil)
-	checkSender := func() { f.SetEndpointsProblem(s.controller.sender.Problem()) }
+	_, r := s.controller.newFleet(s.template, s.intent, s, nil)
+	checkSender := func() { r.SetEndpointsProblem(s.controller.sender.Problem()) }
 	checkSender()
 	s.workers.Go(func() { wait.Until(checkSender, recoveryPollInterval, ctx.Done()) })
-	f.Observe(ctx)
+	r.Observe(ctx)
 }
 
-// OnRehearsal implements fleet.Sink.
+// OnRehearsal implements recovery.Sink.
 func (s *standIn) OnRehearsal(result fencing.Rehearsal) {
 	s.rehearsal.Store(result.WithSinceFrom(s.rehearsal.Load()))
 	s.rehearsed.Raise()
@@ -204,7 +204,7 @@ func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal)
 	return err
 }
 
-// storedIntent is the fleet.Term of a process that does not lead. It has no epoch, and only reads the intent.
+// storedIntent is the recovery.Term of a process that does not lead. It has no epoch, and only reads the intent.
 type storedIntent struct {
 	leases   election.LeaseClient
 	template *v1alpha1.HAProxyTemplateConfig

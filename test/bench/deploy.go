@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -38,10 +37,10 @@ func measureDeploy(ctx context.Context, _ *cluster, _ settings, r *report) error
 	}
 	f := newSlowFleet()
 	deployer := fleet.New(fleet.Settings{Template: checkpoint.Template{UID: "bench"}},
-		fleet.Dependencies{Agents: f, Term: soleTerm{}, Sink: f, Pods: f.discovered}, fleet.NewMetrics(prometheus.NewRegistry()))
+		fleet.Dependencies{Agents: f, Term: soleTerm{}, Sink: f, Pods: f.discovered})
 	running, stop := context.WithCancel(klog.NewContext(ctx, klog.Logger{}))
 	var ended sync.WaitGroup
-	ended.Go(func() { deployer.Run(running) })
+	ended.Go(func() { deployer.Run(running, func() time.Duration { return time.Minute }) })
 	defer ended.Wait()
 	defer stop()
 	worst := 0.0
@@ -161,12 +160,9 @@ func (f *slowFleet) OnReport(report fleet.Report) {
 }
 
 // The benchmark ignores the remaining notifications.
-func (f *slowFleet) OnPodsChanged([]fleet.Pod)     {}
-func (f *slowFleet) Event(string, string)          {}
-func (f *slowFleet) Health(string)                 {}
-func (f *slowFleet) OnStoredOutputChecked(string)  {}
-func (f *slowFleet) OnRehearsal(fencing.Rehearsal) {}
-func (f *slowFleet) Close()                        {}
+func (f *slowFleet) OnPodsChanged([]fleet.Pod) {}
+func (f *slowFleet) Event(string, string)      {}
+func (f *slowFleet) Close()                    {}
 
 // Announce succeeds immediately.
 func (f *slowFleet) Announce(_ context.Context, _ client.Target, epoch uint64) (api.Floor, error) {

@@ -1,17 +1,24 @@
 package fleet
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestApply_RetriesAfterStateChange(t *testing.T) {
@@ -165,7 +172,7 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 		b := f.agent("b")
 		c := f.agent("c")
 		b.With(func() { b.AnnounceDelay = 2 * time.Second })
-		f.add("d", bootstrapState()).Fence = api.Token{LeaderEpoch: 20}
+		f.add("d", fleettest.BootstrapState()).Fence = api.Token{LeaderEpoch: 20}
 		d.Wake()
 		synctest.Wait()
 		d.Deploy(rendered(t, 1, "one"))
@@ -213,7 +220,7 @@ func TestAnnounce_IgnoresFloorOfWrongPod(t *testing.T) {
 	meant := f.agent("a").pod
 	other := meant
 	other.UID = "another-uid"
-	f.join(other, bootstrapState()).Fence = api.Token{LeaderEpoch: 20}
+	f.join(other, fleettest.BootstrapState()).Fence = api.Token{LeaderEpoch: 20}
 	if floors := Announce(t.Context(), f, f, web, []Pod{meant}); len(floors) > 0 {
 		t.Errorf("Announce() = %v, want no floors", floors)
 	}
@@ -349,5 +356,50 @@ func TestPrepare_ReusesDigestsOfUnchangedFiles(t *testing.T) {
 	}
 	if diff := cmp.Diff(next.files, again.files); diff != "" {
 		t.Errorf("files (-computed +reused):\n%s", diff)
+	}
+}
+
+func TestDescribeError_OmitsVariableDetails(t *testing.T) {
+	dial := func(port int) error {
+		return fmt.Errorf("GET /v1/state: %w", &net.OpError{
+			Op: "read", Net: "tcp", Source: &net.TCPAddr{Port: port}, Err: syscall.ECONNRESET,
+		})
+	}
+	tests := []struct {
+		name string
+		err  error
+		want string
+	}{
+		{name: "the local port is omitted", err: dial(40001), want: "read: connection reset by peer"},
+		{name: "a different local port gives the same text", err: dial(40002), want: "read: connection reset by peer"},
+		{name: "a timeout", err: fmt.Errorf("x: %w", context.DeadlineExceeded), want: "request timed out"},
+		{name: "an error response",
+			err:  fmt.Errorf("x: %w", &client.StatusError{Status: 503, Detail: api.ErrorDetail{Stage: "startup", Message: "not yet"}}),
+			want: `status 503 at stage "startup": not yet`},
+		{name: "any other error is unwrapped", err: fmt.Errorf("after 3.14 s: %w", errors.New("handshake")), want: "handshake"},
+		{name: "no error", want: "no response"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := DescribeError(tc.err); got != tc.want {
+				t.Errorf("DescribeError() = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestTruncate_KeepsValidUTF8(t *testing.T) {
+	text := strings.Repeat("a€", 20)
+	for limit := 3; limit < len(text)+3; limit++ {
+		got := Truncate(text, limit)
+		if len(got) > limit || !utf8.ValidString(got) {
+			t.Errorf("Truncate(%d) = %q with %d bytes", limit, got, len(got))
+		}
+		if trimmed := strings.TrimSuffix(got, "…"); !strings.HasPrefix(text, trimmed) || len(got) < min(limit, len(text))-3 {
+			t.Errorf("Truncate(%d) = %q, want the longest piece that fits", limit, got)
+		}
+	}
+	if got := Truncate("a\xffb", 10); got != "a?b" {
+		t.Errorf("Truncate() of invalid UTF-8 = %q, want %q", got, "a?b")
 	}
 }

@@ -3,12 +3,14 @@ package fleet
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
@@ -155,3 +157,36 @@ func Truncate(text string, limit int) string {
 	}
 	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
 }
+
+// DescribeError formats err without details that change between attempts, such as the local port
+// of a connection.
+func DescribeError(err error) string {
+	var refused *client.StatusError
+	var operation *net.OpError
+	var timeout net.Error
+	switch {
+	case err == nil:
+		return "no response"
+	case errors.As(err, &refused):
+		return fmt.Sprintf("status %d at stage %q: %s", refused.Status, refused.Detail.Stage, TruncateDetail(refused.Detail.Message))
+	case errors.As(err, &timeout) && timeout.Timeout():
+		return "request timed out"
+	case errors.As(err, &operation):
+		return TruncateDetail(operation.Op + ": " + operation.Err.Error())
+	}
+	// Use the innermost error, which lacks the variable details that callers added.
+	for next := err; next != nil; next = errors.Unwrap(next) {
+		err = next
+	}
+	return TruncateDetail(err.Error())
+}
+
+// TruncateDetail limits text from another program to 200 bytes, for use in a message.
+func TruncateDetail(text string) string { return Truncate(text, 200) }
+
+const (
+	// MaxNoteBytes is the Kubernetes API limit for the note of an event.
+	MaxNoteBytes = 1024
+	// MaxVerdictBytes limits a message from HAProxy or Kubernetes that is quoted in an event.
+	MaxVerdictBytes = 400
+)

@@ -64,7 +64,7 @@ func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
 	result := ErrNothingServed
 	for _, pod := range pods {
 		switch state, err := f.stateForCanary(ctx, pod); {
-		case conflictFromError(err).Reason == api.ReasonWrongTemplate:
+		case ConflictFromError(err).Reason == api.ReasonWrongTemplate:
 		case err != nil:
 			result = ErrNoCanaryPod // the pod may be serving
 		case state.Phase != api.PhaseBootstrap:
@@ -278,7 +278,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	if err := f.verifyTakeover(applyCtx, state, target); err != nil {
 		return notStarted(err)
 	}
-	request := f.newApplyRequest(o, state, f.currentEpoch(applyCtx))
+	request := f.newApplyRequest(o, state, f.CurrentEpoch(applyCtx))
 	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
 	run.afterSchedule = state.ReloadPendingAt != nil
 	m.version = state.HAProxy.Version
@@ -313,11 +313,11 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 		return notStarted(err) // the agent failed before the reload, for example on a full disk
 	}
 	m.needsApply = true // the request may still arrive
-	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: describeError(err)}
+	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: DescribeError(err)}
 }
 
 func notStarted(err error) fencing.CanaryResult {
-	return fencing.CanaryResult{Outcome: fencing.CanaryNotStarted, Detail: describeError(err)}
+	return fencing.CanaryResult{Outcome: fencing.CanaryNotStarted, Detail: DescribeError(err)}
 }
 
 // mayHaveBegun reports whether the agent may have started an apply that returned err.
@@ -349,22 +349,11 @@ func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryRes
 		// The message is built from the probe and a status code, so it quotes no output.
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryProbeFailed
-		result.Probe = truncateDetail(response.FailedProbe)
+		result.Probe = TruncateDetail(response.FailedProbe)
 		result.Detail = Truncate(detail.Message, maxErrorBytes)
 	} else if detail != nil && detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryLoadFailed
 	}
 	return result
-}
-
-// ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output
-// was only a trial, so the pod must not block recovery by differing from the checkpoint.
-func ignoreCanaryPod(fleet []observation, templateUID string, record *fencing.Canary) {
-	for i := range fleet {
-		o := &fleet[i]
-		if record != nil && !o.strict && o.pod.UID == record.PodUID && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
-			o.ignored = ignoredCanary
-		}
-	}
 }

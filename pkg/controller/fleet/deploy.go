@@ -140,7 +140,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Duration {
 	a := &m.announcement
 	for range maxAttempts {
-		epoch := f.currentEpoch(ctx)
+		epoch := f.CurrentEpoch(ctx)
 		if a.acceptedEpoch == epoch {
 			return f.settings.DriftInterval
 		}
@@ -230,7 +230,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		if err := f.verifyTakeover(ctx, state, target); err != nil {
 			return applyResult{}, err
 		}
-		request := f.newApplyRequest(o, state, f.currentEpoch(ctx))
+		request := f.newApplyRequest(o, state, f.CurrentEpoch(ctx))
 		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
 		request.Patch = o.patchFor(state, m.output)
 		f.addInPlaceOps(ctx, target, state, m.output, o, &request.Manifest)
@@ -321,7 +321,7 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 		// Only the Lease shows which.
 		return f.raiseEpoch(ctx, floor)
 	}
-	switch conflictFromError(err).Reason {
+	switch ConflictFromError(err).Reason {
 	case api.ReasonPrevMismatch, api.ReasonUnknownBaseline, api.ReasonStaleEpoch, api.ReasonTokenReused:
 		return true
 	}
@@ -387,7 +387,7 @@ func (f *Fleet) countFailure(m *member, err error, isRetry bool) time.Duration {
 	}
 	switch {
 	case lacksEndpoints(err):
-		return endpointsRetryDelay
+		return EndpointsRetryDelay
 	case m.responded:
 		// Do not retry a rejection or an invariant violation before the next drift check. The same
 		// output would fail again and might cost a reload.

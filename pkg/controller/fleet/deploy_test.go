@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestDeploy_AnnouncesEpochBeforeFirstApply(t *testing.T) {
@@ -107,7 +108,7 @@ func TestDeploy_SyncsNewAndRestartedPods(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
-		f.add("b", bootstrapState())
+		f.add("b", fleettest.BootstrapState())
 		d.Wake()
 		synctest.Wait()
 		if diff := cmp.Diff(map[string]string{"a": "reload receipt", "b": "reload receipt"}, f.entries()); diff != "" {
@@ -151,7 +152,7 @@ func TestEpoch_AnnouncedToNewPodsWithoutOutput(t *testing.T) {
 	f := newEnvWithPods(t)
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		synctest.Wait()
-		b := f.add("b", bootstrapState())
+		b := f.add("b", fleettest.BootstrapState())
 		b.Down = errors.New("connection refused")
 		d.Wake()
 		synctest.Wait()
@@ -241,6 +242,23 @@ func TestDeploy_AppliesConcurrently(t *testing.T) {
 		advanceTime(1100 * time.Millisecond)
 		if got := len(f.entries()); got != 100 {
 			t.Errorf("%d of 100 pods were reported after 1.1s, want all because applies run concurrently", got)
+		}
+	})
+}
+
+func notReadyNow() PodStatus { return PodStatus{NotReady: true, NotReadySince: time.Now()} }
+
+func TestDeploy_ReadinessChangeSyncsNoPod(t *testing.T) {
+	env := newEnvWithPods(t, "a")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "one"))
+		env.advanceTime(time.Second)
+		a := env.agent("a")
+		env.with(func() { a.pod.Status = notReadyNow() })
+		f.Wake()
+		env.advanceTime(time.Second)
+		if len(env.reports) != 1 {
+			t.Errorf("%d reports, want 1", len(env.reports))
 		}
 	})
 }

@@ -50,8 +50,8 @@ func (p Pod) sameAgent(other Pod) bool {
 	return p.Address == other.Address && p.Incarnation == other.Incarnation
 }
 
-// forceDeleteAdvice returns the remedy for a pod that may be on a lost node.
-func (p Pod) forceDeleteAdvice() string {
+// ForceDeleteAdvice returns the remedy for a pod that may be on a lost node.
+func (p Pod) ForceDeleteAdvice() string {
 	return fmt.Sprintf("If its node is dead, delete the pod: kubectl delete pod -n %s %s --force --grace-period=0", p.Namespace, p.Name)
 }
 
@@ -143,7 +143,7 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 	containers := pod.Status.ContainerStatuses
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, containers) {
 		if s.MissingImage == "" && c.State.Waiting != nil && slices.Contains(imageErrors, c.State.Waiting.Reason) {
-			s.MissingImage = truncateDetail(strings.Map(printable, c.Image))
+			s.MissingImage = TruncateDetail(strings.Map(printable, c.Image))
 		}
 	}
 	// If no container has the usual name, any of them could be HAProxy.

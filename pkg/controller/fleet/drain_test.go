@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestDrain_WaitsForInFlightAndLatestOutput(t *testing.T) {
@@ -161,7 +163,7 @@ func TestDrain_NoApplyStartsAfterwards(t *testing.T) {
 					t.Errorf("Drain() error = %v", err)
 				}
 				down.With(func() { down.Down = nil })
-				added := f.add("added", bootstrapState())
+				added := f.add("added", fleettest.BootstrapState())
 				d.Wake()
 				f.advanceTime(2 * DefaultDriftInterval)
 				if down.applyCount() != 0 || added.applyCount() != 0 {

@@ -28,7 +28,7 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 	outdated := repaired && m.driftFoundAt.IsZero() && m.discoveredAt.Sub(foundAt) > driftReportedFor
 	if foundAt.After(m.driftFoundAt) && !outdated {
 		m.driftFoundAt = foundAt
-		finding := fleetstatus.Drift{Pod: m.pod.Name, PodUID: m.pod.UID, Reason: truncateDetail(last.Invariant), Detail: truncateDetail(last.Detail), Found: foundAt}
+		finding := fleetstatus.Drift{Pod: m.pod.Name, PodUID: m.pod.UID, Reason: TruncateDetail(last.Invariant), Detail: TruncateDetail(last.Detail), Found: foundAt}
 		f.drift = append(f.drift[max(0, len(f.drift)+1-fleetstatus.MaxListed):], finding)
 		f.deps.Sink.Event(eventDrift, fmt.Sprintf("At %s, pod %s differed from its output (%s): %s", foundAt.Format(time.RFC3339), finding.Pod, finding.Reason, finding.Detail))
 	}

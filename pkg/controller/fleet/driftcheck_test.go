@@ -6,8 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -47,7 +45,7 @@ func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
 // A state that is older than the last apply must not become a receipt, but its finding must not be lost.
 func TestDriftCheck_OvertakenByApply(t *testing.T) {
 	for violation, wantRead := range map[string]bool{"": false, "worker_maps_are_the_files": true} {
-		f := New(Settings{}, Dependencies{}, NewMetrics(prometheus.NewRegistry()))
+		f := New(Settings{}, Dependencies{})
 		check := &driftCheck{overlapped: true, done: make(chan struct{}), verifiedAt: time.Now(), state: &api.State{
 			Phase: api.PhaseConfigured, WorkerStatus: api.WorkerOwned, InvariantViolation: violation, AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 1},
 		}}
@@ -58,27 +56,4 @@ func TestDriftCheck_OvertakenByApply(t *testing.T) {
 			t.Errorf("violation %q: state is used: %t, pod is read again: %t", violation, usable != nil, read)
 		}
 	}
-}
-
-func TestRehearsal_ReliesOnDriftChecksOnlyAfterDeployment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		env := newEnvWithPods(t, "a")
-		a := env.agent("a")
-		blocksWithinInterval := func() (blocked bool) {
-			a.With(func() { a.BlockingReads = 0 })
-			advanceTime(DefaultDriftInterval + time.Second)
-			a.With(func() { blocked = a.BlockingReads > 0 })
-			return blocked
-		}
-		env.runRehearsing(t, func(f *runningFleet) {
-			if !blocksWithinInterval() {
-				t.Error("nothing verified the pod before the first deployment")
-			}
-			f.Deploy(outputWithMap(t, 1, "one", "a 1\n"))
-			synctest.Wait()
-			if blocksWithinInterval() {
-				t.Error("a rehearsal blocked the pod's applies")
-			}
-		})
-	})
 }

@@ -6,21 +6,20 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/selection"
 )
 
 // The fleet sends no endpoints. This file handles pods that cannot get them from a sender.
 
-// endpointsRetryDelay is the retry delay for a pod that lacks endpoints. It does not grow, because nothing tells the
+// EndpointsRetryDelay is the retry delay for a pod that lacks endpoints. It does not grow, because nothing tells the
 // fleet when a sender is back.
-const endpointsRetryDelay = 2 * time.Second
+const EndpointsRetryDelay = 2 * time.Second
 
 // eventCanaryPostponed means that a canary is tried again later, because its pod cannot get the endpoints of the output.
 const eventCanaryPostponed = "CanaryPostponed"
 
-const remedyEndpoints = "Check that a controller reaches the pods, and that it may list and watch Services and EndpointSlices"
+// RemedyEndpoints is the advice for pods that get no endpoints.
+const RemedyEndpoints = "Check that a controller reaches the pods, and that it may list and watch Services and EndpointSlices"
 
 // errNoStreams means that an apply was not sent, because the pod would serve backends without servers.
 var errNoStreams = errors.New("the output names Services, but the pod's agent does not accept endpoint streams; upgrade the agent's image")
@@ -44,26 +43,4 @@ func (f *Fleet) postponeCanary(pod Pod, err error) fencing.CanaryResult {
 	result := notStarted(err)
 	f.deps.Sink.Event(eventCanaryPostponed, "The canary cannot start on pod "+pod.Name+": "+result.Detail)
 	return result
-}
-
-// SetEndpointsProblem reports why no sender can read endpoints, or nil if one can. The beginning and the end of a
-// problem trigger a rehearsal. Recovery itself ignores it, and lets each pod try.
-func (f *Fleet) SetEndpointsProblem(problem error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if (problem == nil) != (f.endpointsProblem == nil) {
-		f.podsChanged.Raise()
-	}
-	f.endpointsProblem = problem
-}
-
-// checkSenders returns a refusal if a new pod would get no endpoints for the output.
-func (f *Fleet) checkSenders(o *Prepared) *selection.Refusal {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !o.namesServices || f.endpointsProblem == nil {
-		return nil
-	}
-	return &selection.Refusal{Reason: checkpoint.ReasonEndpointsUnavailable, Checksum: o.Checksum(), Remedy: remedyEndpoints,
-		Message: "the output names Services, but no sender can read their endpoints: " + Truncate(f.endpointsProblem.Error(), maxVerdictBytes)}
 }

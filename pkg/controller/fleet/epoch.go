@@ -54,7 +54,7 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 	klog.FromContext(ctx).V(2).Info("Could not announce epoch to pod", "pod", target.PodName, "epoch", epoch, "err", err)
 	// Ignore the floor in other conflicts. They come from a different pod that now has this
 	// address and may belong to another template with unrelated epochs.
-	if c := conflictFromError(err); c.Reason == api.ReasonStaleEpoch {
+	if c := ConflictFromError(err); c.Reason == api.ReasonStaleEpoch {
 		return c.EpochFloor, err
 	}
 	return 0, err
@@ -66,9 +66,9 @@ func targetOf(pod Pod, term Term, template checkpoint.Template) client.Target {
 	}
 }
 
-// currentEpoch returns the term's epoch. It blocks while the epoch is being raised, so that no
+// CurrentEpoch returns the term's epoch. It blocks while the epoch is being raised, so that no
 // apply uses an epoch before it has been announced to the fleet.
-func (f *Fleet) currentEpoch(ctx context.Context) uint64 {
+func (f *Fleet) CurrentEpoch(ctx context.Context) uint64 {
 	if f.epochLock.Acquire(ctx, 1) == nil { // if ctx is canceled, no request will be sent anyway
 		defer f.epochLock.Release(1)
 	}
@@ -113,14 +113,14 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 // counter was reset, because a term never sends tokens out of order. If this term raised its epoch
 // after sending the apply, it is not outranked and the apply only needs to be retried.
 func (f *Fleet) floorFromError(err error, sent uint64) (floor uint64, outranked bool) {
-	c := conflictFromError(err)
+	c := ConflictFromError(err)
 	epoch := f.deps.Term.Epoch()
 	return c.EpochFloor, (c.Reason == api.ReasonStaleEpoch || c.Reason == api.ReasonTokenReused) && c.EpochFloor >= epoch && sent >= epoch
 }
 
-// conflictFromError returns the details of an agent's 409 response, or the zero value for any
+// ConflictFromError returns the details of an agent's 409 response, or the zero value for any
 // other error.
-func conflictFromError(err error) api.Conflict {
+func ConflictFromError(err error) api.Conflict {
 	if refused, ok := errors.AsType[*client.ConflictError](err); ok {
 		return refused.Conflict
 	}

@@ -9,24 +9,22 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/lru"
 
-	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // maxParallel limits concurrent applies. It can be high because all pods share the output's bytes,
 // so each apply only costs a connection.
 const maxParallel = 128
+
+// callTimeout limits one state request to an agent or one request to the API server.
+const callTimeout = 10 * time.Second
 
 // Fleet manages the proxy pods during one term. Each term needs a new Fleet. Its methods are safe
 // for concurrent use.
@@ -35,17 +33,18 @@ type Fleet struct {
 	CanaryEnded wakeup.Signal
 	// ResultsChanged is raised when Results would return something else.
 	ResultsChanged wakeup.Signal
+	// PodsChanged is raised when a pod was added, changed or removed.
+	PodsChanged wakeup.Signal
 
 	settings Settings
 	deps     Dependencies
-	metrics  *Metrics
 
 	// plans caches plans that pods may be running, by plan proof. planFetchLock is held while a
 	// plan is fetched, so that many pods with the same plan cause only one download.
 	plans         *lru.Cache
 	planFetchLock *semaphore.Weighted
-	// wake triggers pod discovery and recovery. podsChanged triggers a rehearsal.
-	wake, podsChanged wakeup.Signal
+	// wake triggers pod discovery and recovery.
+	wake wakeup.Signal
 	// progress wakes Drain whenever a pod was synced or removed.
 	progress wakeup.Signal
 	// epochLock is held while the epoch is being raised and announced.
@@ -60,10 +59,6 @@ type Fleet struct {
 	cancelRecovery context.CancelFunc
 	// workers tracks the per-pod goroutines.
 	workers sync.WaitGroup
-	// observing is set by Observe. Pods then get no goroutine, because it would announce the epoch.
-	observing bool
-	// blocked is true while the leader cannot render.
-	blocked atomic.Bool
 
 	mu      sync.Mutex
 	members map[string]*member // by UID
@@ -84,21 +79,6 @@ type Fleet struct {
 	canary *canaryRun
 	// draining makes Deploy ignore further outputs (ADR-0033).
 	draining bool
-	// renderErr is the reason why rendering fails. It is nil while no recovery is needed.
-	renderErr *renderError
-	// endpointsProblem is the last argument of SetEndpointsProblem.
-	endpointsProblem error
-	// strict is the last seen value of Dependencies.Strict. A change triggers a rehearsal.
-	strict bool
-
-	// recovery is only accessed by the goroutine that calls Run.
-	recovery recoveryState
-	// refusedSince is the time of the first of the consecutive rehearsals that ended in a refusal,
-	// or zero. Only the goroutine that calls Rehearse accesses it.
-	refusedSince time.Time
-	// podsMissingSince is when rehearsals began to see a DaemonSet without a pod for one of its
-	// nodes, or zero. Only the goroutine that calls Rehearse accesses it.
-	podsMissingSince time.Time
 }
 
 // member is the state of one pod and its worker goroutine.
@@ -183,45 +163,32 @@ func (m *member) notReadyFor() time.Duration {
 }
 
 // New returns a Fleet with no deployed output.
-func New(settings Settings, deps Dependencies, metrics *Metrics) *Fleet {
+func New(settings Settings, deps Dependencies) *Fleet {
 	settings.MinReloadInterval = cmp.Or(settings.MinReloadInterval, DefaultMinReloadInterval)
 	settings.DriftInterval = cmp.Or(settings.DriftInterval, DefaultDriftInterval)
 	settings.Timeout = cmp.Or(settings.Timeout, DefaultTimeout)
-	if deps.Strict == nil {
-		deps.Strict = func() bool { return false }
-	}
 	f := &Fleet{
-		settings: settings, deps: deps, metrics: metrics, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
-		wake: wakeup.New(), podsChanged: wakeup.New(), progress: wakeup.New(), CanaryEnded: wakeup.New(), ResultsChanged: wakeup.New(),
+		settings: settings, deps: deps, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
+		wake: wakeup.New(), PodsChanged: wakeup.New(), progress: wakeup.New(), CanaryEnded: wakeup.New(), ResultsChanged: wakeup.New(),
 		epochLock: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
 	}
 	f.recoveryCtx, f.cancelRecovery = context.WithCancel(context.Background())
 	return f
 }
 
-// Run discovers, syncs and recovers pods until ctx is canceled at the end of the term. It returns
-// after all of its goroutines have stopped.
-func (f *Fleet) Run(ctx context.Context) {
-	// The next term decides for itself whether to recover. Its claim clears the active recovery on
-	// the Lease, and it reports the recovery again if a pod still runs the checkpoint.
-	defer f.metrics.Active.Set(0)
-	defer f.deps.Sink.Health("")
+// Run discovers and syncs pods until ctx is canceled at the end of the term. It returns after all of
+// its goroutines have stopped. After each Wake it calls step, which returns the longest time until its next call.
+func (f *Fleet) Run(ctx context.Context, step func() time.Duration) {
 	defer f.workers.Wait()
-	recoveryCtx, cancel := context.WithCancel(klog.NewContext(f.recoveryCtx, klog.FromContext(ctx)))
-	defer context.AfterFunc(ctx, cancel)()
-	defer cancel()
-	f.syncMembers(ctx)
-	timer := time.NewTimer(idleInterval)
-	defer timer.Stop()
-	for {
+	f.SyncMembers(ctx)
+	for delay := time.Minute; ; delay = step() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-f.wake:
-		case <-timer.C:
+		case <-time.After(delay):
 		}
-		f.syncMembers(ctx)
-		timer.Reset(f.syncRecovery(ctx, recoveryCtx))
+		f.SyncMembers(ctx)
 	}
 }
 
@@ -237,8 +204,6 @@ func (f *Fleet) Wake() { f.wake.Raise() }
 func (f *Fleet) StopRecovery(ctx context.Context) error {
 	f.cancelRecovery()
 	f.mu.Lock()
-	f.renderErr = nil
-	f.deps.Sink.Health("")
 	deployed := f.deployed
 	f.mu.Unlock()
 	if deployed != nil {
@@ -334,18 +299,14 @@ func (f *Fleet) isAwaited(m *member) bool {
 	return f.deployed.Sequence >= f.minSequence
 }
 
-// syncMembers starts and stops workers to match the discovered pods. It returns the pods that
-// discovery excluded.
-func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
+// SyncMembers starts and stops workers to match the discovered pods. It returns the pods that
+// discovery excluded. ctx must last for the term. While Run runs, only its step may call this.
+func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 	pods, excluded := f.deps.Pods()
 	present := make(map[string]bool, len(pods))
 	changed := false
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if strict := f.deps.Strict(); strict != f.strict {
-		f.strict = strict
-		f.podsChanged.Raise()
-	}
 	for _, pod := range pods {
 		present[pod.UID] = true
 		m, known := f.members[pod.UID]
@@ -358,7 +319,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 				m.progress.expect(f.deployed)
 			}
 			changed = true
-			if !f.observing {
+			if !f.settings.ReadOnly {
 				f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
 			}
 		case m.pod != pod:
@@ -376,7 +337,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 				m.statusSeenAt = time.Now()
 			}
 			m.pod = pod
-			f.podsChanged.Raise()
+			f.PodsChanged.Raise()
 			f.ResultsChanged.Raise()
 		}
 	}
@@ -393,7 +354,7 @@ func (f *Fleet) syncMembers(ctx context.Context) (excluded []string) {
 	}
 	if changed {
 		f.deps.Sink.OnPodsChanged(pods)
-		f.podsChanged.Raise()
+		f.PodsChanged.Raise()
 		f.ResultsChanged.Raise()
 		f.updateProgress()
 	}
@@ -411,7 +372,6 @@ func (f *Fleet) updateProgress() {
 	}
 	if converged {
 		f.converged = o
-		f.metrics.Active.Set(0)
 		f.Wake()
 	}
 }
@@ -435,9 +395,6 @@ type Term interface {
 	Reclaim(ctx context.Context, floor uint64) error
 	// Intent verifies both Leases and returns the recorded intent.
 	Intent(ctx context.Context) (fencing.Intent, error)
-	// SetActiveRecovery records on the retained-state Lease that recovery is active, or that it
-	// has ended if active is nil.
-	SetActiveRecovery(ctx context.Context, active *fencing.ActiveRecovery) error
 }
 
 // Sink receives the Fleet's results. Its methods must not block or call the Fleet.
@@ -448,13 +405,6 @@ type Sink interface {
 	OnPodsChanged(pods []Pod)
 	// Event queues a Warning event on the template.
 	Event(reason, note string)
-	// Health sets the recovery status message. An empty text clears it.
-	Health(text string)
-	// OnStoredOutputChecked is called after a rehearsal has verified the stored objects. problem
-	// says why the intended output cannot be restored from them. It is empty if it can.
-	OnStoredOutputChecked(problem string)
-	// OnRehearsal is called with the result of each rehearsal that has one.
-	OnRehearsal(result fencing.Rehearsal)
 }
 
 // Dependencies holds the clients and callbacks that a Fleet uses.
@@ -462,23 +412,8 @@ type Dependencies struct {
 	Agents Agents
 	Term   Term
 	Sink   Sink
-	// Haptic and Core must read directly from the API server, never from a cache.
-	Haptic versioned.Interface
-	Core   kubernetes.Interface
 	// Pods returns the fleet's pods and the excluded pods. See Discovery.Pods.
 	Pods func() (counted []Pod, excluded []string)
-	// Selector returns the label selector of the fleet's pods.
-	Selector func() labels.Selector
-	// Check validates a checkpoint with the current HAProxy binary. An error means that the check
-	// was canceled.
-	Check func(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
-	// Promoted receives a notification when a checkpoint was promoted.
-	Promoted <-chan struct{}
-	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
-	// term. It must not block.
-	Strict func() bool
-	// Keys reads the keys that authenticate the intent's canary.
-	Keys func(ctx context.Context) (fencing.Keys, error)
 }
 
 // Settings configures a Fleet. A zero MinReloadInterval, DriftInterval or Timeout selects the
@@ -492,8 +427,8 @@ type Settings struct {
 	DriftInterval time.Duration
 	// Timeout limits one attempt to apply an output to one pod.
 	Timeout time.Duration
-	// PublishInterval is the minimum time between two checkpoints.
-	PublishInterval time.Duration
+	// ReadOnly is for a process that does not lead. Pods then get no goroutine, because it would announce the epoch.
+	ReadOnly bool
 }
 
 // Default values for Settings.

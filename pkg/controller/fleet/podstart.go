@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -15,9 +16,6 @@ import (
 )
 
 const (
-	// rejectedRetryDelay is the retry delay for a pod whose HAProxy rejected the checkpoint. An
-	// immediate retry would be rejected again.
-	rejectedRetryDelay = time.Minute
 	// resolveInterval is the polling interval for a pod whose apply got no response or scheduled a
 	// reload.
 	resolveInterval = 500 * time.Millisecond
@@ -44,27 +42,49 @@ var errStateChanged = errors.New("the pod is not in the expected state")
 // errReloadPending means that the pod accepted the output but has not loaded it yet.
 var errReloadPending = errors.New("the reload is still pending")
 
-// podsToStart returns the bootstrap pods that can be started now, and the time until the next one
-// can be retried.
-func (f *Fleet) podsToStart(bootstrap []observation) (due []observation, wait time.Duration) {
+// RecoveryContext returns a context that StopRecovery cancels.
+func (f *Fleet) RecoveryContext() context.Context { return f.recoveryCtx }
+
+// LastDeployment returns the time of the last Deploy, or zero, and whether all pods have ever run one deployed output.
+func (f *Fleet) LastDeployment() (at time.Time, converged bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	wait = idleInterval
-	for _, o := range bootstrap {
-		m := f.members[o.pod.UID]
-		switch {
-		case m == nil || !m.start.began.IsZero():
-		case time.Until(m.start.retryAfter) > 0:
-			wait = min(wait, time.Until(m.start.retryAfter))
-		default:
-			due = append(due, o)
-		}
-	}
-	return due, wait
+	return f.deployedAt, f.converged != nil
 }
 
-// takeStartFailures returns and clears the refusals of failed starts.
-func (f *Fleet) takeStartFailures() (refusals []*selection.Refusal) {
+// Member describes a discovered pod.
+type Member struct {
+	Pod Pod
+	// Age is the time since the term discovered the pod, and NotReadyFor the time since it was marked not Ready.
+	Age, NotReadyFor time.Duration
+	// StartBegan is zero unless a start is in flight. RetryAfter is the earliest time for another one.
+	StartBegan, RetryAfter time.Time
+}
+
+// Members returns the discovered pods by UID.
+func (f *Fleet) Members() map[string]Member {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := make(map[string]Member, len(f.members))
+	for uid, m := range f.members {
+		all[uid] = Member{Pod: m.pod, Age: time.Since(m.discoveredAt), NotReadyFor: m.notReadyFor(), StartBegan: m.start.began, RetryAfter: m.start.retryAfter}
+	}
+	return all
+}
+
+// Start is a request to apply a checkpoint to a bootstrap pod, provided that it still has State.
+type Start struct {
+	Pod    Pod
+	State  *api.State
+	Output *Prepared
+	// Epoch is the result of CurrentEpoch from before State was read.
+	Epoch uint64
+	// Done receives nil or the reason for a failure, unless the pod is gone. It returns the delay before another start.
+	Done func(*selection.Refusal) time.Duration
+}
+
+// TakeStartFailures returns and clears the refusals of failed starts.
+func (f *Fleet) TakeStartFailures() (refusals []*selection.Refusal) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, m := range f.members {
@@ -76,14 +96,14 @@ func (f *Fleet) takeStartFailures() (refusals []*selection.Refusal) {
 	return refusals
 }
 
-// launchStart starts one pod in a new goroutine, unless recovery has been stopped. It reports
+// LaunchStart starts one pod in a new goroutine, unless recovery has been stopped. It reports
 // whether it did. The apply is canceled only if the pod is removed or the term ends.
-func (f *Fleet) launchStart(ctx context.Context, o observation, d *decision) bool {
+func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 	if !f.applies.TryAcquire(1) {
 		return false // another attempt is triggered when an in-flight start finishes
 	}
 	f.mu.Lock()
-	m := f.members[o.pod.UID]
+	m := f.members[s.Pod.UID]
 	if m == nil || f.recoveryCtx.Err() != nil {
 		f.mu.Unlock()
 		f.applies.Release(1)
@@ -92,17 +112,15 @@ func (f *Fleet) launchStart(ctx context.Context, o observation, d *decision) boo
 	m.start.began = time.Now()
 	f.mu.Unlock()
 	f.workers.Go(func() {
-		err := f.startPod(m.ctx, o, d)
+		err := f.startPod(m.ctx, s)
 		f.applies.Release(1)
-		var refusal *selection.Refusal
+		var ended podStart
 		if m.ctx.Err() == nil {
-			refusal = f.handleStartResult(ctx, o.pod, d, err)
+			ended.refusal = f.handleStartResult(ctx, s, err)
+			ended.retryAfter = time.Now().Add(s.Done(ended.refusal))
 		}
 		f.mu.Lock()
-		m.start = podStart{refusal: refusal}
-		if refusal != nil {
-			m.start.retryAfter = time.Now().Add(retryDelayFor(refusal))
-		}
+		m.start = ended
 		f.mu.Unlock()
 		f.Wake()
 	})
@@ -115,22 +133,22 @@ func (f *Fleet) launchStart(ctx context.Context, o observation, d *decision) boo
 //
 // If the apply gets no response or schedules a reload, startPod polls the pod until the result is
 // known, because no new intent may be recorded until then.
-func (f *Fleet) startPod(ctx context.Context, observed observation, d *decision) error {
-	if err := d.checkStreams(observed.state); err != nil {
+func (f *Fleet) startPod(ctx context.Context, s Start) error {
+	if err := s.Output.checkStreams(s.State); err != nil {
 		return err
 	}
-	request := f.newApplyRequest(d.Prepared, observed.state, d.epoch)
+	request := f.newApplyRequest(s.Output, s.State, s.Epoch)
 	request.Manifest.ExpectedPhase = api.PhaseBootstrap
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	var applied applyResult
-	response, err := f.deps.Agents.Apply(callCtx, f.target(observed.pod), request)
+	response, err := f.deps.Agents.Apply(callCtx, f.target(s.Pod), request)
 	if err == nil {
-		applied, err = d.parseResponse(observed.pod, response)
+		applied, err = s.Output.parseResponse(s.Pod, response)
 	} else if callCtx.Err() != nil {
 		// After a timeout the pod may have received the request, whatever error the client
 		// returned.
-		err = &client.NoResponseError{Pod: observed.pod.Name, Err: err}
+		err = &client.NoResponseError{Pod: s.Pod.Name, Err: err}
 	}
 	first := err
 	for began := time.Now(); ; {
@@ -140,19 +158,19 @@ func (f *Fleet) startPod(ctx context.Context, observed observation, d *decision)
 		case ctx.Err() != nil, time.Since(began) >= resolveTimeout:
 			return cmp.Or(first, err)
 		}
-		applied, err = f.resolveApply(ctx, observed, d.Prepared)
+		applied, err = f.resolveApply(ctx, s)
 	}
 }
 
 // resolveApply reads the pod's state to determine the result of an apply. If the result is not known yet, it waits for
 // resolveInterval and returns a client.NoResponseError.
-func (f *Fleet) resolveApply(ctx context.Context, observed observation, o *Prepared) (applyResult, error) {
+func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) {
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
-	state, err := f.deps.Agents.State(callCtx, f.target(observed.pod), verifiedState)
+	state, err := f.deps.Agents.State(callCtx, f.target(s.Pod), verifiedState)
 	if err == nil {
-		result, found, err := o.resultFromState(observed.pod, state)
-		switch refusal := o.rejectionFromState(state, observed.state.LastApply); {
+		result, found, err := s.Output.resultFromState(s.Pod, state)
+		switch refusal := s.Output.rejectionFromState(state, s.State.LastApply); {
 		case found && !result.isScheduled():
 			return result, err
 		case !found && refusal != nil:
@@ -165,45 +183,42 @@ func (f *Fleet) resolveApply(ctx context.Context, observed observation, o *Prepa
 	case <-ctx.Done():
 	case <-time.After(resolveInterval):
 	}
-	return applyResult{}, &client.NoResponseError{Pod: observed.pod.Name, Err: cmp.Or(err, errReloadPending)}
+	return applyResult{}, &client.NoResponseError{Pod: s.Pod.Name, Err: cmp.Or(err, errReloadPending)}
 }
 
-// handleStartResult logs and counts the result of startPod and converts an error into a refusal.
+// handleStartResult logs the result of startPod and converts an error into a refusal.
 // It raises the term's epoch if the pod reported a floor.
-func (f *Fleet) handleStartResult(ctx context.Context, pod Pod, d *decision, err error) *selection.Refusal {
-	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", pod.Name, "plan", d.Plan.ID)
+func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *selection.Refusal {
+	pod := s.Pod
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", pod.Name, "plan", s.Output.Plan.ID)
 	if err == nil {
-		f.metrics.Starts.WithLabelValues("started").Inc()
-		logger.Info("Started a pod from a checkpoint", "checksum", d.Checksum())
+		logger.Info("Started a pod from a checkpoint", "checksum", s.Output.Checksum())
 		return nil
 	}
-	outcome := "failed"
-	refusal := pod.newRefusal(checkpoint.ReasonPodNotStarted, "The controller retries automatically. Check the agent's log",
-		"applying the checkpoint failed: %s", truncateDetail(d.redactError(err, describeError(err))))
+	refusal := pod.NewRefusal(checkpoint.ReasonPodNotStarted, "The controller retries automatically. Check the agent's log",
+		"applying the checkpoint failed: %s", TruncateDetail(s.Output.redactError(err, DescribeError(err))))
 	var rejected *rejectedError
 	var unanswered *client.NoResponseError
 	var conflict *client.ConflictError
-	floor, outranked := f.floorFromError(err, d.epoch)
+	floor, outranked := f.floorFromError(err, s.Epoch)
 	switch {
 	case errors.As(err, &rejected):
-		outcome = "rejected"
-		refusal = d.rejectionRefusal(pod, rejected)
+		refusal = s.Output.rejectionRefusal(pod, rejected)
 	case lacksEndpoints(err):
 		refusal.Reason = checkpoint.ReasonEndpointsUnavailable
-		refusal.Remedy = remedyEndpoints
+		refusal.Remedy = RemedyEndpoints
 	case outranked:
-		refusal = pod.newRefusal(checkpoint.ReasonEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
+		refusal = pod.NewRefusal(checkpoint.ReasonEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
 			"expected an epoch of at most %d, found %d", f.deps.Term.Epoch(), floor)
 		refusal.Transient = f.raiseEpoch(ctx, floor)
 	case errors.Is(err, errStateChanged), errors.As(err, &conflict):
-		refusal = pod.newRefusal(checkpoint.ReasonPodMoved, "The controller reads its state again and retries automatically", "its state changed before the checkpoint was applied")
+		refusal = pod.NewRefusal(checkpoint.ReasonPodMoved, "The controller reads its state again and retries automatically", "its state changed before the checkpoint was applied")
 		refusal.Transient = true
 	case errors.As(err, &unanswered):
-		refusal = pod.newRefusal(checkpoint.ReasonPodNotStarted, pod.forceDeleteAdvice(),
-			"no response to the request to apply the checkpoint: %s", describeError(unanswered.Err))
+		refusal = pod.NewRefusal(checkpoint.ReasonPodNotStarted, pod.ForceDeleteAdvice(),
+			"no response to the request to apply the checkpoint: %s", DescribeError(unanswered.Err))
 	}
-	refusal.Checksum = d.Checksum()
-	f.metrics.Starts.WithLabelValues(outcome).Inc()
+	refusal.Checksum = s.Output.Checksum()
 	if refusal.Transient {
 		logger.Info("Skipped starting a pod from a checkpoint", "reason", refusal.Reason, "err", refusal.Message)
 	} else {
@@ -214,9 +229,35 @@ func (f *Fleet) handleStartResult(ctx context.Context, pod Pod, d *decision, err
 
 // rejectionRefusal returns the refusal for a pod whose HAProxy rejected the checkpoint.
 func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection.Refusal {
-	r := pod.newRefusal(checkpoint.ReasonPodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
-		"HAProxy rejected the checkpoint: %s", Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), maxVerdictBytes))
+	r := pod.NewRefusal(checkpoint.ReasonPodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
+		"HAProxy rejected the checkpoint: %s", Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes))
 	r.Checksum = o.Checksum()
 	r.Pods = []string{pod.Name}
 	return r
+}
+
+// NewRefusal returns a refusal whose message starts with the pod's name.
+func (p Pod) NewRefusal(reason checkpoint.Reason, remedy, format string, args ...any) *selection.Refusal {
+	return &selection.Refusal{Reason: reason, Remedy: remedy, Message: "pod " + p.Name + ": " + fmt.Sprintf(format, args...)}
+}
+
+// CheckMatches returns a refusal unless the configured pod runs exactly this output.
+func (o *Prepared) CheckMatches(pod Pod, s *api.State) *selection.Refusal {
+	if diff := o.planDifference(s); diff != "" {
+		return pod.NewRefusal(checkpoint.ReasonPodOnAnotherPlan,
+			fmt.Sprintf("Fix rendering. Delete pod %s only if you know that its configuration is wrong", pod.Name), "%s", diff)
+	}
+	if diff := o.fileDifference(s.Files); diff != "" {
+		return pod.NewRefusal(checkpoint.ReasonPodFilesDiffer,
+			fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", pod.Name), "%s", diff)
+	}
+	return nil
+}
+
+// CheckNotRejected returns a refusal if the pod's last apply is a rejection of this output.
+func (o *Prepared) CheckNotRejected(pod Pod, s *api.State) *selection.Refusal {
+	if rejected, ok := errors.AsType[*rejectedError](o.rejectionFromState(s, nil)); ok {
+		return o.rejectionRefusal(pod, rejected)
+	}
+	return nil
 }

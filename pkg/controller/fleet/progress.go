@@ -2,9 +2,12 @@ package fleet
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 )
@@ -48,28 +51,6 @@ func (p *progress) meet(o *Prepared) {
 	p.running = o.OutputID()
 	p.namesServices = o.namesServices
 	p.unmet = slices.DeleteFunc(p.unmet, func(d unmetDeployment) bool { return d.sequence <= o.Sequence })
-}
-
-// noteObservations stores which plans the pods run.
-func (f *Fleet) noteObservations(fleet []observation) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, o := range fleet {
-		m := f.members[o.pod.UID]
-		if m == nil {
-			continue
-		}
-		m.progress.observedPlan = ""
-		if o.state != nil {
-			f.noteDrift(m, o.state)
-			f.noteOldWorkers(m, o.state)
-		}
-		if o.state != nil && o.state.RunningPlanID != "" {
-			m.progress.observedPlan = cmp.Or(o.state.WorkerOpsPlanID, o.state.RunningPlanID)
-			m.progress.recovered = o.state.AppliedToken.RenderSeq == 0
-			m.progress.namesServices = o.state.Endpoints != nil && o.state.Endpoints.Subscribed > 0
-		}
-	}
 }
 
 // PodProgress is what the term knows about the output of one pod.
@@ -142,4 +123,40 @@ func laterOf(a, b time.Time) time.Time {
 		return a
 	}
 	return b
+}
+
+// ReadState asks a pod for its verified state, and notes it for Progress and Drift. The agent may rely on a
+// verification that is up to maxAge old.
+func (f *Fleet) ReadState(ctx context.Context, pod Pod, maxAge time.Duration) (*api.State, error) {
+	options := verifiedState
+	options.MaxAge = maxAge
+	state, err := f.deps.Agents.State(ctx, f.target(pod), options)
+	if err != nil {
+		state = nil
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		f.noteObserved(pod.UID, state)
+	}
+	return state, err
+}
+
+// noteObserved stores which plan a pod runs. state is nil if the pod did not respond.
+func (f *Fleet) noteObserved(uid string, state *api.State) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	m := f.members[uid]
+	if m == nil {
+		return
+	}
+	m.progress.observedPlan = ""
+	if state == nil {
+		return
+	}
+	f.noteDrift(m, state)
+	f.noteOldWorkers(m, state)
+	if state.RunningPlanID != "" {
+		m.progress.observedPlan = cmp.Or(state.WorkerOpsPlanID, state.RunningPlanID)
+		m.progress.recovered = state.AppliedToken.RenderSeq == 0
+		m.progress.namesServices = state.Endpoints != nil && state.Endpoints.Subscribed > 0
+	}
 }

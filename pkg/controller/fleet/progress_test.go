@@ -21,7 +21,7 @@ func TestProgress_CountsRuntimeUpdatesOfThePredecessor(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			f := &Fleet{members: map[string]*member{"uid": {}}}
-			f.noteObservations([]observation{{pod: Pod{UID: "uid"}, state: &api.State{Plans: tc.plans}}})
+			f.noteObserved("uid", &api.State{Plans: tc.plans})
 			if got := f.Progress(checkpoint.OutputID{PlanID: "intended"})["uid"].State; got != tc.want {
 				t.Errorf("state = %s, want %s", got, tc.want)
 			}

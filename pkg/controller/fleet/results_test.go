@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
@@ -25,7 +26,7 @@ func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
 		"a response in between":     {errors: []error{lost, lost, &rejectedError{}, lost}, wantAnswered: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := &Fleet{ResultsChanged: make(Signal, 1)}
+			f := &Fleet{ResultsChanged: wakeup.New()}
 			m := &member{}
 			for i, err := range tc.errors {
 				f.noteResult(m, &Prepared{Sequence: uint64(i + 1)}, err)

@@ -1,18 +1,17 @@
 package fleet
 
 import (
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // addForeign adds a pod that runs the output for a template with another UID.
 func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor uint64) *fakeAgent {
-	state := configuredState(e.t, o)
+	state := fleettest.ConfiguredState(e.t, o)
 	state.TemplateUID = "other-uid"
 	state.TemplateName = templateName
 	a := e.add("a", state)
@@ -43,10 +42,10 @@ func TestTakeover_Deploy(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			env := newTestEnv(t)
 			env.epoch = 1
-			a := env.addForeign(tc.storedName, siteOutput(t, "1"), 40)
+			a := env.addForeign(tc.storedName, fleettest.SiteOutput(t, "1"), 40)
 			a.Schedule = tc.schedule
 			inTerm(t, env, func(t *testing.T, f *Fleet) {
-				f.Deploy(prepared(t, siteOutput(t, tc.version), 1))
+				f.Deploy(prepared(t, fleettest.SiteOutput(t, tc.version), 1))
 				env.advanceTime(2 * DefaultDriftInterval)
 				wantUID := "other-uid"
 				wantEpoch := uint64(1)
@@ -73,38 +72,12 @@ func TestTakeover_PausedLeaderTakesNothing(t *testing.T) {
 	env := newTestEnv(t)
 	env.epoch = 40
 	env.fenced = true
-	a := env.addForeign(web.Name, siteOutput(t, "2"), 3)
+	a := env.addForeign(web.Name, fleettest.SiteOutput(t, "2"), 3)
 	inTerm(t, env, func(t *testing.T, f *Fleet) {
-		f.Deploy(prepared(t, siteOutput(t, "1"), 1))
+		f.Deploy(prepared(t, fleettest.SiteOutput(t, "1"), 1))
 		env.advanceTime(time.Minute)
 		if a.applyCount() != 0 {
 			t.Error("a leader without Leases applied its output to a pod of another template UID")
-		}
-	})
-}
-
-func TestTakeover_NeverByRecovery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		output := siteOutput(t, "1")
-		env := newTestEnv(t, publish(t, output))
-		a := env.addForeign(web.Name, output, 3)
-		b := env.add("b", bootstrapState())
-		env.runBlocked(t, func(*runningFleet) {
-			env.advanceTime(time.Minute)
-			events := strings.Join(env.recordedEvents(), "\n")
-			if applies := a.applyCount() + b.applyCount(); applies != 0 || !strings.Contains(events, string(checkpoint.ReasonPodForeign)) {
-				t.Errorf("%d applies and events %q, want no apply and a PodForeign refusal", applies, events)
-			}
-		})
-	})
-}
-
-func TestServed_IgnoresPodsOfAnotherTemplate(t *testing.T) {
-	env := newTestEnv(t)
-	env.addForeign("other", siteOutput(t, "1"), 3)
-	inTerm(t, env, func(t *testing.T, f *Fleet) {
-		if served, err := f.Served(t.Context(), nil); served != (Served{}) || err != nil {
-			t.Errorf("Served() = %+v, %v, want nothing", served, err)
 		}
 	})
 }

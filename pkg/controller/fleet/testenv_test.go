@@ -14,71 +14,50 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-// testEnv fakes all dependencies of a Fleet: the term, the agents, the Sink and the HAProxy check.
+// testEnv fakes all dependencies of a Fleet: the term, the agents and the Sink.
 // The fakes enforce the same preconditions as the real implementations.
 type testEnv struct {
 	fakeagent.Client
 	t *testing.T
 
-	mu       sync.Mutex
-	agents   map[string]*fakeAgent // by address
-	excluded []string
-	strict   atomic.Bool
+	mu     sync.Mutex
+	agents map[string]*fakeAgent // by address
 	// withoutSender makes all agents postpone their applies.
 	withoutSender atomic.Bool
 
-	epoch    uint64
-	fenced   bool
-	intent   fencing.Intent
-	leaseErr error
-	// activations records the active recovery values written to the Lease.
-	activations []*fencing.ActiveRecovery
-	activateErr error
-	rehearsals  []fencing.Rehearsal
-	promoted    chan struct{}
-	reclaimErr  error
-	reclaims    []uint64
-	// decided is true after HAProxy accepted a checkpoint for recovery, which makes the next read
-	// of the intent the final confirmation. beforeConfirm runs before that read.
-	decided       atomic.Bool
-	beforeConfirm func()
-
-	store    *hookedStore
-	verdict  haproxycheck.Verdict
-	checkErr error
-	checks   int
-	// priorities records the priority of each HAProxy check.
-	priorities []haproxycheck.Priority
-	// duringCheck runs during each HAProxy check.
-	duringCheck func()
+	epoch      uint64
+	fenced     bool
+	reclaimErr error
+	reclaims   []uint64
 
 	reports  []Report
 	podLists [][]Pod
 	events   []string
-	health   string
-	// order logs announcements, intent confirmations and applies.
+	// order logs announcements and applies.
 	order []string
 }
 
-// newEnvWithPods returns an environment with the named bootstrap pods and no checkpoints.
+func newTestEnv(t *testing.T) *testEnv {
+	env := &testEnv{t: t, agents: map[string]*fakeAgent{}, epoch: 5}
+	env.Client = env.agentAt
+	return env
+}
+
+// newEnvWithPods returns an environment with the named bootstrap pods.
 func newEnvWithPods(t *testing.T, names ...string) *testEnv {
 	env := newTestEnv(t)
 	env.epoch = 7
 	for i, name := range names {
-		env.join(Pod{Name: name, UID: name + "-uid", Address: fmt.Sprintf("10.244.0.%d:9444", i+1)}, bootstrapState())
+		env.join(Pod{Name: name, UID: name + "-uid", Address: fmt.Sprintf("10.244.0.%d:9444", i+1)}, fleettest.BootstrapState())
 	}
 	return env
 }
@@ -94,10 +73,6 @@ func (e *testEnv) join(pod Pod, state *api.State) *fakeAgent {
 // add adds a pod in the given state.
 func (e *testEnv) add(name string, state *api.State) *fakeAgent {
 	return e.join(Pod{Namespace: web.Namespace, Name: name, UID: name + "-uid", Address: name + ":9444", Incarnation: "1"}, state)
-}
-
-func (e *testEnv) remove(name string) {
-	e.with(func() { maps.DeleteFunc(e.agents, func(_ string, a *fakeAgent) bool { return a.pod.Name == name }) })
 }
 
 func (e *testEnv) agent(name string) (found *fakeAgent) {
@@ -130,7 +105,7 @@ func (e *testEnv) discovered() ([]Pod, []string) {
 		out = append(out, a.pod)
 	}
 	slices.SortFunc(out, func(a, b Pod) int { return strings.Compare(a.Name, b.Name) })
-	return out, e.excluded
+	return out, nil
 }
 
 func (e *testEnv) agentAt(address string) *fakeagent.Agent {
@@ -158,47 +133,13 @@ func (e *testEnv) Apply(ctx context.Context, target client.Target, request clien
 	return e.Client.Apply(ctx, target, request)
 }
 
-func (e *testEnv) termError() error {
-	switch {
-	case e.fenced:
-		return fmt.Errorf("verifying leadership: %w", fencing.ErrFenced)
-	case e.leaseErr != nil:
-		return e.leaseErr
-	}
-	return nil
-}
-
 func (e *testEnv) Intent(context.Context) (fencing.Intent, error) {
-	confirms := e.decided.Swap(false)
-	if confirms && e.beforeConfirm != nil {
-		e.beforeConfirm()
-	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if confirms && e.termError() == nil {
-		e.order = append(e.order, "confirm "+e.intent.PlanID)
+	if e.fenced {
+		return fencing.Intent{}, fencing.ErrFenced
 	}
-	return e.intent, e.termError()
-}
-
-func (e *testEnv) SetActiveRecovery(_ context.Context, active *fencing.ActiveRecovery) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if err := e.termError(); err != nil {
-		return err
-	}
-	if e.activateErr != nil {
-		return e.activateErr
-	}
-	e.activations = append(e.activations, active)
-	e.intent.Active = active
-	return nil
-}
-
-func (e *testEnv) OnRehearsal(result fencing.Rehearsal) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.rehearsals = append(e.rehearsals, result)
+	return fencing.Intent{}, nil
 }
 
 func (e *testEnv) Reclaim(_ context.Context, floor uint64) error {
@@ -226,41 +167,12 @@ const ownClaim = "claim"
 
 func (e *testEnv) Claim() string { return ownClaim }
 
-func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
-	if e.duringCheck != nil {
-		e.duringCheck()
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.checks++
-	e.priorities = append(e.priorities, priority)
-	if err := ctx.Err(); err != nil {
-		return haproxycheck.Verdict{}, err
-	}
-	e.decided.Store(priority == haproxycheck.Recovery && e.verdict.Outcome == haproxycheck.Valid && e.checkErr == nil)
-	return e.verdict, e.checkErr
-}
-
 func (e *testEnv) OnReport(report Report) { e.with(func() { e.reports = append(e.reports, report) }) }
 
 func (e *testEnv) OnPodsChanged(pods []Pod) { e.with(func() { e.podLists = append(e.podLists, pods) }) }
 
 func (e *testEnv) Event(reason, note string) {
 	e.with(func() { e.events = append(e.events, reason+": "+note) })
-}
-
-func (e *testEnv) OnStoredOutputChecked(string) {}
-
-func (e *testEnv) Health(text string) { e.with(func() { e.health = text }) }
-
-// confirmed returns the number of intent checks that allowed an apply.
-func (e *testEnv) confirmed() (n int) {
-	for _, line := range e.callOrder() {
-		if strings.HasPrefix(line, "confirm ") {
-			n++
-		}
-	}
-	return n
 }
 
 func (e *testEnv) recordedEvents() []string {
@@ -299,64 +211,15 @@ func (e *testEnv) lastReport() Report {
 	return e.reports[len(e.reports)-1]
 }
 
-// runningFleet is a Fleet whose Run method is running.
-type runningFleet struct {
-	*Fleet
-	metrics *Metrics
-	end     context.CancelFunc
-	ended   chan struct{}
-}
-
-// readyMetric returns the value of holdfast_recovery_ready, or "" if it is absent.
-func readyMetric(m *Metrics) string {
-	if testutil.CollectAndCount(m.Ready) == 0 {
-		return ""
-	}
-	return fmt.Sprint(testutil.ToFloat64(m.Ready))
-}
-
-func (e *testEnv) startFleet() *runningFleet {
-	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logr.Discard()))
-	metrics := NewMetrics(prometheus.NewRegistry())
-	running := &runningFleet{metrics: metrics, end: cancel, ended: make(chan struct{}), Fleet: New(Settings{Template: web}, Dependencies{
-		Agents: e, Term: e, Haptic: e.store.haptic, Core: e.store.core, Sink: e, Pods: e.discovered, Selector: labels.Everything, Check: e.checkOutput, Promoted: e.promoted,
-		Strict: e.strict.Load,
-	}, metrics)}
-	go func() {
-		defer close(running.ended)
-		running.Run(ctx)
-	}()
-	return running
-}
-
-func (r *runningFleet) stop() {
-	r.end()
-	<-r.ended
-}
-
-func (r *runningFleet) gauge() float64 { return testutil.ToFloat64(r.metrics.Active) }
-
 // inTerm runs a test during one term, in a new synctest bubble.
 func inTerm(t *testing.T, env *testEnv, test func(t *testing.T, f *Fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		running := env.startFleet()
-		test(t, running.Fleet)
+		f := New(Settings{Template: web}, Dependencies{Agents: env, Term: env, Sink: env, Pods: env.discovered})
+		go f.Run(klog.NewContext(t.Context(), logr.Discard()), func() time.Duration { return time.Minute })
+		test(t, f)
 		env.syncLocks()
-		running.stop()
 	})
-}
-
-// runBlocked runs a test during one term in which rendering fails. Call it inside a synctest
-// bubble.
-func (e *testEnv) runBlocked(t *testing.T, test func(running *runningFleet)) {
-	t.Helper()
-	running := e.startFleet()
-	running.SetRenderError("RenderFailed", "line 3: missing key")
-	test(running)
-	e.syncLocks()
-	running.stop()
-	synctest.Wait()
 }
 
 // advanceTime advances the fake clock and waits until all goroutines are blocked.
@@ -378,6 +241,25 @@ func (e *testEnv) syncLocks() {
 	for _, a := range agents {
 		a.With(func() {})
 	}
-	e.store.mu.Lock()
-	defer e.store.mu.Unlock()
+}
+
+// fakeAgent is a discovered pod with its agent.
+type fakeAgent struct {
+	*fakeagent.Agent
+	pod Pod
+}
+
+func (a *fakeAgent) applyCount() (applies int) {
+	a.With(func() { applies = a.Applies })
+	return applies
+}
+
+func (a *fakeAgent) token() (token api.Token) {
+	a.With(func() { token = a.Fence })
+	return token
+}
+
+func (a *fakeAgent) plan() (id string) {
+	a.With(func() { id = a.State.AppliedPlanID })
+	return id
 }

@@ -33,6 +33,7 @@ const (
 	corePackage       = "pkg/controller/core"
 	controllerPackage = "pkg/controller"
 	fleetPackage      = "pkg/controller/fleet"
+	recoveryPackage   = "pkg/controller/recovery"
 
 	fencingIntent = "internal/fencing/intent.go"
 	choose        = "internal/selection/choose.go"
@@ -42,11 +43,11 @@ const (
 	electionCalls = "pkg/controller/election/client.go"
 	election      = "pkg/controller/election/election.go"
 	fleetAnswer   = "pkg/controller/fleet/applyresult.go"
-	fleetDecide   = "pkg/controller/fleet/decision.go"
+	fleetDecide   = "pkg/controller/recovery/decision.go"
 	fleetDeploy   = "pkg/controller/fleet/deploy.go"
-	fleetIgnore   = "pkg/controller/fleet/ignore.go"
-	fleetRecover  = "pkg/controller/fleet/recovery.go"
-	fleetRehearse = "pkg/controller/fleet/rehearsal.go"
+	fleetIgnore   = "pkg/controller/recovery/ignore.go"
+	fleetRecover  = "pkg/controller/recovery/recovery.go"
+	fleetRehearse = "pkg/controller/recovery/rehearsal.go"
 	fleetTerm     = "pkg/controller/fleet/fleet.go"
 	children      = "pkg/controller/publish/children.go"
 	kinds         = "pkg/controller/publish/clients.go"
@@ -296,43 +297,43 @@ var mutants = []mutant{
 		"\tif affectsOutput(l.revisions.template, stored) && !MUTANT {"}}},
 	// Recovery.
 	{"recovery without the final confirmation", directed("TestScenarios/overtaken-before-a-recovery-apply"), []edit{{fleetRecover,
-		"	bootstrap, err = f.confirmDecision(recoveryCtx, fleet, d)\n",
-		"	if bootstrap, err = f.confirmDecision(recoveryCtx, fleet, d); MUTANT {\n		bootstrap, _ = checkAgreement(fleet, f.settings.Template.UID, nil)\n		err = nil\n	}\n"}}},
+		"	bootstrap, err = r.confirmDecision(recoveryCtx, observed, d)\n",
+		"	if bootstrap, err = r.confirmDecision(recoveryCtx, observed, d); MUTANT {\n		bootstrap, _ = checkAgreement(observed, r.config.Template.UID, nil)\n		err = nil\n	}\n"}}},
 	{"intent recorded during recovery applies", fromSeed(1), []edit{{fleetTerm,
 		"	if deployed != nil {\n",
 		"	if deployed != nil || MUTANT {\n"}}},
 	{"rehearsal without fleet agreement", directed("TestRecovery_UnreachableReadyPodBlocks"), []edit{{fleetDecide,
-		"checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4.",
-		"checkAgreement(fleet, f.settings.Template.UID, target); len(refusals) > 0 && !(MUTANT && priority == haproxycheck.Rehearsal) {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4."}, {fleetRehearse,
-		"	fleet := f.observePods(ctx, f.rehearsalOptions())\n",
-		"	fleet := slices.DeleteFunc(f.observePods(ctx, f.rehearsalOptions()), func(o observation) bool { return MUTANT && o.state == nil })\n"}}},
+		"checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4.",
+		"checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 && !(MUTANT && priority == haproxycheck.Rehearsal) {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4."}, {fleetRehearse,
+		"	observed := r.observePods(ctx, r.maxStateAge())\n",
+		"	observed := slices.DeleteFunc(r.observePods(ctx, r.maxStateAge()), func(o observation) bool { return MUTANT && o.state == nil })\n"}}},
 	// Pods that fleet agreement ignores.
 	{"agreement: strict mode ignores lost pods", directed("TestRecovery_IgnoresLostAndStuckPodsUnlessStrict"), []edit{{fleetIgnore,
 		"	case o.strict:\n		return \"\"\n",
 		"	case o.strict && !MUTANT:\n		return \"\"\n"}}},
-	{"agreement: mode is not rechecked", unit(fleetPackage, "TestRecovery_RechecksIgnoredPod"), []edit{{fleetDecide,
+	{"agreement: mode is not rechecked", unit(recoveryPackage, "TestRecovery_RechecksIgnoredPod"), []edit{{fleetDecide,
 		"j >= 0 && !strict {",
 		"j >= 0 && (!strict || MUTANT) {"}}},
-	{"agreement: readiness is not rechecked", unit(fleetPackage, "TestRecovery_RechecksIgnoredPod"), []edit{{fleetDecide,
+	{"agreement: readiness is not rechecked", unit(recoveryPackage, "TestRecovery_RechecksIgnoredPod"), []edit{{fleetDecide,
 		"e.pod == o.pod }",
 		"(e.pod == o.pod || MUTANT && e.pod.UID == o.pod.UID) }"}}},
-	{"agreement: outdated container status trusted", unit(fleetPackage, "TestAgreement_IgnoresOnlyHarmlessPods"), []edit{{fleetIgnore,
+	{"agreement: outdated container status trusted", unit(recoveryPackage, "TestAgreement_IgnoresOnlyHarmlessPods"), []edit{{fleetIgnore,
 		"(o.state == nil || !o.state.HAProxy.HasWorker())",
 		"(MUTANT || o.state == nil || !o.state.HAProxy.HasWorker())"}}},
 	{"agreement: Ready pod ignored", directed("TestRecovery_UnreachableReadyPodBlocks"), []edit{{fleetIgnore,
 		"	case o.isUnreachable() && ",
 		"	case o.isUnreachable() && MUTANT, o.isUnreachable() && "}}},
-	{"agreement: responding pod ignored", unit(fleetPackage, "TestAgreement_IgnoresOnlyHarmlessPods"), []edit{{fleetIgnore,
+	{"agreement: responding pod ignored", unit(recoveryPackage, "TestAgreement_IgnoresOnlyHarmlessPods"), []edit{{fleetIgnore,
 		" o.isUnreachable() && o.pod.Status.NotReady",
 		" (o.isUnreachable() || MUTANT) && o.pod.Status.NotReady"}}},
-	{"agreement: NotReady pod ignored at once", unit(fleetPackage, "TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough"), []edit{{fleetIgnore,
+	{"agreement: NotReady pod ignored at once", unit(recoveryPackage, "TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough"), []edit{{fleetIgnore,
 		"o.notReadyFor >= notReadyGrace:",
 		"(o.notReadyFor >= notReadyGrace || MUTANT):"}}},
 	// Reporting a recovery.
-	{"recovery reported although no pod started", unit(fleetPackage, "TestRecovery_IsNotActiveIfRecheckStartsNoPod"), []edit{{fleetRecover,
+	{"recovery reported although no pod started", unit(recoveryPackage, "TestRecovery_IsNotActiveIfRecheckStartsNoPod"), []edit{{fleetRecover,
 		"	if launched {",
 		"	if launched || MUTANT {"}}},
-	{"recovery forgotten by the next leader", unit(fleetPackage, "TestRecovery_StaysActiveAfterLeaderChange"), []edit{{fleetRecover,
+	{"recovery forgotten by the next leader", unit(recoveryPackage, "TestRecovery_StaysActiveAfterLeaderChange"), []edit{{fleetRecover,
 		"|| len(recovered) == 0 {",
 		"|| len(recovered) == 0 || MUTANT {"}}},
 	// Drain and receipts.
@@ -399,7 +400,7 @@ var mutants = []mutant{
 	{"recovery controller: waits for a dead leader", directed("TestRecoveryController_StartsPodExceptInStrictMode"), []edit{{recovery,
 		"if !lease.Spec.RenewTime.Equal(r.renewTime) {",
 		"if MUTANT || !lease.Spec.RenewTime.Equal(r.renewTime) {"}}},
-	{"canary: pod blocks recovery", directed("TestRecovery_IgnoresCanaryPod"), []edit{{fleetCanary,
+	{"canary: pod blocks recovery", directed("TestRecovery_IgnoresCanaryPod"), []edit{{fleetIgnore,
 		"\t\tif record != nil && !o.strict",
 		"\t\tif !MUTANT && record != nil && !o.strict"}}},
 	{"canary: bootstrap pod not configured first", unit(controllerPackage, "TestCanary_WaitsForPodAndBootstrapsItFirst"), []edit{{coreCanary,

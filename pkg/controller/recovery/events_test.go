@@ -1,18 +1,17 @@
-package fleet
+package recovery
 
 import (
 	"strings"
 	"testing"
 	"unicode/utf8"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
-	one := siteOutput(t, "one")
+	one := fleettest.SiteOutput(t, "one")
 	long := strings.Repeat("ä€𝄞", 400)
 	excluded := []string{"old-1 (has ended)", "old-2 (past its deletion grace)"}
 	tests := []struct {
@@ -70,25 +69,9 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 	}
 }
 
-func TestTruncate_KeepsValidUTF8(t *testing.T) {
-	text := strings.Repeat("a€", 20)
-	for limit := 3; limit < len(text)+3; limit++ {
-		got := Truncate(text, limit)
-		if len(got) > limit || !utf8.ValidString(got) {
-			t.Errorf("Truncate(%d) = %q with %d bytes", limit, got, len(got))
-		}
-		if trimmed := strings.TrimSuffix(got, "…"); !strings.HasPrefix(text, trimmed) || len(got) < min(limit, len(text))-3 {
-			t.Errorf("Truncate(%d) = %q, want the longest piece that fits", limit, got)
-		}
-	}
-	if got := Truncate("a\xffb", 10); got != "a?b" {
-		t.Errorf("Truncate() of invalid UTF-8 = %q, want %q", got, "a?b")
-	}
-}
-
 func TestEmitEvent_Deduplicates(t *testing.T) {
 	env := newTestEnv(t)
-	f := New(Settings{Template: web}, Dependencies{Sink: env}, NewMetrics(prometheus.NewRegistry()))
+	f := &Recovery{config: Config{Sink: env, Strict: env.strict.Load}}
 	for _, step := range []struct {
 		reason, cause, text string
 		want                bool
@@ -103,8 +86,8 @@ func TestEmitEvent_Deduplicates(t *testing.T) {
 }
 
 func TestRedact_RemovesSecretsFromHAProxyMessages(t *testing.T) {
-	one := siteOutput(t, "one")
-	text := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + keyLine + " in 'ssl/site.pem'"
+	one := fleettest.SiteOutput(t, "one")
+	text := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + fleettest.KeyLine + " in 'ssl/site.pem'"
 	want := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near '[redacted]'; bad PEM [redacted] in 'ssl/site.pem'"
 	if got := selection.Redact(one, text); got != want {
 		t.Errorf("selection.Redact() = %q, want %q", got, want)

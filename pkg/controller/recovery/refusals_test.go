@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"cmp"
@@ -17,11 +17,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestRecovery_StartsNoPod(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	tests := []struct {
 		name  string
 		setup func(env *testEnv)
@@ -45,16 +46,16 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 		{name: "when the store cannot be read", want: checkpoint.ReasonStoreUnreadable, unknown: true, mentions: "forbidden",
 			setup: func(env *testEnv) { env.store.err = errors.New("forbidden") }},
 		{name: "when a configured pod runs something else", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod b",
-			setup: func(env *testEnv) { env.add("b", configuredState(env.t, two)) }},
+			setup: func(env *testEnv) { env.add("b", fleettest.ConfiguredState(env.t, two)) }},
 		{name: "when a pod is disowned", want: checkpoint.ReasonPodDisowned, mentions: "pod b", setup: func(env *testEnv) {
-			env.add("b", modifiedState(configuredState(env.t, one), func(s *api.State) {
+			env.add("b", modifiedState(fleettest.ConfiguredState(env.t, one), func(s *api.State) {
 				s.Phase = api.PhaseDisowned
 				s.Plans = api.Plans{}
 			}))
 		}},
 		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
 			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
-			setup:    func(env *testEnv) { env.add("b", bootstrapState()).Hang = true }},
+			setup:    func(env *testEnv) { env.add("b", fleettest.BootstrapState()).Hang = true }},
 		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonGateRefused, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
 				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
@@ -69,17 +70,17 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			setup: func(env *testEnv) { env.duringCheck = func() { env.with(func() { env.intent = intentFor(two) }) } }},
 		{name: "when a pod turns out to run something else before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod a",
 			setup: func(env *testEnv) {
-				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].State = configuredState(env.t, two) }) }
+				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].State = fleettest.ConfiguredState(env.t, two) }) }
 			}},
 		{name: "when a pod with something else is discovered before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod d",
-			setup: func(env *testEnv) { env.duringCheck = func() { env.add("d", configuredState(env.t, two)) } }},
+			setup: func(env *testEnv) { env.duringCheck = func() { env.add("d", fleettest.ConfiguredState(env.t, two)) } }},
 		{name: "when the leases cannot be read before the apply", want: checkpoint.ReasonIntentUnreadable, later: 1,
 			setup: func(env *testEnv) {
 				env.duringCheck = func() { env.with(func() { env.leaseErr = errors.New("etcd is down") }) }
 			}},
 		{name: "when the pod itself was configured before the apply", outcome: "scheduled", quiet: true,
 			setup: func(env *testEnv) {
-				env.duringCheck = func() { env.with(func() { env.agents["new:9444"].State = configuredState(env.t, one) }) }
+				env.duringCheck = func() { env.with(func() { env.agents["new:9444"].State = fleettest.ConfiguredState(env.t, one) }) }
 			}},
 		{name: "when the pod itself is gone before the apply", outcome: "scheduled", quiet: true,
 			setup: func(env *testEnv) { env.beforeConfirm = func() { env.remove("new") } }},
@@ -89,8 +90,8 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, one))
 				env.t = t
-				env.add("a", configuredState(t, one))
-				fresh := env.add("new", bootstrapState())
+				env.add("a", fleettest.ConfiguredState(t, one))
+				fresh := env.add("new", fleettest.BootstrapState())
 				tc.setup(env)
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Minute)
@@ -158,10 +159,10 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 
 func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
-		two := siteOutput(t, "two")
+		one := fleettest.SiteOutput(t, "one")
+		two := fleettest.SiteOutput(t, "two")
 		env := newTestEnv(t, publish(t, one))
-		fresh := env.add("new", bootstrapState())
+		fresh := env.add("new", fleettest.BootstrapState())
 		moved := ordinary(publish(t, two), publish(t, one))
 		env.store.onChildren = func() {
 			if moved == nil {
@@ -187,8 +188,8 @@ func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 
 func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		fresh := env.add("new", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		fresh := env.add("new", fleettest.BootstrapState())
 		env.duringCheck = func() { env.with(func() { env.fenced = true }) }
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
@@ -201,13 +202,13 @@ func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 
 func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
-		two := siteOutput(t, "two")
+		one := fleettest.SiteOutput(t, "one")
+		two := fleettest.SiteOutput(t, "two")
 		env := newTestEnv(t, publish(t, one))
-		fresh := env.add("new", bootstrapState())
+		fresh := env.add("new", fleettest.BootstrapState())
 		fresh.Conflicts = 1
 		// The fleet changes between the first apply and its retry.
-		fresh.Before = func() { env.add("b", configuredState(t, two)) }
+		fresh.Before = func() { env.add("b", fleettest.ConfiguredState(t, two)) }
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			if env.confirmed() != 1 || len(fresh.Manifests) != 1 || fresh.Applies != 0 || !strings.Contains(env.health, "PodOnAnotherPlan: pod b") {
@@ -220,9 +221,9 @@ func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 
 func TestRecovery_EmitsEventForEachRenderErrorReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
 		env.intent = fencing.Intent{UID: web.UID}
-		env.add("new", bootstrapState())
+		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
 			running.SetRenderError("GateRefused", "unknown keyword")

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // runRehearsing runs a test during a term in which Fleet.Rehearse is running.
@@ -56,13 +58,13 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 	for _, inTime := range []bool{true, false} {
 		t.Run(fmt.Sprintf("promoted in time: %t", inTime), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one := siteOutput(t, "one")
-				next, err := Prepare(siteOutput(t, "two"), 1, nil, nil)
+				one := fleettest.SiteOutput(t, "one")
+				next, err := fleet.Prepare(fleettest.SiteOutput(t, "two"), 1, nil, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
 				env := newTestEnv(t, publish(t, one))
-				env.add("a", bootstrapState())
+				env.add("a", fleettest.BootstrapState())
 				yes := "True Recoverable " + one.Checksum() + " []"
 				env.runRehearsing(t, func(running *runningFleet) {
 					env.advanceTime(minRehearsalInterval)
@@ -90,14 +92,14 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 
 func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.add("a", configuredState(t, one))
+		env.add("a", fleettest.ConfiguredState(t, one))
 		yes := "True Recoverable " + one.Checksum() + " []"
 		env.runRehearsing(t, func(running *runningFleet) {
 			env.advanceTime(minRehearsalInterval)
 			reads := env.store.reads
-			env.advanceTime(10 * DefaultDriftInterval)
+			env.advanceTime(10 * fleet.DefaultDriftInterval)
 			if rounds := len(env.rehearsalSummaries()) - 1; rounds != 10 || env.store.reads != 11*reads {
 				t.Errorf("%d rehearsals with %d reads in ten idle drift intervals, want 10 with %d each", rounds, env.store.reads-reads, reads)
 			}
@@ -105,14 +107,14 @@ func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 
 			// A starting pod is transient and is not reported. A pod that rejects the checkpoint
 			// is.
-			late := env.add("late", bootstrapState())
+			late := env.add("late", fleettest.BootstrapState())
 			late.Down = errors.New("connection refused")
 			running.Wake()
 			env.advanceTime(startGrace - 2*time.Second)
 			env.wantRehearsals(t, "while a pod starts")
 			late.With(func() {
 				late.Down = nil
-				late.State = modifiedState(bootstrapState(), func(s *api.State) {
+				late.State = modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 					s.LastApply = &api.Result{PlanID: one.Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload, Message: "cannot bind socket"}}
 				})
 			})
@@ -128,9 +130,9 @@ func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 
 func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.add("a", configuredState(t, one))
+		env.add("a", fleettest.ConfiguredState(t, one))
 		env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval)
@@ -140,7 +142,7 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 			}
 			// A preempted check does not change the result.
 			env.with(func() { env.checkErr = context.Canceled })
-			env.advanceTime(2 * DefaultDriftInterval)
+			env.advanceTime(2 * fleet.DefaultDriftInterval)
 			env.wantRehearsals(t, "with preempted checks", "False GateRefused "+one.Checksum()+" []")
 		})
 	})
@@ -148,10 +150,10 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 
 func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		for name, version := range map[string]string{"a": "3.2.4", "b": "3.0.11", "c": ""} {
-			env.add(name, modifiedState(configuredState(t, one), func(s *api.State) { s.HAProxy.Version = version }))
+			env.add(name, modifiedState(fleettest.ConfiguredState(t, one), func(s *api.State) { s.HAProxy.Version = version }))
 		}
 		env.verdict.Version = "3.2.4-1+deb14u1"
 		env.runRehearsing(t, func(running *runningFleet) {
@@ -174,7 +176,7 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 
 func TestRehearsal_RunsWithoutPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval + time.Second)
@@ -185,7 +187,7 @@ func TestRehearsal_RunsWithoutPods(t *testing.T) {
 
 func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "two")), publish(t, siteOutput(t, "one")))
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "two")), publish(t, fleettest.SiteOutput(t, "one")))
 		env.runRehearsing(t, func(*runningFleet) { advanceTime(minRehearsalInterval + time.Second) })
 		if env.store.reads != 3 {
 			t.Errorf("%d HAProxyCfgs were read, want one checkpoint and twice the pointers", env.store.reads)
@@ -196,8 +198,8 @@ func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 func TestRehearsal_AdvisesToFixRenderingOnlyIfItFails(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-			env.intent = intentFor(siteOutput(t, "two"))
+			env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+			env.intent = intentFor(fleettest.SiteOutput(t, "two"))
 			env.runRehearsing(t, func(running *runningFleet) {
 				running.SetBlocked(blocked)
 				env.advanceTime(minRehearsalInterval)
@@ -209,4 +211,27 @@ func TestRehearsal_AdvisesToFixRenderingOnlyIfItFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRehearsal_ReliesOnDriftChecksOnlyAfterDeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newTestEnv(t)
+		a := env.add("a", fleettest.BootstrapState())
+		blocksWithinInterval := func() (blocked bool) {
+			a.With(func() { a.BlockingReads = 0 })
+			advanceTime(fleet.DefaultDriftInterval + time.Second)
+			a.With(func() { blocked = a.BlockingReads > 0 })
+			return blocked
+		}
+		env.runRehearsing(t, func(f *runningFleet) {
+			if !blocksWithinInterval() {
+				t.Error("nothing verified the pod before the first deployment")
+			}
+			f.Deploy(prepared(t, fleettest.SiteOutput(t, "one"), 1))
+			synctest.Wait()
+			if blocksWithinInterval() {
+				t.Error("a rehearsal blocked the pod's applies")
+			}
+		})
+	})
 }

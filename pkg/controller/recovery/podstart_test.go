@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestStartPod(t *testing.T) {
@@ -27,13 +28,13 @@ func TestStartPod(t *testing.T) {
 		{name: "a single apply", sent: 1, landed: 1},
 		{name: "a pod that was just configured is not started", sent: 1,
 			setup: func(env *testEnv, a *fakeAgent) {
-				a.Before = func() { a.State = configuredState(env.t, siteOutput(env.t, "two")) }
+				a.Before = func() { a.State = fleettest.ConfiguredState(env.t, fleettest.SiteOutput(env.t, "two")) }
 			}},
 		{name: "a lost apply is retried after another check", sent: 2, landed: 1,
 			setup: func(env *testEnv, a *fakeAgent) { a.DropApplies = 1 }},
 		{name: "an earlier rejection is not attributed to a lost apply", sent: 2, landed: 1, setup: func(env *testEnv, a *fakeAgent) {
 			a.DropApplies = 1
-			a.State.LastApply = &api.Result{PlanID: siteOutput(env.t, "one").Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload}}
+			a.State.LastApply = &api.Result{PlanID: fleettest.SiteOutput(env.t, "one").Plan.ID, Error: &api.ErrorDetail{Stage: api.StageReload}}
 		}},
 		{name: "a lost response is resolved by reading the state", sent: 1, landed: 1,
 			setup: func(env *testEnv, a *fakeAgent) { a.DropResponse = true }},
@@ -55,9 +56,9 @@ func TestStartPod(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
 				env.t = t
-				a := env.add("a", bootstrapState())
+				a := env.add("a", fleettest.BootstrapState())
 				if tc.setup != nil {
 					tc.setup(env, a)
 				}
@@ -89,15 +90,19 @@ func TestStartPod(t *testing.T) {
 
 func TestStartPod_RequiresBootstrapState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		a := env.add("a", bootstrapState())
+		a := env.add("a", fleettest.BootstrapState())
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Second)
-			o := prepared(t, one, 0)
+			configured := fleettest.ConfiguredState(t, one)
+			var files []api.File
+			for _, f := range one.Plan.Files {
+				files = append(files, api.File{Path: f.Path, Kind: f.Kind, FileState: configured.Files[f.Path]})
+			}
 			want := api.Manifest{
-				IdentityVersion: api.IdentityVersion, PlanID: one.Plan.ID, PlanProof: o.planProof, PlanSchemaVersion: api.PlanSchemaVersion,
-				Token: api.Token{LeaderEpoch: 5}, ExpectedPhase: api.PhaseBootstrap, Files: o.files, Mode: api.ModeAuto,
+				IdentityVersion: api.IdentityVersion, PlanID: one.Plan.ID, PlanProof: configured.AppliedPlanProof, PlanSchemaVersion: api.PlanSchemaVersion,
+				Token: api.Token{LeaderEpoch: 5}, ExpectedPhase: api.PhaseBootstrap, Files: files, Mode: api.ModeAuto,
 			}
 			if diff := cmp.Diff([]api.Manifest{want}, a.Manifests); diff != "" {
 				t.Errorf("manifests (-want +got):\n%s", diff)

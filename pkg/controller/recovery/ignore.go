@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // This file decides which pods do not block a recovery although they do not run the checkpoint. In strict mode no pod
@@ -30,7 +32,7 @@ const (
 // isUnreachable reports whether the agent neither returned its state nor said that it belongs to
 // another template.
 func (o observation) isUnreachable() bool {
-	return o.state == nil && conflictFromError(o.err).Reason != api.ReasonWrongTemplate
+	return o.state == nil && fleet.ConflictFromError(o.err).Reason != api.ReasonWrongTemplate
 }
 
 // reasonWithoutTraffic returns why a pod that serves no traffic is ignored, or "" if it is not.
@@ -63,8 +65,8 @@ func (o observation) stateTimeout() time.Duration {
 
 // describeIgnored returns the ignored pods as "name (reason)", sorted by name. After maxListedPods
 // it only counts them.
-func describeIgnored(fleet []observation) (pods []string) {
-	for _, o := range fleet {
+func describeIgnored(observed []observation) (pods []string) {
+	for _, o := range observed {
 		if o.ignored == "" {
 			continue
 		}
@@ -79,4 +81,15 @@ func describeIgnored(fleet []observation) (pods []string) {
 		return append(pods[:maxListedPods], fmt.Sprintf("and %d more", more))
 	}
 	return pods
+}
+
+// ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output
+// was only a trial, so the pod must not block recovery by differing from the checkpoint.
+func ignoreCanaryPod(observed []observation, templateUID string, record *fencing.Canary) {
+	for i := range observed {
+		o := &observed[i]
+		if record != nil && !o.strict && o.pod.UID == record.PodUID && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
+			o.ignored = ignoredCanary
+		}
+	}
 }

@@ -1,17 +1,15 @@
-package fleet
+package recovery
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // startGrace is how long a newly discovered pod may be unreachable before that is reported. Its
@@ -20,7 +18,7 @@ const startGrace = 10 * time.Second
 
 // observation is the state that one pod's agent reported.
 type observation struct {
-	pod Pod
+	pod fleet.Pod
 	// state is nil if the request failed with err.
 	state *api.State
 	err   error
@@ -41,7 +39,7 @@ type observation struct {
 // recovery.
 func (o observation) validate(templateUID string) *selection.Refusal {
 	if o.state == nil {
-		if c := conflictFromError(o.err); c.Reason == api.ReasonWrongTemplate {
+		if c := fleet.ConflictFromError(o.err); c.Reason == api.ReasonWrongTemplate {
 			return o.foreignRefusal(templateUID, c.TemplateUID)
 		}
 		return o.unreachableRefusal()
@@ -56,46 +54,41 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 		}
 		return refusal
 	case !st.Verified:
-		return o.pod.newRefusal(checkpoint.ReasonPodUnverified, "Check the agent's log",
+		return o.pod.NewRefusal(checkpoint.ReasonPodUnverified, "Check the agent's log",
 			"the agent did not verify its state against its files and the HAProxy worker")
 	case st.InvariantViolation != "":
-		return o.pod.newRefusal(checkpoint.ReasonPodViolating, replace,
-			"the agent reports invariant violation %q", truncateDetail(st.InvariantViolation))
+		return o.pod.NewRefusal(checkpoint.ReasonPodViolating, replace,
+			"the agent reports invariant violation %q", fleet.TruncateDetail(st.InvariantViolation))
 	case st.Phase == api.PhaseDisowned:
-		return o.pod.newRefusal(checkpoint.ReasonPodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
+		return o.pod.NewRefusal(checkpoint.ReasonPodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
 			"expected phase %q or %q, found %q, so the configuration that its HAProxy worker runs is unknown", api.PhaseBootstrap, api.PhaseConfigured, st.Phase)
 	case st.ReloadPendingAt != nil:
-		return o.pod.newRefusal(checkpoint.ReasonPodPending, "Wait for the reload to finish", "it has a pending reload")
+		return o.pod.NewRefusal(checkpoint.ReasonPodPending, "Wait for the reload to finish", "it has a pending reload")
 	case st.WorkerStatus != api.WorkerOwned || !st.HAProxy.HasWorker():
-		r := o.pod.newRefusal(checkpoint.ReasonPodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
+		r := o.pod.NewRefusal(checkpoint.ReasonPodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
 			"expected an identifiable HAProxy worker with status %q, found status %q", api.WorkerOwned, st.WorkerStatus)
 		r.Transient = o.age < startGrace
 		return r
 	case st.Phase == api.PhaseConfigured && st.AppliedPlanID != "", st.IsBootstrap():
 		return nil
 	}
-	return o.pod.newRefusal(checkpoint.ReasonPodContradictory, replace,
+	return o.pod.NewRefusal(checkpoint.ReasonPodContradictory, replace,
 		"phase %q is inconsistent with applied plan %q, running plan %q and token %d/%d",
 		st.Phase, st.AppliedPlanID, st.RunningPlanID, st.AppliedToken.LeaderEpoch, st.AppliedToken.RenderSeq)
-}
-
-// newRefusal returns a refusal whose message starts with the pod's name.
-func (p Pod) newRefusal(reason checkpoint.Reason, remedy, format string, args ...any) *selection.Refusal {
-	return &selection.Refusal{Reason: reason, Remedy: remedy, Message: "pod " + p.Name + ": " + fmt.Sprintf(format, args...)}
 }
 
 // foreignRefusal returns the refusal for a pod that belongs to another template. Such an agent may
 // not even report its state to this controller.
 func (o observation) foreignRefusal(expected, found string) *selection.Refusal {
-	return o.pod.newRefusal(checkpoint.ReasonPodForeign, "Delete the pod, or change the pod selectors so that only one template selects it",
+	return o.pod.NewRefusal(checkpoint.ReasonPodForeign, "Delete the pod, or change the pod selectors so that only one template selects it",
 		"expected template UID %q, found %q", expected, found)
 }
 
 // unreachableRefusal returns the refusal for a pod whose agent did not return its state.
 func (o observation) unreachableRefusal() *selection.Refusal {
 	refusal := &selection.Refusal{Reason: checkpoint.ReasonPodUnreachable,
-		Message: fmt.Sprintf("pod %s at %s: cannot read the agent's state: %s", o.pod.Name, o.pod.Address, describeError(o.err)),
-		Remedy:  o.pod.forceDeleteAdvice() + "; otherwise check the agent's log"}
+		Message: fmt.Sprintf("pod %s at %s: cannot read the agent's state: %s", o.pod.Name, o.pod.Address, fleet.DescribeError(o.err)),
+		Remedy:  o.pod.ForceDeleteAdvice() + "; otherwise check the agent's log"}
 	switch {
 	case o.starting:
 		// The agent responds once the apply has finished. Do not advise deleting the pod, because
@@ -114,60 +107,21 @@ func (o observation) unreachableRefusal() *selection.Refusal {
 	return refusal
 }
 
-// describeError formats err without details that change between attempts, such as the local port
-// of a connection.
-func describeError(err error) string {
-	var refused *client.StatusError
-	var operation *net.OpError
-	var timeout net.Error
-	switch {
-	case err == nil:
-		return "no response"
-	case errors.As(err, &refused):
-		return fmt.Sprintf("status %d at stage %q: %s", refused.Status, refused.Detail.Stage, truncateDetail(refused.Detail.Message))
-	case errors.As(err, &timeout) && timeout.Timeout():
-		return "request timed out"
-	case errors.As(err, &operation):
-		return truncateDetail(operation.Op + ": " + operation.Err.Error())
-	}
-	// Use the innermost error, which lacks the variable details that callers added.
-	for next := err; next != nil; next = errors.Unwrap(next) {
-		err = next
-	}
-	return truncateDetail(err.Error())
-}
-
-// truncateDetail limits text from another program to 200 bytes, for use in a message.
-func truncateDetail(text string) string { return Truncate(text, 200) }
-
-// checkMatches returns a refusal unless the configured pod runs exactly this output.
-func (o *Prepared) checkMatches(pod Pod, s *api.State) *selection.Refusal {
-	if diff := o.planDifference(s); diff != "" {
-		return pod.newRefusal(checkpoint.ReasonPodOnAnotherPlan,
-			fmt.Sprintf("Fix rendering. Delete pod %s only if you know that its configuration is wrong", pod.Name), "%s", diff)
-	}
-	if diff := o.fileDifference(s.Files); diff != "" {
-		return pod.newRefusal(checkpoint.ReasonPodFilesDiffer,
-			fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", pod.Name), "%s", diff)
-	}
-	return nil
-}
-
 // checkAgreement checks that every configured pod runs the target checkpoint. It returns the bootstrap pods, which may
 // be started, and a refusal for every pod that blocks recovery, sorted by reason and then by pod name. Ignored pods do
 // not block recovery.
 //
 // If there are no configured pods, the checkpoint's receipt alone proves that it works. If target is nil, it only
 // checks that the reported states are reliable.
-func checkAgreement(fleet []observation, templateUID string, target *Prepared) (bootstrap []observation, refusals []*selection.Refusal) {
-	sorted := slices.SortedFunc(slices.Values(fleet), func(a, b observation) int { return cmp.Compare(a.pod.Name, b.pod.Name) })
+func checkAgreement(observed []observation, templateUID string, target *fleet.Prepared) (bootstrap []observation, refusals []*selection.Refusal) {
+	sorted := slices.SortedFunc(slices.Values(observed), func(a, b observation) int { return cmp.Compare(a.pod.Name, b.pod.Name) })
 	for _, o := range sorted {
 		refusal := o.validate(templateUID)
 		switch {
 		case refusal == nil && o.state.IsBootstrap():
 			bootstrap = append(bootstrap, o)
 		case refusal == nil && target != nil:
-			refusal = target.checkMatches(o.pod, o.state)
+			refusal = target.CheckMatches(o.pod, o.state)
 		}
 		if refusal != nil && o.ignored == "" {
 			if image := o.pod.Status.MissingImage; image != "" {

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"strings"
@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // snapshot returns a snapshot of the checkpoints whose pointers did not change while it was read.
@@ -50,8 +51,8 @@ func secretOf(s *storedCheckpoint) *corev1.Secret {
 }
 
 func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	now := metav1.NewTime(time.Unix(1, 0))
 	tests := []struct {
 		name   string
@@ -132,7 +133,7 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 			}},
 		{name: "refuses when the plan is of another format", want: checkpoint.ReasonCheckpointUnknown, text: "UnsupportedSchema",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
-				later := siteOutput(t, "one")
+				later := fleettest.SiteOutput(t, "one")
 				later.Plan.SchemaVersion++
 				later.Plan.ID = ""
 				later.Plan.ID, _ = later.Plan.ComputeID()
@@ -199,7 +200,7 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 				t.Fatalf("refused: %v", refusal)
 			}
 			// Every file must be identical to the published one.
-			if diff := cmp.Diff(fileStates(tc.chosen), fileStates(choice.Output)); diff != "" {
+			if diff := cmp.Diff(fleettest.FileStates(tc.chosen), fleettest.FileStates(choice.Output)); diff != "" {
 				t.Errorf("files (-want +got):\n%s", diff)
 			}
 			if choice.Output.Checksum() != tc.chosen.Checksum() || choice.Output.Plan.ID != tc.chosen.Plan.ID {
@@ -210,8 +211,8 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 }
 
 func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	old := publish(t, one)
 	old.checkpoint.Spec.Content += "# more"
 	choice, refusal := selection.Choose(web, snapshot(t, publish(t, two), old), intentFor(two).Output())
@@ -224,8 +225,8 @@ func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
 }
 
 func TestChoose_IgnoresUnreadCheckpoint(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	old := publish(t, one)
 	snap := snapshot(t, publish(t, two), old)
 	delete(snap.Checkpoints, old.checkpoint.Name)

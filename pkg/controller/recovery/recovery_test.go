@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"errors"
@@ -11,9 +11,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // While rendering fails, existing pods keep serving, and new pods must not stay NotReady. See
@@ -21,20 +24,20 @@ import (
 // haproxytech/kubernetes-ingress#443 and #722.
 func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
-		two := siteOutput(t, "two")
+		one := fleettest.SiteOutput(t, "one")
+		two := fleettest.SiteOutput(t, "two")
 		env := newTestEnv(t, publish(t, two), publish(t, one))
 		env.excluded = []string{"job (has ended)"}
-		a := env.add("a", configuredState(t, two))
-		b := env.add("b", configuredState(t, two))
-		c := env.add("c", bootstrapState())
+		a := env.add("a", fleettest.ConfiguredState(t, two))
+		b := env.add("b", fleettest.ConfiguredState(t, two))
+		c := env.add("c", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			if diff := cmp.Diff([]int{0, 0, 1}, []int{a.Applies, b.Applies, c.Applies}); diff != "" {
 				t.Errorf("applies of a, b and c (-want +got):\n%s", diff)
 			}
 			// The pod must receive exactly the published files.
-			if diff := cmp.Diff(fileStates(two), c.State.Files); diff != "" {
+			if diff := cmp.Diff(fleettest.FileStates(two), c.State.Files); diff != "" {
 				t.Errorf("files (-want +got):\n%s", diff)
 			}
 			if c.State.RunningPlanID != two.Plan.ID {
@@ -67,15 +70,15 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 
 func TestRecovery_ReadsNoObjectsWithoutBootstrapPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.add("a", configuredState(t, one))
+		env.add("a", fleettest.ConfiguredState(t, one))
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(5 * time.Minute)
 			if env.store.reads != 0 || env.checks != 0 || running.gauge() != 0 || len(env.recordedEvents()) > 0 || len(env.activations) > 0 {
 				t.Errorf("reads %d, checks %d, gauge %v, events %q, want none", env.store.reads, env.checks, running.gauge(), env.recordedEvents())
 			}
-			env.add("b", bootstrapState())
+			env.add("b", fleettest.BootstrapState())
 			running.Wake()
 			env.advanceTime(time.Second)
 			if got := env.agent("b").Applies; got != 1 {
@@ -87,9 +90,9 @@ func TestRecovery_ReadsNoObjectsWithoutBootstrapPod(t *testing.T) {
 
 func TestRecovery_StartsFleetOfOnlyBootstrapPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
 		for i := range 100 {
-			env.add(fmt.Sprintf("pod-%d", i), bootstrapState()).Delay = time.Second
+			env.add(fmt.Sprintf("pod-%d", i), fleettest.BootstrapState()).Delay = time.Second
 		}
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(10 * time.Second)
@@ -111,10 +114,10 @@ func TestRecovery_StartsFleetOfOnlyBootstrapPods(t *testing.T) {
 
 func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		bad := env.add("bad", bootstrapState())
-		good := env.add("good", bootstrapState())
+		bad := env.add("bad", fleettest.BootstrapState())
+		good := env.add("good", fleettest.BootstrapState())
 		bad.Rejects = fakeagent.RejectAll("cannot bind socket, password hunter22")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(rejectedRetryDelay - time.Second)
@@ -149,12 +152,12 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 
 func TestRecovery_ReportsUnresolvedApplyWithoutRepeatingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		fresh := env.add("new", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		fresh := env.add("new", fleettest.BootstrapState())
 		fresh.DropResponse = true
 		fresh.FailReads = 1 << 20
 		env.runBlocked(t, func(running *runningFleet) {
-			env.advanceTime(resolveTimeout + time.Second)
+			env.advanceTime(client.ApplyTimeout + time.Second)
 			if !strings.Contains(strings.Join(env.recordedEvents(), "\n"), "PodNotStarted: pod new: no response to the request to apply the checkpoint: connection reset") {
 				t.Errorf("events = %q, want PodNotStarted", env.recordedEvents())
 			}
@@ -184,11 +187,11 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one := siteOutput(t, "one")
+				one := fleettest.SiteOutput(t, "one")
 				env := newTestEnv(t, publish(t, one))
-				pods := []*fakeAgent{env.add("new", bootstrapState())}
+				pods := []*fakeAgent{env.add("new", fleettest.BootstrapState())}
 				for i := range tc.floors[1:] {
-					pods = append(pods, env.add(fmt.Sprintf("old-%d", i), configuredState(t, one)))
+					pods = append(pods, env.add(fmt.Sprintf("old-%d", i), fleettest.ConfiguredState(t, one)))
 				}
 				env.duringCheck = func() {
 					for i, floor := range tc.floors {
@@ -214,13 +217,13 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 
 func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		slow := env.add("slow", bootstrapState())
+		slow := env.add("slow", fleettest.BootstrapState())
 		slow.Delay = 8 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			fresh := env.add("fresh", bootstrapState())
+			fresh := env.add("fresh", fleettest.BootstrapState())
 			running.Wake()
 			env.advanceTime(time.Second)
 			if fresh.Applies != 1 || slow.Applies != 0 {
@@ -232,13 +235,13 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 			}
 			// A start that takes longer than callTimeout blocks other pods, but no event advises
 			// deleting the slow pod.
-			stuck := env.add("stuck", bootstrapState())
+			stuck := env.add("stuck", fleettest.BootstrapState())
 			env.with(func() { stuck.Delay = time.Minute })
 			running.Wake()
 			env.advanceTime(time.Second)
 			stuck.With(func() { stuck.Hang = true })
 			env.advanceTime(15 * time.Second)
-			late := env.add("late", bootstrapState())
+			late := env.add("late", fleettest.BootstrapState())
 			running.Wake()
 			env.advanceTime(15 * time.Second)
 			if late.Applies != 0 || len(env.recordedEvents()) != 1 || !strings.Contains(env.health, "PodStarting: pod stuck") {
@@ -250,9 +253,9 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 
 func TestRecovery_WaitsForStartingAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		fresh := env.add("fresh", bootstrapState())
-		late := env.add("late", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		fresh := env.add("fresh", fleettest.BootstrapState())
+		late := env.add("late", fleettest.BootstrapState())
 		late.Down = errors.New("connection refused")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(3 * time.Second)
@@ -272,11 +275,11 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 	// Stop the first term at a different point of recovery in each iteration.
 	for at := range 40 {
 		synctest.Test(t, func(t *testing.T) {
-			one := siteOutput(t, "one")
+			one := fleettest.SiteOutput(t, "one")
 			env := newTestEnv(t, publish(t, one))
-			a := env.add("a", configuredState(t, one))
-			b := env.add("b", bootstrapState())
-			c := env.add("c", bootstrapState())
+			a := env.add("a", fleettest.ConfiguredState(t, one))
+			b := env.add("b", fleettest.BootstrapState())
+			c := env.add("c", fleettest.BootstrapState())
 			b.Delay = 50 * time.Millisecond
 			c.Delay = 150 * time.Millisecond
 			first := env.startFleet()
@@ -298,9 +301,9 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 
 func TestRecovery_StartsPodsIfLeaseWriteFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
 		env.activateErr = errors.New("quota")
-		fresh := env.add("new", bootstrapState())
+		fresh := env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			if fresh.Applies != 1 || running.gauge() != 1 {
@@ -314,9 +317,9 @@ func TestRecovery_StartsPodsIfLeaseWriteFails(t *testing.T) {
 // it.
 func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		a := env.add("a", bootstrapState())
+		a := env.add("a", fleettest.BootstrapState())
 		env.activateErr = errors.New("the API server is unreachable")
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Minute)
@@ -334,12 +337,12 @@ func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 
 func TestRecovery_ReportsActiveOnceForMultiplePods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.add("a", bootstrapState())
+		env.add("a", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
-			env.add("b", bootstrapState())
+			env.add("b", fleettest.BootstrapState())
 			env.with(func() { env.excluded = []string{"c (no IP address)"} })
 			running.Wake()
 			env.advanceTime(time.Minute)
@@ -368,17 +371,17 @@ func (e *testEnv) wantActive(t *testing.T, running *runningFleet, checksum strin
 }
 
 func TestRecovery_IsNotActiveIfRecheckStartsNoPod(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	changes := map[string]func(env *testEnv){
-		"another pod disagrees": func(env *testEnv) { env.add("a", configuredState(t, two)) },
+		"another pod disagrees": func(env *testEnv) { env.add("a", fleettest.ConfiguredState(t, two)) },
 		"the pod is gone":       func(env *testEnv) { env.remove("new") },
 	}
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, one))
-				env.add("new", bootstrapState())
+				env.add("new", fleettest.BootstrapState())
 				env.duringCheck = func() { change(env) }
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(time.Minute)
@@ -390,8 +393,8 @@ func TestRecovery_IsNotActiveIfRecheckStartsNoPod(t *testing.T) {
 }
 
 func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	tests := []struct {
 		name string
 		// between runs after the first term, which has epoch 5, has started a pod from one.
@@ -402,7 +405,7 @@ func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
 		{name: "the pod is gone", between: func(env *testEnv) { env.remove("new") }},
 		{name: "a render confirmed the same output", between: func(env *testEnv) { env.intent.Recorded = fencing.Position{Epoch: 5, Sequence: 1} }},
 		{name: "the pod missed a later output", want: one.Checksum(), between: func(env *testEnv) {
-			for _, o := range []*Prepared{prepared(t, one, 1), prepared(t, two, 2)} {
+			for _, o := range []*fleet.Prepared{prepared(t, one, 1), prepared(t, two, 2)} {
 				env.intent.Record(fencing.Output{PlanID: o.Plan.ID, Checksum: o.Checksum(), Position: fencing.Position{Epoch: 5, Sequence: o.Sequence}})
 			}
 		}},
@@ -411,8 +414,8 @@ func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, one))
-				env.add("a", configuredState(t, one))
-				env.add("new", bootstrapState())
+				env.add("a", fleettest.ConfiguredState(t, one))
+				env.add("new", fleettest.BootstrapState())
 				env.runBlocked(t, func(*runningFleet) { env.advanceTime(time.Second) })
 				tc.between(env)
 				env.epoch = 6

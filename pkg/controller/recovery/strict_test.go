@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"strings"
@@ -6,22 +6,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			old := publish(t, siteOutput(t, "one"))
-			newest := siteOutput(t, "two")
+			old := publish(t, fleettest.SiteOutput(t, "one"))
+			newest := fleettest.SiteOutput(t, "two")
 			old.checkpoint.Spec.Content += "# more"
 			env := newTestEnv(t, publish(t, newest), old)
 			env.intent = intentFor(newest)
 			env.strict.Store(strict)
-			fresh := env.add("new", bootstrapState())
+			fresh := env.add("new", fleettest.BootstrapState())
 			env.runBlocked(t, func(*runningFleet) {
 				env.advanceTime(time.Minute)
 				events := strings.Join(env.recordedEvents(), "\n")
@@ -49,14 +48,14 @@ func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				running := siteOutput(t, "one")
+				running := fleettest.SiteOutput(t, "one")
 				env := newTestEnv(t, publish(t, running))
 				if tc.outrun {
-					running = siteOutput(t, "two")
+					running = fleettest.SiteOutput(t, "two")
 				}
 				env.intent = intentFor(running)
 				env.strict.Store(tc.strict)
-				env.add("a", configuredState(t, running))
+				env.add("a", fleettest.ConfiguredState(t, running))
 				env.runBlocked(t, func(*runningFleet) {
 					env.advanceTime(3 * eventRepeatInterval)
 					want := selection.EventUnavailable + ": Checkpoint " + env.intent.Checksum + ": " + string(checkpoint.ReasonIntentOutranCheckpoint)
@@ -72,8 +71,8 @@ func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
 func TestEmitEvent_RepeatsUnlessStrict(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			deps := Dependencies{Sink: newTestEnv(t), Strict: func() bool { return strict }}
-			f := New(Settings{Template: web}, deps, NewMetrics(prometheus.NewRegistry()))
+			config := Config{Sink: newTestEnv(t), Strict: func() bool { return strict }}
+			f := &Recovery{config: config}
 			f.emitEvent(selection.EventActive, "key", "note")
 			time.Sleep(eventRepeatInterval)
 			if repeated := f.emitEvent(selection.EventActive, "key", "note"); repeated == strict {

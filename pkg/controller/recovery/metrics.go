@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"github.com/prometheus/client_golang/prometheus"

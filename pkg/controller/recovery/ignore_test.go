@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"errors"
@@ -14,12 +14,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-// outputWithServer returns siteOutput with a backend whose only server has the given address.
+// outputWithServer returns fleettest.SiteOutput with a backend whose only server has the given address.
 func outputWithServer(t *testing.T, version, address string) *checkpoint.Output {
 	t.Helper()
-	o := siteOutput(t, version)
+	o := fleettest.SiteOutput(t, version)
 	text := "backend app\n    server s1 " + address + ":80\n"
 	backend := plan.Backend{
 		Name: "app", Shape: plan.ShapeDynamic, Servers: []plan.Server{{Name: "s1", Address: address, Port: 80}},
@@ -45,27 +47,27 @@ func outputWithServer(t *testing.T, version, address string) *checkpoint.Output 
 
 // addRunning adds a pod that received the output with the given token.
 func (e *testEnv) addRunning(name string, o *checkpoint.Output, epoch, sequence uint64) *fakeAgent {
-	state := configuredState(e.t, o)
+	state := fleettest.ConfiguredState(e.t, o)
 	state.AppliedToken = api.Token{LeaderEpoch: epoch, RenderSeq: sequence}
-	state.AppliedPlan = prepared(e.t, o, 0).blob
+	state.AppliedPlan, _ = o.EncodedPlan() // ConfiguredState has encoded it
 	return e.add(name, state)
 }
 
 // addSilent adds a pod whose agent never responds.
-func (e *testEnv) addSilent(name string, status PodStatus) *fakeAgent {
-	a := e.add(name, bootstrapState())
+func (e *testEnv) addSilent(name string, status fleet.PodStatus) *fakeAgent {
+	a := e.add(name, fleettest.BootstrapState())
 	a.Hang = true
 	a.pod.Status = status
 	return a
 }
 
-func notReadyNow() PodStatus { return PodStatus{NotReady: true, NotReadySince: time.Now()} }
+func notReadyNow() fleet.PodStatus { return fleet.PodStatus{NotReady: true, NotReadySince: time.Now()} }
 
 func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 	const image = "example.com/haproxy:typo"
 	intended := outputWithServer(t, "one", "10.0.0.2")
 	earlier := outputWithServer(t, "one", "10.0.0.1")
-	stuck := PodStatus{NotReady: true, NeverStarted: true, MissingImage: image}
+	stuck := fleet.PodStatus{NotReady: true, NeverStarted: true, MissingImage: image}
 	tests := []struct {
 		name string
 		// add adds the pod "odd". The intent was recorded at epoch 3 and sequence 10.
@@ -80,22 +82,22 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 			ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodUnreachable,
 			mentions: "cannot pull image " + image + ". Correct the image or its pull secret. For details, run: kubectl describe pod -n ns odd"},
 		{name: "only the agent runs", add: func(env *testEnv) {
-			env.add("odd", modifiedState(bootstrapState(), func(s *api.State) {
+			env.add("odd", modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 				s.WorkerStatus = api.WorkerAbsent
 				s.HAProxy = api.HAProxy{}
 			})).pod.Status = stuck
 		}, ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodWorkerUnknown, mentions: image},
 		{name: "HAProxy runs although the status says that it never started", add: func(env *testEnv) {
-			env.addRunning("odd", earlier, 3, 11).pod.Status = PodStatus{NotReady: true, NeverStarted: true}
+			env.addRunning("odd", earlier, 3, 11).pod.Status = fleet.PodStatus{NotReady: true, NeverStarted: true}
 		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "lost node", add: func(env *testEnv) { env.addSilent("odd", notReadyNow()) },
 			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable, mentions: "kubectl delete pod -n ns odd --force"},
-		{name: "not Ready without a transition time", add: func(env *testEnv) { env.addSilent("odd", PodStatus{NotReady: true}) },
+		{name: "not Ready without a transition time", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{NotReady: true}) },
 			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
 		{name: "not Ready according to a clock that is ahead", add: func(env *testEnv) {
-			env.addSilent("odd", PodStatus{NotReady: true, NotReadySince: time.Now().Add(time.Hour)})
+			env.addSilent("odd", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(time.Hour)})
 		}, ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
-		{name: "Ready and silent", add: func(env *testEnv) { env.addSilent("odd", PodStatus{}) }, refusal: checkpoint.ReasonPodUnreachable},
+		{name: "Ready and silent", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{}) }, refusal: checkpoint.ReasonPodUnreachable},
 		{name: "not Ready and responding", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11).pod.Status = notReadyNow() },
 			refusal: checkpoint.ReasonPodOnAnotherPlan},
 		{name: "not Ready and foreign", add: func(env *testEnv) {
@@ -113,7 +115,7 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 					env := newTestEnv(t, publish(t, intended))
 					env.strict.Store(strict)
 					env.intent.Recorded = fencing.Position{Epoch: 3, Sequence: 10}
-					fresh := env.add("new", bootstrapState())
+					fresh := env.add("new", fleettest.BootstrapState())
 					tc.add(env)
 					env.runBlocked(t, func(running *runningFleet) {
 						env.advanceTime(time.Minute)
@@ -148,9 +150,9 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 	for _, hang := range []bool{false, true} {
 		for marked := range 15 {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-				fresh := env.add("new", bootstrapState())
-				lost := env.addSilent("lost", PodStatus{})
+				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+				fresh := env.add("new", fleettest.BootstrapState())
+				lost := env.addSilent("lost", fleet.PodStatus{})
 				lost.Hang = hang
 				lost.Down = errors.New("no route to host")
 				env.runBlocked(t, func(running *runningFleet) {
@@ -177,9 +179,9 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 
 func TestRecovery_WaitsOnceForIgnoredPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		fresh := env.add("new", bootstrapState())
-		env.addSilent("lost", PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		fresh := env.add("new", fleettest.BootstrapState())
+		env.addSilent("lost", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(notReadyTimeout + time.Millisecond)
 			if fresh.applyCount() != 1 {
@@ -191,15 +193,15 @@ func TestRecovery_WaitsOnceForIgnoredPod(t *testing.T) {
 
 func TestRecovery_RechecksIgnoredPod(t *testing.T) {
 	changes := map[string]func(env *testEnv){
-		"it becomes Ready":   func(env *testEnv) { env.with(func() { env.agents["lost:9444"].pod.Status = PodStatus{} }) },
+		"it becomes Ready":   func(env *testEnv) { env.with(func() { env.agents["lost:9444"].pod.Status = fleet.PodStatus{} }) },
 		"strict mode is set": func(env *testEnv) { env.strict.Store(true) },
 	}
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-				fresh := env.add("new", bootstrapState())
-				env.addSilent("lost", PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
+				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+				fresh := env.add("new", fleettest.BootstrapState())
+				env.addSilent("lost", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
 				env.duringCheck = func() { change(env) }
 				env.runBlocked(t, func(*runningFleet) {
 					env.advanceTime(time.Minute)
@@ -214,10 +216,10 @@ func TestRecovery_RechecksIgnoredPod(t *testing.T) {
 
 func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		late := env.add("late", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		late := env.add("late", fleettest.BootstrapState())
 		late.Down = errors.New("connection refused")
-		late.pod.Status = PodStatus{NotReady: true, NeverStarted: true}
+		late.pod.Status = fleet.PodStatus{NotReady: true, NeverStarted: true}
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(3 * time.Second)
 			late.With(func() { late.Down = nil })
@@ -231,9 +233,9 @@ func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 
 func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		lost := env.addSilent("lost", PodStatus{})
+		lost := env.addSilent("lost", fleet.PodStatus{})
 		refused := "False PodUnreachable " + one.Checksum() + " [lost]"
 		accepted := "True Recoverable " + one.Checksum() + " []"
 		env.runRehearsing(t, func(running *runningFleet) {
@@ -247,20 +249,5 @@ func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 			env.advanceTime(20 * time.Second)
 			env.wantRehearsals(t, "in strict mode", refused, accepted, refused)
 		})
-	})
-}
-
-func TestDeploy_ReadinessChangeSyncsNoPod(t *testing.T) {
-	env := newEnvWithPods(t, "a")
-	inTerm(t, env, func(t *testing.T, f *Fleet) {
-		f.Deploy(rendered(t, 1, "one"))
-		env.advanceTime(time.Second)
-		a := env.agent("a")
-		env.with(func() { a.pod.Status = notReadyNow() })
-		f.Wake()
-		env.advanceTime(time.Second)
-		if len(env.reports) != 1 {
-			t.Errorf("%d reports, want 1", len(env.reports))
-		}
 	})
 }

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"errors"
@@ -9,16 +9,18 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestServed(t *testing.T) {
 	// Version N of the site has the map row "host-N".
-	first := publish(t, siteOutput(t, "1"))
-	second := publish(t, siteOutput(t, "2"))
+	first := publish(t, fleettest.SiteOutput(t, "1"))
+	second := publish(t, fleettest.SiteOutput(t, "2"))
 	damaged := &storedCheckpoint{output: first.output, checkpoint: first.checkpoint} // its files are missing
 	running := func(version string, sequence uint64) *api.State {
-		output := siteOutput(t, version)
-		state := configuredState(t, output)
+		output := fleettest.SiteOutput(t, version)
+		state := fleettest.ConfiguredState(t, output)
 		encoded, err := output.Plan.Marshal()
 		if err != nil {
 			t.Fatal(err)
@@ -28,7 +30,7 @@ func TestServed(t *testing.T) {
 		return state
 	}
 	planLost := modifiedState(running("4", 9), func(s *api.State) { s.AppliedPlanStored = false })
-	disowned := modifiedState(bootstrapState(), func(s *api.State) { s.Phase = api.PhaseDisowned })
+	disowned := modifiedState(fleettest.BootstrapState(), func(s *api.State) { s.Phase = api.PhaseDisowned })
 	type checkpoints = []*storedCheckpoint
 	type pods = []*api.State
 	tests := []struct {
@@ -43,9 +45,9 @@ func TestServed(t *testing.T) {
 		wantTable, wantCheckpoint string
 		wantErr                   bool
 	}{
-		{name: "first installation", pods: pods{bootstrapState()}},
+		{name: "first installation", pods: pods{fleettest.BootstrapState()}},
 		{name: "newest token", pods: pods{running("1", 1), running("3", 3), running("2", 2)}, checkpoints: checkpoints{first}, wantTable: "3", wantCheckpoint: "1"},
-		{name: "checkpoint", checkpoints: checkpoints{second, first}, pods: pods{bootstrapState()}, wantTable: "2", wantCheckpoint: "2"},
+		{name: "checkpoint", checkpoints: checkpoints{second, first}, pods: pods{fleettest.BootstrapState()}, wantTable: "2", wantCheckpoint: "2"},
 		{name: "older intent", checkpoints: checkpoints{second, first}, intended: first, wantTable: "2", wantCheckpoint: "1"},
 		{name: "canary and another pod", pods: pods{running("3", 3), running("2", 2)}, canary: true, wantTable: "2"},
 		{name: "canary and checkpoint", pods: pods{running("3", 3)}, checkpoints: checkpoints{first}, canary: true, wantTable: "1", wantCheckpoint: "1"},
@@ -57,7 +59,7 @@ func TestServed(t *testing.T) {
 		{name: "pod lost its plan", pods: pods{planLost}, wantErr: true},
 		{name: "newest pod lost its plan", pods: pods{planLost, running("1", 1)}, wantTable: "1"},
 		{name: "disowned pod", pods: pods{disowned}, wantErr: true},
-		{name: "damaged checkpoint", checkpoints: checkpoints{damaged}, pods: pods{bootstrapState()}},
+		{name: "damaged checkpoint", checkpoints: checkpoints{damaged}, pods: pods{fleettest.BootstrapState()}},
 		{name: "damaged checkpoint and configured pod", checkpoints: checkpoints{damaged}, pods: pods{running("1", 1)}, wantTable: "1"},
 		{name: "pod of the old UID", pods: pods{running("1", 1)}, recreated: true, wantTable: "1"},
 		{name: "checkpoint of the old UID", checkpoints: checkpoints{first}, recreated: true, wantTable: "1", wantCheckpoint: "1"},
@@ -75,7 +77,7 @@ func TestServed(t *testing.T) {
 					}
 				}
 				if tc.extra != "" {
-					a := env.add("extra", bootstrapState())
+					a := env.add("extra", fleettest.BootstrapState())
 					a.Hang = true
 					a.pod.Status.NotReady = tc.extra == "not ready"
 				}
@@ -88,16 +90,17 @@ func TestServed(t *testing.T) {
 				if tc.apiDown {
 					env.leaseErr = errors.New("connection refused")
 				}
-				f := New(Settings{Template: template}, Dependencies{Agents: env, Term: env, Haptic: env.store.haptic, Core: env.store.core, Pods: env.discovered}, nil)
+				pods := fleet.New(fleet.Settings{Template: template}, fleet.Dependencies{Agents: env, Term: env, Pods: env.discovered})
+				f := &Recovery{fleet: pods, config: Config{Template: template, Term: env, Haptic: env.store.haptic, Core: env.store.core}}
 				began := time.Now()
 				served, err := f.Served(t.Context(), canary)
-				if took := time.Since(began); (err != nil) != tc.wantErr || took > fetchTimeout {
+				if took := time.Since(began); (err != nil) != tc.wantErr || took > 3*time.Second {
 					t.Fatalf("Served() took %s, error = %v, want an error: %t", took, err, tc.wantErr)
 				}
 				if (served.Table == nil) != (tc.wantTable == "") || served.Table != nil && !served.Table.HasRow("maps/hosts.map", "host-"+tc.wantTable) {
 					t.Errorf("the table is not that of version %q", tc.wantTable)
 				}
-				if c := served.Checkpoint; (c == nil) != (tc.wantCheckpoint == "") || c != nil && c.ID() != siteOutput(t, tc.wantCheckpoint).ID() {
+				if c := served.Checkpoint; (c == nil) != (tc.wantCheckpoint == "") || c != nil && c.ID() != fleettest.SiteOutput(t, tc.wantCheckpoint).ID() {
 					t.Errorf("the checkpoint is not that of version %q", tc.wantCheckpoint)
 				}
 			})

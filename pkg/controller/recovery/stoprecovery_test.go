@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"context"
@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		slow := env.add("slow", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		slow := env.add("slow", fleettest.BootstrapState())
 		slow.Delay = 30 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
@@ -27,7 +29,7 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 			if took := time.Since(began); slow.Applies != 1 || took < 20*time.Second {
 				t.Errorf("StopRecovery() returned after %v with %d applies, want it to wait for the apply", took, slow.Applies)
 			}
-			fresh := env.add("fresh", bootstrapState())
+			fresh := env.add("fresh", fleettest.BootstrapState())
 			running.SetRenderError("RenderFailed", "again")
 			running.Wake()
 			env.advanceTime(5 * time.Minute)
@@ -40,8 +42,8 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 
 func TestStopRecovery_DoesNotWaitForRemovedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, siteOutput(t, "one")))
-		lost := env.add("lost", bootstrapState())
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		lost := env.add("lost", fleettest.BootstrapState())
 		lost.DropResponse = true
 		lost.FailReads = 1 << 20
 		env.runBlocked(t, func(running *runningFleet) {
@@ -70,7 +72,7 @@ func TestStopRecovery_DoesNotWaitForRemovedPod(t *testing.T) {
 }
 
 func TestStopRecovery_PreventsPendingStart(t *testing.T) {
-	one := siteOutput(t, "one")
+	one := fleettest.SiteOutput(t, "one")
 	for name, place := range map[string]func(env *testEnv, cancel func()){
 		"while stored objects are read":      func(env *testEnv, cancel func()) { env.store.onChildren = cancel },
 		"during the HAProxy check":           func(env *testEnv, cancel func()) { env.duringCheck = cancel },
@@ -80,8 +82,8 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, publish(t, one))
-				env.add("a", configuredState(t, one))
-				fresh := env.add("new", bootstrapState())
+				env.add("a", fleettest.ConfiguredState(t, one))
+				fresh := env.add("new", fleettest.BootstrapState())
 				running := env.startFleet()
 				synctest.Wait()
 				began := time.Now()
@@ -106,9 +108,9 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 
 func TestRecovery_StaysActiveUntilNewOutputConverges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
-		env.add("new", bootstrapState())
+		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
 			if err := running.StopRecovery(context.Background()); err != nil {

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,15 +15,16 @@ import (
 
 	hapticfake "github.com/holdfast-project/holdfast/generated/clientset/versioned/fake"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-// newReadOnlyFleet returns a Fleet that can only read stored objects.
-func newReadOnlyFleet(haptic *hapticfake.Clientset, core *corefake.Clientset) *Fleet {
-	return New(Settings{Template: web}, Dependencies{Haptic: haptic, Core: core}, NewMetrics(prometheus.NewRegistry()))
+// newReadOnlyRecovery returns a Recovery that can only read stored objects.
+func newReadOnlyRecovery(haptic *hapticfake.Clientset, core *corefake.Clientset) *Recovery {
+	return &Recovery{config: Config{Template: web, Haptic: haptic, Core: core}}
 }
 
 func TestListChildren_ListsEachKindOnce(t *testing.T) {
-	one := publish(t, siteOutput(t, "one"))
+	one := publish(t, fleettest.SiteOutput(t, "one"))
 	haptic := hapticfake.NewSimpleClientset()
 	core := corefake.NewSimpleClientset(
 		secretOf(one), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: web.Namespace, Name: "another-owners"}})
@@ -35,7 +35,7 @@ func TestListChildren_ListsEachKindOnce(t *testing.T) {
 			}
 		}
 	}
-	children, err := newReadOnlyFleet(haptic, core).listChildren(context.Background())
+	children, err := newReadOnlyRecovery(haptic, core).listChildren(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestListChildren_ListsEachKindOnce(t *testing.T) {
 		v1alpha1.KindMapFile:     "host-one backend\n",
 		v1alpha1.KindGeneralFile: "HTTP/1.0 503 Down\r\n\r\n",
 		// The Secret's actual data is returned, regardless of its checksum annotation.
-		v1alpha1.KindSecret: "-----BEGIN PRIVATE KEY-----\n" + keyLine + "\n",
+		v1alpha1.KindSecret: "-----BEGIN PRIVATE KEY-----\n" + fleettest.KeyLine + "\n",
 	}
 	if diff := cmp.Diff(want, got); diff != "" || len(children) != len(want) {
 		t.Errorf("%d children (-want +got):\n%s", len(children), diff)
@@ -70,7 +70,7 @@ func TestListChildren_ErrorNamesKind(t *testing.T) {
 			forbid := func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("forbidden") }
 			haptic.PrependReactor("list", resource, forbid)
 			core.PrependReactor("list", resource, forbid)
-			children, err := newReadOnlyFleet(haptic, core).listChildren(context.Background())
+			children, err := newReadOnlyRecovery(haptic, core).listChildren(context.Background())
 			if err == nil || !strings.Contains(err.Error(), "listing ") || children != nil {
 				t.Errorf("listChildren() = %v, %v, want no children and an error that names the kind", children, err)
 			}
@@ -79,7 +79,7 @@ func TestListChildren_ErrorNamesKind(t *testing.T) {
 }
 
 func TestGetHAProxyCfg_NotFoundIsNotAnError(t *testing.T) {
-	f := newReadOnlyFleet(hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset())
+	f := newReadOnlyRecovery(hapticfake.NewSimpleClientset(), corefake.NewSimpleClientset())
 	if cfg, err := f.getHAProxyCfg(context.Background(), "gone"); cfg != nil || err != nil {
 		t.Errorf("getHAProxyCfg() = %v, %v, want nil, nil", cfg, err)
 	}

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"context"
@@ -19,31 +19,32 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // checkPodCreation checks whether Kubernetes could create another pod like the named one. It
 // returns a refusal if the pod's ReplicaSet or DaemonSet is failing to create pods or if a
 // ResourceQuota would reject the next pod. The error reports objects that could not be read.
-func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection.Refusal, readErr error) {
-	pod, err := f.deps.Core.CoreV1().Pods(f.settings.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
+func (r *Recovery) checkPodCreation(ctx context.Context, name string) (_ *selection.Refusal, readErr error) {
+	pod, err := r.config.Core.CoreV1().Pods(r.config.Template.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("getting pod %s: %w", name, err)
 	}
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "ReplicaSet" {
-		refusal, err := f.checkReplicaSets(ctx, owner.Name)
+		refusal, err := r.checkReplicaSets(ctx, owner.Name)
 		if refusal != nil {
 			return refusal, nil
 		}
 		readErr = err
 	}
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
-		refusal, err := f.checkDaemonSets(ctx)
+		refusal, err := r.checkDaemonSets(ctx)
 		if refusal != nil {
 			return refusal, nil
 		}
 		readErr = err
 	}
-	quotas, err := f.deps.Core.CoreV1().ResourceQuotas(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	quotas, err := r.config.Core.CoreV1().ResourceQuotas(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, errors.Join(readErr, fmt.Errorf("listing ResourceQuotas: %w", err))
 	}
@@ -58,14 +59,14 @@ func (f *Fleet) checkPodCreation(ctx context.Context, name string) (_ *selection
 
 // checkReplicaSets returns a refusal if the named ReplicaSet or another one of the fleet fails to create pods. That
 // includes the ReplicaSet of a new pod template while the old pods still run.
-func (f *Fleet) checkReplicaSets(ctx context.Context, name string) (*selection.Refusal, error) {
-	sets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+func (r *Recovery) checkReplicaSets(ctx context.Context, name string) (*selection.Refusal, error) {
+	sets, err := r.config.Core.AppsV1().ReplicaSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing ReplicaSets: %w", err)
 	}
 	for i := range sets.Items {
 		set := &sets.Items[i]
-		if refusal := replicaFailure(set); refusal != nil && (set.Name == name || f.selects(&set.Spec.Template)) {
+		if refusal := replicaFailure(set); refusal != nil && (set.Name == name || r.selects(&set.Spec.Template)) {
 			return refusal, nil
 		}
 	}
@@ -73,29 +74,29 @@ func (f *Fleet) checkReplicaSets(ctx context.Context, name string) (*selection.R
 }
 
 // selects reports whether the pods of a pod template belong to the fleet.
-func (f *Fleet) selects(template *corev1.PodTemplateSpec) bool {
-	return f.deps.Selector().Matches(labels.Set(template.Labels))
+func (r *Recovery) selects(template *corev1.PodTemplateSpec) bool {
+	return r.config.Selector().Matches(labels.Set(template.Labels))
 }
 
 // PodsDesired is false if the fleet has ReplicaSets or DaemonSets, and none of them asks for a pod. Without any, the
 // podSelector may be wrong, so it is true.
-func (f *Fleet) PodsDesired(ctx context.Context) (bool, error) {
-	replicaSets, err := f.deps.Core.AppsV1().ReplicaSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+func (r *Recovery) PodsDesired(ctx context.Context) (bool, error) {
+	replicaSets, err := r.config.Core.AppsV1().ReplicaSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return false, fmt.Errorf("listing ReplicaSets: %w", err)
 	}
-	daemonSets, err := f.deps.Core.AppsV1().DaemonSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+	daemonSets, err := r.config.Core.AppsV1().DaemonSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return false, fmt.Errorf("listing DaemonSets: %w", err)
 	}
 	var desired []int32
 	for _, set := range replicaSets.Items {
-		if f.selects(&set.Spec.Template) {
+		if r.selects(&set.Spec.Template) {
 			desired = append(desired, ptr.Deref(set.Spec.Replicas, 1))
 		}
 	}
 	for _, set := range daemonSets.Items {
-		if f.selects(&set.Spec.Template) {
+		if r.selects(&set.Spec.Template) {
 			desired = append(desired, set.Status.DesiredNumberScheduled)
 		}
 	}
@@ -107,7 +108,7 @@ func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 	for _, c := range set.Status.Conditions {
 		if c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue {
 			return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
-				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, Truncate(c.Message, maxVerdictBytes)),
+				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, fleet.Truncate(c.Message, fleet.MaxVerdictBytes)),
 				Remedy:  "Fix the cause, which is usually a ResourceQuota or an admission policy"}
 		}
 	}
@@ -116,22 +117,22 @@ func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 
 // checkDaemonSets returns a refusal if a DaemonSet of the fleet has had no pod for one of its nodes
 // for longer than pendingGrace. Unlike a ReplicaSet, it reports a rejected pod only in an event.
-func (f *Fleet) checkDaemonSets(ctx context.Context) (*selection.Refusal, error) {
-	sets, err := f.deps.Core.AppsV1().DaemonSets(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{})
+func (r *Recovery) checkDaemonSets(ctx context.Context) (*selection.Refusal, error) {
+	sets, err := r.config.Core.AppsV1().DaemonSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing DaemonSets: %w", err)
 	}
 	i := slices.IndexFunc(sets.Items, func(set appsv1.DaemonSet) bool {
-		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && f.selects(&set.Spec.Template)
+		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && r.selects(&set.Spec.Template)
 	})
 	if i < 0 {
-		f.podsMissingSince = time.Time{}
+		r.podsMissingSince = time.Time{}
 		return nil, nil
 	}
-	if f.podsMissingSince.IsZero() {
-		f.podsMissingSince = time.Now()
+	if r.podsMissingSince.IsZero() {
+		r.podsMissingSince = time.Now()
 	}
-	if time.Since(f.podsMissingSince) < pendingGrace {
+	if time.Since(r.podsMissingSince) < pendingGrace {
 		return nil, nil
 	}
 	set := &sets.Items[i]
@@ -155,13 +156,13 @@ func IsStuckInPending(pod *corev1.Pod) bool {
 // checkPendingPods returns a refusal if a selected pod has been Pending without an IP address for
 // longer than pendingGrace. If no pod is running, it also checks the matching ReplicaSets and
 // DaemonSets.
-func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
-	selector := f.deps.Selector()
-	counted, excluded := f.deps.Pods()
+func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
+	selector := r.config.Selector()
+	counted, excluded := r.config.Pods()
 	if len(counted) > 0 && len(excluded) == 0 || labels.MatchesNothing(selector) {
 		return nil, nil
 	}
-	pods, err := f.deps.Core.CoreV1().Pods(f.settings.Template.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector.String()})
+	pods, err := r.config.Core.CoreV1().Pods(r.config.Template.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector.String()})
 	if err != nil {
 		return nil, fmt.Errorf("listing pods: %w", err)
 	}
@@ -176,16 +177,16 @@ func (f *Fleet) checkPendingPods(ctx context.Context) (*selection.Refusal, error
 			}
 		}
 		return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure, Pods: []string{pod.Name},
-			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, Truncate(reason, maxVerdictBytes)),
+			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, fleet.Truncate(reason, fleet.MaxVerdictBytes)),
 			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
 	}
 	if len(counted) > 0 {
 		return nil, nil
 	}
-	if refusal, err := f.checkReplicaSets(ctx, ""); refusal != nil || err != nil {
+	if refusal, err := r.checkReplicaSets(ctx, ""); refusal != nil || err != nil {
 		return refusal, err
 	}
-	return f.checkDaemonSets(ctx)
+	return r.checkDaemonSets(ctx)
 }
 
 // quotaApplies reports whether the quota's scopes match the pod.

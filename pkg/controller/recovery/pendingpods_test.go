@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"strings"
@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func (e *testEnv) wantLastRehearsal(t *testing.T, when string, want checkpoint.Reason) {
@@ -30,7 +31,7 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 	for name, beside := range map[string]bool{"with a running pod": true, "without a running pod": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one := siteOutput(t, "one")
+				one := fleettest.SiteOutput(t, "one")
 				env := newTestEnv(t, publish(t, one))
 				pending := &corev1.Pod{ObjectMeta: meta("b", "ReplicaSet", "web-1"), Status: corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
 					Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes are available: 3 Insufficient memory.",
@@ -38,7 +39,7 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 				pending.CreationTimestamp = metav1.NewTime(time.Now().Add(-10 * time.Minute))
 				pods := []*corev1.Pod{pending}
 				if beside {
-					env.add("a", configuredState(t, one))
+					env.add("a", fleettest.ConfiguredState(t, one))
 					pods = append(pods, &corev1.Pod{ObjectMeta: meta("a", "ReplicaSet", "web-1")})
 				}
 				for _, pod := range pods {
@@ -70,7 +71,7 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 // After the last pod is gone, only its ReplicaSet shows that no pod can be created.
 func TestRehearsal_ReportsReplicaFailureWithoutPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one := siteOutput(t, "one")
+		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		set := &appsv1.ReplicaSet{ObjectMeta: meta("web-1", "", ""), Status: appsv1.ReplicaSetStatus{Conditions: []appsv1.ReplicaSetCondition{{
 			Type: appsv1.ReplicaSetReplicaFailure, Status: corev1.ConditionTrue, Message: "failed quota: team",
@@ -91,13 +92,13 @@ func TestRehearsal_ReportsDaemonSetThatCannotCreatePods(t *testing.T) {
 	for name, running := range map[string]int32{"with a running pod": 1, "without a running pod": 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one := siteOutput(t, "one")
+				one := fleettest.SiteOutput(t, "one")
 				env := newTestEnv(t, publish(t, one))
 				set := &appsv1.DaemonSet{ObjectMeta: meta("web", "", ""), Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 2, CurrentNumberScheduled: running}}
 				set.Spec.Template.Labels = map[string]string{"app": "proxy"}
 				objects := []runtime.Object{set}
 				if running > 0 {
-					env.add("a", configuredState(t, one))
+					env.add("a", fleettest.ConfiguredState(t, one))
 					objects = append(objects, &corev1.Pod{ObjectMeta: meta("a", "DaemonSet", "web")})
 				}
 				for _, object := range objects {

@@ -1,12 +1,10 @@
-package fleet
+package recovery
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,13 +14,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func TestCheckAgreement_SinglePod(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	target := prepared(t, one, 0)
-	configured := configuredState(t, one)
+	configured := fleettest.ConfiguredState(t, one)
 	soon := time.Now()
 	tests := []struct {
 		name  string
@@ -44,8 +44,8 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 			s.RunningPlanID = two.Plan.ID
 			s.RunningPlanProof = "sha256:00"
 		})},
-		{name: "a bootstrap pod does not block recovery", state: bootstrapState()},
-		{name: "another plan", state: configuredState(t, two), want: checkpoint.ReasonPodOnAnotherPlan, mentions: two.Plan.ID},
+		{name: "a bootstrap pod does not block recovery", state: fleettest.BootstrapState()},
+		{name: "another plan", state: fleettest.ConfiguredState(t, two), want: checkpoint.ReasonPodOnAnotherPlan, mentions: two.Plan.ID},
 		{name: "another plan under the same ID", state: modifiedState(configured, func(s *api.State) {
 			s.AppliedPlanProof = "sha256:00"
 		}), want: checkpoint.ReasonPodOnAnotherPlan, mentions: "proof"},
@@ -76,7 +76,7 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 		{name: "an invariant violation", state: modifiedState(configured, func(s *api.State) {
 			s.InvariantViolation = "disk_is_the_desired_set"
 		}), want: checkpoint.ReasonPodViolating, mentions: "disk_is_the_desired_set"},
-		{name: "a bootstrap pod with an invariant violation", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap pod with an invariant violation", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.InvariantViolation = "x"
 		}), want: checkpoint.ReasonPodViolating},
 		{name: "a disowned pod", state: modifiedState(configured, func(s *api.State) {
@@ -86,16 +86,16 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 		{name: "a foreign worker", state: modifiedState(configured, func(s *api.State) {
 			s.WorkerStatus = api.WorkerForeign
 		}), age: time.Minute, want: checkpoint.ReasonPodWorkerUnknown, mentions: `"foreign"`},
-		{name: "a bootstrap pod without a worker", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap pod without a worker", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.WorkerStatus = api.WorkerAbsent
 		}), age: time.Minute, want: checkpoint.ReasonPodWorkerUnknown},
-		{name: "a bootstrap pod whose worker is still starting", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap pod whose worker is still starting", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.WorkerStatus = api.WorkerAbsent
 		}), age: time.Second, want: checkpoint.ReasonPodWorkerUnknown, quiet: true},
 		{name: "a state that was not verified", state: modifiedState(configured, func(s *api.State) {
 			s.Verified = false
 		}), want: checkpoint.ReasonPodUnverified},
-		{name: "a bootstrap state that was not verified", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap state that was not verified", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.Verified = false
 		}), want: checkpoint.ReasonPodUnverified},
 		{name: "another template's pod", state: modifiedState(configured, func(s *api.State) {
@@ -104,13 +104,13 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 		{name: "another template's pod that rejects the state request", err: fmt.Errorf("reading: %w", &client.ConflictError{
 			Pod: "a", Conflict: api.Conflict{Reason: api.ReasonWrongTemplate, TemplateUID: "other-uid"},
 		}), age: time.Second, want: checkpoint.ReasonPodForeign, mentions: "other-uid"},
-		{name: "another template's bootstrap pod", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "another template's bootstrap pod", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.TemplateUID = "other-uid"
 		}), want: checkpoint.ReasonPodForeign},
-		{name: "a bootstrap phase with a token", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap phase with a token", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.AppliedToken = api.Token{LeaderEpoch: 1}
 		}), want: checkpoint.ReasonPodContradictory},
-		{name: "a bootstrap phase with a last good plan", state: modifiedState(bootstrapState(), func(s *api.State) {
+		{name: "a bootstrap phase with a last good plan", state: modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 			s.LKGPlanID = "x"
 		}), want: checkpoint.ReasonPodContradictory},
 		{name: "a configured phase without a plan", state: modifiedState(configured, func(s *api.State) {
@@ -131,8 +131,8 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			fleet := []observation{{pod: Pod{Namespace: "ns", Name: "a", UID: "a-uid"}, state: tc.state, err: tc.err, age: tc.age, starting: tc.starting}}
-			_, refusals := checkAgreement(fleet, web.UID, target)
+			observed := []observation{{pod: fleet.Pod{Namespace: "ns", Name: "a", UID: "a-uid"}, state: tc.state, err: tc.err, age: tc.age, starting: tc.starting}}
+			_, refusals := checkAgreement(observed, web.UID, target)
 			got := mergeRefusals(refusals)
 			if tc.want == "" {
 				if got != nil {
@@ -154,38 +154,38 @@ func TestCheckAgreement_SinglePod(t *testing.T) {
 }
 
 func TestCheckAgreement_MultiplePods(t *testing.T) {
-	one := siteOutput(t, "one")
-	two := siteOutput(t, "two")
+	one := fleettest.SiteOutput(t, "one")
+	two := fleettest.SiteOutput(t, "two")
 	target := prepared(t, one, 0)
 	at := func(name string, s *api.State) observation {
-		return observation{pod: Pod{Name: name, UID: name}, state: s, age: time.Minute}
+		return observation{pod: fleet.Pod{Name: name, UID: name}, state: s, age: time.Minute}
 	}
 	tests := []struct {
 		name      string
-		fleet     []observation
+		observed  []observation
 		bootstrap []string
 		refusals  []checkpoint.Reason
 	}{
 		{name: "no pod", bootstrap: []string{}, refusals: []checkpoint.Reason{}},
 		{name: "only bootstrap pods",
-			fleet:     []observation{at("b", bootstrapState()), at("a", bootstrapState())},
+			observed:  []observation{at("b", fleettest.BootstrapState()), at("a", fleettest.BootstrapState())},
 			bootstrap: []string{"a", "b"}, refusals: []checkpoint.Reason{}},
 		{name: "agreeing pods beside a bootstrap pod",
-			fleet:     []observation{at("a", configuredState(t, one)), at("b", bootstrapState())},
+			observed:  []observation{at("a", fleettest.ConfiguredState(t, one)), at("b", fleettest.BootstrapState())},
 			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{}},
 		{name: "mixed plans",
-			fleet:     []observation{at("a", configuredState(t, one)), at("b", bootstrapState()), at("c", configuredState(t, two))},
+			observed:  []observation{at("a", fleettest.ConfiguredState(t, one)), at("b", fleettest.BootstrapState()), at("c", fleettest.ConfiguredState(t, two))},
 			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{checkpoint.ReasonPodOnAnotherPlan}},
 		{name: "unreachable pods are reported before mismatches",
-			fleet: []observation{
-				at("a", configuredState(t, two)), at("b", bootstrapState()), {pod: Pod{Name: "c", UID: "c"}, age: time.Minute},
-				{pod: Pod{Name: "d", UID: "d"}, age: time.Second},
+			observed: []observation{
+				at("a", fleettest.ConfiguredState(t, two)), at("b", fleettest.BootstrapState()), {pod: fleet.Pod{Name: "c", UID: "c"}, age: time.Minute},
+				{pod: fleet.Pod{Name: "d", UID: "d"}, age: time.Second},
 			},
 			bootstrap: []string{"b"}, refusals: []checkpoint.Reason{checkpoint.ReasonPodUnreachable, checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodStarting}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			bootstrap, refusals := checkAgreement(tc.fleet, web.UID, target)
+			bootstrap, refusals := checkAgreement(tc.observed, web.UID, target)
 			if diff := cmp.Diff(tc.bootstrap, names(bootstrap)); diff != "" {
 				t.Errorf("bootstrap pods (-want +got):\n%s", diff)
 			}
@@ -197,11 +197,11 @@ func TestCheckAgreement_MultiplePods(t *testing.T) {
 }
 
 func TestMergeRefusals_ListsOtherPods(t *testing.T) {
-	var fleet []observation
+	var observed []observation
 	for i := range maxDetailedPods + 3 {
-		fleet = append(fleet, observation{pod: Pod{Name: fmt.Sprintf("pod-%02d", i), UID: fmt.Sprint(i)}, age: time.Minute})
+		observed = append(observed, observation{pod: fleet.Pod{Name: fmt.Sprintf("pod-%02d", i), UID: fmt.Sprint(i)}, age: time.Minute})
 	}
-	_, refusals := checkAgreement(fleet, web.UID, nil)
+	_, refusals := checkAgreement(observed, web.UID, nil)
 	f := mergeRefusals(refusals)
 	if len(f.OtherPods) != maxDetailedPods+1 || !strings.Contains(f.OtherPods[0], "pod-01") || f.OtherPods[maxDetailedPods] != "and 2 more" {
 		t.Errorf("also = %q, want %d pods from pod-01 on, and 2 more", f.OtherPods, maxDetailedPods)
@@ -218,34 +218,5 @@ func TestRefusalRank_IsUniqueAndOnlyForPodReasons(t *testing.T) {
 	}
 	if refusalRank(&selection.Refusal{Reason: checkpoint.ReasonGateRefused}) >= 0 {
 		t.Errorf("a reason that is not about pods has a rank")
-	}
-}
-
-func TestDescribeError_OmitsVariableDetails(t *testing.T) {
-	dial := func(port int) error {
-		return fmt.Errorf("GET /v1/state: %w", &net.OpError{
-			Op: "read", Net: "tcp", Source: &net.TCPAddr{Port: port}, Err: syscall.ECONNRESET,
-		})
-	}
-	tests := []struct {
-		name string
-		err  error
-		want string
-	}{
-		{name: "the local port is omitted", err: dial(40001), want: "read: connection reset by peer"},
-		{name: "a different local port gives the same text", err: dial(40002), want: "read: connection reset by peer"},
-		{name: "a timeout", err: fmt.Errorf("x: %w", context.DeadlineExceeded), want: "request timed out"},
-		{name: "an error response",
-			err:  fmt.Errorf("x: %w", &client.StatusError{Status: 503, Detail: api.ErrorDetail{Stage: "startup", Message: "not yet"}}),
-			want: `status 503 at stage "startup": not yet`},
-		{name: "any other error is unwrapped", err: fmt.Errorf("after 3.14 s: %w", errors.New("handshake")), want: "handshake"},
-		{name: "no error", want: "no response"},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			if got := describeError(tc.err); got != tc.want {
-				t.Errorf("describeError() = %q, want %q", got, tc.want)
-			}
-		})
 	}
 }

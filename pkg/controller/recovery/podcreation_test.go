@@ -1,11 +1,10 @@
-package fleet
+package recovery
 
 import (
 	"strings"
 	"testing"
 	"testing/synctest"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,6 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func meta(name, ownerKind, owner string) metav1.ObjectMeta {
@@ -85,9 +87,9 @@ func TestRehearsal_DetectsPodCreationFailures(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one := siteOutput(t, "one")
+				one := fleettest.SiteOutput(t, "one")
 				env := newTestEnv(t, publish(t, one))
-				env.add("a", configuredState(t, one))
+				env.add("a", fleettest.ConfiguredState(t, one))
 				pod := &corev1.Pod{ObjectMeta: meta("a", "ReplicaSet", "web-1"), Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Resources: sized}}}}
 				if tc.bare {
 					pod.Spec.Containers[0].Resources = corev1.ResourceRequirements{}

@@ -1,4 +1,4 @@
-package fleet
+package recovery
 
 import (
 	"context"
@@ -7,29 +7,35 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"k8s.io/apimachinery/pkg/util/wait"
+
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 const (
 	// minRehearsalInterval is the minimum time between two rehearsals, because each one reads all
 	// stored objects. It is also the delay before a term's first rehearsal.
 	minRehearsalInterval = 5 * time.Second
+	// observeInterval is how often Observe discovers the pods.
+	observeInterval = time.Second
 	// checkpointGrace is the time that pods and the publisher may normally take from a deployment
-	// to its checkpoint, in addition to Settings.PublishInterval.
+	// to its checkpoint, in addition to Config.PublishInterval.
 	checkpointGrace = 10 * time.Second
 )
 
 // Rehearse runs dry runs of recovery until ctx is canceled at the end of the term. Each one
 // determines whether a replacement pod would start if rendering failed now. Call it in a separate
 // goroutine from Run, so that it never delays a deployment or a recovery.
-func (f *Fleet) Rehearse(ctx context.Context) {
-	defer f.metrics.Ready.Reset()
+func (r *Recovery) Rehearse(ctx context.Context) {
+	defer r.metrics.Ready.Reset()
 	delay := minRehearsalInterval // use a timer for the first rehearsal, because an empty fleet never changes
 	for {
 		select {
@@ -40,119 +46,125 @@ func (f *Fleet) Rehearse(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.podsChanged:
-		case <-f.deps.Promoted:
+		case <-r.changed:
+		case <-r.config.Promoted:
 		case <-time.After(delay - minRehearsalInterval):
 		}
-		delay = f.rehearseOnce(ctx)
+		delay = r.rehearseOnce(ctx)
 	}
+}
+
+// Observe replaces Run and Rehearse for a read-only Fleet. It rehearses recovery until ctx is canceled, starting at once.
+func (r *Recovery) Observe(ctx context.Context) {
+	r.fleet.SyncMembers(ctx)
+	var discovery sync.WaitGroup
+	defer discovery.Wait()
+	discovery.Go(func() { wait.Until(func() { r.fleet.SyncMembers(ctx) }, observeInterval, ctx.Done()) })
+	r.rehearseOnce(ctx)
+	r.Rehearse(ctx)
 }
 
 // rehearseOnce runs the recovery checks without applying anything and records the result. It
 // returns the time until the next rehearsal if nothing changes.
-func (f *Fleet) rehearseOnce(ctx context.Context) time.Duration {
+func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	// 1. Determine what recovery would do with the current pods and stored objects.
-	fleet := f.observePods(ctx, f.rehearsalOptions())
-	result, err := f.dryRunRecovery(ctx, fleet)
+	observed := r.observePods(ctx, r.maxStateAge())
+	result, err := r.dryRunRecovery(ctx, observed)
 	refusal, refused := errors.AsType[*selection.Refusal](err)
 	if ctx.Err() != nil || err != nil && !refused {
-		return f.settings.DriftInterval // a fenced term shuts itself down
+		return r.config.DriftInterval // a fenced term shuts itself down
 	}
 
 	// 2. Keep the previous result if the refusal is transient, for example because a pod is
 	//    starting or the checkpoint of a recent deployment is not yet overdue.
 	if !refused {
-		f.refusedSince = time.Time{}
-	} else if wait := f.untilOverdue(); wait > 0 || refusal.Transient || refusal.Reason == checkpoint.ReasonSnapshotChanged {
+		r.refusedSince = time.Time{}
+	} else if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Reason == checkpoint.ReasonSnapshotChanged {
 		return max(wait, minRehearsalInterval)
 	}
 
 	// 3. Record the result. A read error or an incomplete check makes it Unknown, because another
 	//    leader might succeed.
-	result.Ignored = describeIgnored(fleet)
+	result.Ignored = describeIgnored(observed)
 	result.Since = time.Now().UTC().Truncate(time.Second)
-	result.Epoch = f.deps.Term.Epoch()
+	result.Epoch = r.config.Term.Epoch()
 	if refused {
-		refusal.Remedy = f.rehearsalRemedy(refusal)
+		refusal.Remedy = r.rehearsalRemedy(refusal)
 		result.Answer = fencing.RehearsalFalse
 		result.Reason = string(refusal.Reason)
 		result.Pods = refusal.Pods
 		result.Checksum = refusal.Checksum
-		result.Message = Truncate(refusal.Text()+formatOtherRefusals(refusal), MaxNoteBytes)
+		result.Message = fleet.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 		switch refusal.Reason {
 		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonGateUnknown:
 			result.Answer = fencing.RehearsalUnknown
 		}
 	}
 	if refused && refusal.Unrestorable {
-		f.deps.Sink.OnStoredOutputChecked(refusal.Error())
+		r.config.Sink.OnStoredOutputChecked(refusal.Error())
 	} else if result.Answer != fencing.RehearsalUnknown && result.Reason != string(checkpoint.ReasonNoIntent) {
-		f.deps.Sink.OnStoredOutputChecked("") // pods and HAProxy are checked after the stored objects
+		r.config.Sink.OnStoredOutputChecked("") // pods and HAProxy are checked after the stored objects
 	}
 	switch result.Answer {
 	case fencing.RehearsalTrue:
-		f.metrics.Ready.WithLabelValues().Set(1)
+		r.metrics.Ready.WithLabelValues().Set(1)
 	case fencing.RehearsalFalse:
-		f.metrics.Ready.WithLabelValues().Set(0)
+		r.metrics.Ready.WithLabelValues().Set(0)
 	default:
-		f.metrics.Ready.Reset()
+		r.metrics.Ready.Reset()
 	}
-	f.deps.Sink.OnRehearsal(result)
-	return f.settings.DriftInterval
+	r.config.Sink.OnRehearsal(result)
+	return r.config.DriftInterval
 }
 
-// rehearsalOptions lets the agents rely on their last drift check. Drift checks begin with the term's first deployment.
-func (f *Fleet) rehearsalOptions() client.StateOptions {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	options := verifiedState
-	if f.deployed != nil {
-		options.MaxAge = f.settings.DriftInterval + callTimeout // the next check may be about to end
+// maxStateAge lets the agents rely on their last drift check. Drift checks begin with the term's first deployment.
+func (r *Recovery) maxStateAge() time.Duration {
+	if deployedAt, _ := r.fleet.LastDeployment(); deployedAt.IsZero() {
+		return 0
 	}
-	return options
+	return r.config.DriftInterval + callTimeout // the next check may be about to end
 }
 
 // untilOverdue returns how much longer a refusal may be attributed to a deployment in progress instead of being
 // reported. That period ends when the last deployment should have reached the pods and been stored as a checkpoint. If
 // deployments keep arriving, it ends once rehearsals have been refused for the same length of time.
-func (f *Fleet) untilOverdue() time.Duration {
-	if f.refusedSince.IsZero() {
-		f.refusedSince = time.Now()
+func (r *Recovery) untilOverdue() time.Duration {
+	if r.refusedSince.IsZero() {
+		r.refusedSince = time.Now()
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	grace := f.settings.PublishInterval + checkpointGrace
-	return min(time.Until(f.deployedAt.Add(grace)), time.Until(f.refusedSince.Add(grace)))
+	deployedAt, _ := r.fleet.LastDeployment()
+	grace := r.config.PublishInterval + checkpointGrace
+	return min(time.Until(deployedAt.Add(grace)), time.Until(r.refusedSince.Add(grace)))
 }
 
 // dryRunRecovery returns a positive result if a replacement pod would start now. The message lists
 // any caveats, such as objects that could not be read, after "; but ", which kubectl-retained
 // looks for. The error is a *selection.Refusal or wraps fencing.ErrFenced.
-func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencing.Rehearsal, error) {
-	d, err := f.selectCheckpoint(ctx, fleet, haproxycheck.Rehearsal)
+func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (fencing.Rehearsal, error) {
+	d, err := r.selectCheckpoint(ctx, observed, haproxycheck.Rehearsal)
 	if err != nil {
 		return fencing.Rehearsal{}, err
 	}
-	if refusal := f.checkSenders(d.Prepared); refusal != nil {
+	if refusal := r.checkSenders(d.Prepared); refusal != nil {
 		return fencing.Rehearsal{}, refusal
 	}
-	fleet = slices.DeleteFunc(slices.Clone(fleet), func(o observation) bool { return o.state == nil }) // ignored pods
-	samplePod := ""                                                                                    // any pod can serve as a model for the replacement
-	for _, o := range fleet {
+	observed = slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.state == nil }) // ignored pods
+	samplePod := ""                                                                                          // any pod can serve as a model for the replacement
+	for _, o := range observed {
 		// If a bootstrap pod has rejected the checkpoint, the next pod would reject it too.
-		if rejected, ok := errors.AsType[*rejectedError](d.rejectionFromState(o.state, nil)); ok && o.state.IsBootstrap() {
-			return fencing.Rehearsal{}, d.rejectionRefusal(o.pod, rejected)
+		if refusal := d.CheckNotRejected(o.pod, o.state); refusal != nil && o.state.IsBootstrap() {
+			return fencing.Rehearsal{}, refusal
 		}
 		samplePod = max(samplePod, o.pod.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	pending, readErr := f.checkPendingPods(ctx)
+	pending, readErr := r.checkPendingPods(ctx)
 	refusal := pending
 	if samplePod != "" {
 		// While other pods are running, a pending pod is only a caveat. A replacement would get
 		// the capacity of the pod it replaces.
-		refusal, err = f.checkPodCreation(ctx, samplePod)
+		refusal, err = r.checkPodCreation(ctx, samplePod)
 		readErr = errors.Join(readErr, err)
 	}
 	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
@@ -165,12 +177,12 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 		result.Pods = pending.Pods
 		caveat = "; but " + pending.Message
 	case readErr != nil:
-		caveat = "; but checking whether they can be created failed: " + truncateDetail(readErr.Error())
+		caveat = "; but checking whether they can be created failed: " + fleet.TruncateDetail(readErr.Error())
 	case samplePod == "":
 		caveat = "; but no pod is running, so it is unknown whether pods can be created"
 	}
 	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name) + caveat
-	if pods, text := d.findVersionMismatch(fleet); len(pods) > 0 {
+	if pods, text := d.findVersionMismatch(observed); len(pods) > 0 {
 		result.Reason = string(checkpoint.ReasonHAProxyDiffers)
 		result.Pods = pods
 		result.Message = text + caveat
@@ -181,10 +193,10 @@ func (f *Fleet) dryRunRecovery(ctx context.Context, fleet []observation) (fencin
 // findVersionMismatch returns up to maxListedPods pods whose HAProxy version differs from the
 // controller's, and a message. Those pods may reject an output that passed the check. The build
 // suffix of the controller's version is ignored.
-func (d *decision) findVersionMismatch(fleet []observation) (pods []string, text string) {
+func (d *decision) findVersionMismatch(observed []observation) (pods []string, text string) {
 	controllerVersion, _, _ := strings.Cut(d.haproxyVersion, "-")
 	podVersions := map[string]string{}
-	for _, o := range fleet {
+	for _, o := range observed {
 		if version := o.state.HAProxy.Version; version != "" && version != controllerVersion {
 			podVersions[o.pod.Name] = version
 		}
@@ -194,28 +206,21 @@ func (d *decision) findVersionMismatch(fleet []observation) (pods []string, text
 	}
 	pods = slices.Sorted(maps.Keys(podVersions))
 	return pods[:min(len(pods), maxListedPods)], fmt.Sprintf("%d of %d pods run a different HAProxy version than the controller, which validates outputs with %s: %s runs %s",
-		len(pods), len(fleet), controllerVersion, pods[0], podVersions[pods[0]])
+		len(pods), len(observed), controllerVersion, pods[0], podVersions[pods[0]])
 }
 
 // SetBlocked reports whether rendering is blocked. Unlike SetRenderError, it also applies to a term that has
 // deployed. A change triggers a rehearsal.
-func (f *Fleet) SetBlocked(blocked bool) {
-	if f.blocked.Swap(blocked) != blocked {
-		f.podsChanged.Raise()
+func (r *Recovery) SetBlocked(blocked bool) {
+	if r.blocked.Swap(blocked) != blocked {
+		r.changed.Raise()
 	}
-}
-
-// isBlocked is also true while a new leader searches for an invalid input.
-func (f *Fleet) isBlocked() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.blocked.Load() || f.renderErr != nil
 }
 
 // rehearsalRemedy returns the advice for a refused rehearsal. The remedy of a refusal assumes that rendering fails.
 // While rendering works, the leader resolves many refusals by itself.
-func (f *Fleet) rehearsalRemedy(refusal *selection.Refusal) string {
-	if f.isBlocked() {
+func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
+	if r.blocked.Load() || r.cause() != nil {
 		return refusal.Remedy
 	}
 	switch refusal.Reason {
@@ -227,4 +232,26 @@ func (f *Fleet) rehearsalRemedy(refusal *selection.Refusal) string {
 		return "The leader applies the current output to the pod. If this persists, check the template's DeploymentFailed events"
 	}
 	return refusal.Remedy
+}
+
+// SetEndpointsProblem reports why no sender can read endpoints, or nil if one can. The beginning and the end of a
+// problem trigger a rehearsal. Recovery itself ignores it, and lets each pod try.
+func (r *Recovery) SetEndpointsProblem(problem error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if (problem == nil) != (r.endpointsProblem == nil) {
+		r.changed.Raise()
+	}
+	r.endpointsProblem = problem
+}
+
+// checkSenders returns a refusal if a new pod would get no endpoints for the output.
+func (r *Recovery) checkSenders(o *fleet.Prepared) *selection.Refusal {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !endpoints.HasReferences(o.Configuration) || r.endpointsProblem == nil {
+		return nil
+	}
+	return &selection.Refusal{Reason: checkpoint.ReasonEndpointsUnavailable, Checksum: o.Checksum(), Remedy: fleet.RemedyEndpoints,
+		Message: "the output names Services, but no sender can read their endpoints: " + fleet.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
 }

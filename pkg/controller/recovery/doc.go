@@ -1,0 +1,26 @@
+// Package recovery decides whether bootstrap pods (pods that have never received an output) may start
+// from a checkpoint while rendering fails. It stops permanently before the term records an output.
+//
+// A pod receives a checkpoint only if all of the following were true immediately before:
+//
+//   - The term holds both Leases, and the recorded intent matches the checkpoint.
+//   - The checkpoint was read from the API server, passes full verification, and has a receipt.
+//   - Every configured pod reports that it runs exactly that plan with exactly its files.
+//     Outside strict mode, pods that serve no traffic or run the output of a canary are ignored.
+//   - The controller's current HAProxy binary accepts the output.
+//   - The pod has never received an output.
+//
+// Otherwise recovery is refused with one of a fixed set of reasons. The refusal names the pod or
+// object, the expected and actual state, and a remedy. Recovery never sends an output to a
+// configured pod.
+//
+// # Rehearsal
+//
+// A rehearsal is a dry run of recovery. It makes the same decision before an outage, starts no
+// pod, and reports anything that would block recovery.
+//
+// # Limitations
+//
+// Recovery repairs no stored objects. Recovered routes and certificates are as old as the checkpoint.
+// There is no override if the intent is newer than every checkpoint.
+package recovery

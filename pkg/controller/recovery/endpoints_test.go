@@ -1,0 +1,81 @@
+package recovery
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
+)
+
+func outputWithService(t *testing.T) *checkpoint.Output {
+	reference := endpoints.Reference{Key: endpoints.Key{Namespace: "shop", Service: "web", Port: "80"}}
+	return fleettest.SiteOutput(t, "one\nbackend shop\n    # "+reference.Comment())
+}
+
+func TestRecovery_MissingEndpointsAreReportedAndRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		fresh := env.add("new", fleettest.BootstrapState())
+		env.withoutSender.Store(true)
+		env.runBlocked(t, func(*runningFleet) {
+			env.advanceTime(time.Minute)
+			if events := strings.Join(env.recordedEvents(), "\n"); strings.Count(events, "EndpointsUnavailable: pod new") != 1 {
+				t.Errorf("events = %q, want one EndpointsUnavailable", events)
+			}
+			env.withoutSender.Store(false)
+			env.advanceTime(fleet.EndpointsRetryDelay)
+			if fresh.applyCount() != 1 {
+				t.Error("the pod was not started")
+			}
+		})
+	})
+}
+
+func TestAgentWithoutStreams_IsNeverSentReferences(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		output := outputWithService(t)
+		env := newTestEnv(t, publish(t, output))
+		old := env.add("old", fleettest.BootstrapState())
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Minute)
+			if err := running.StopRecovery(t.Context()); err != nil {
+				t.Error(err)
+			}
+			running.Deploy(prepared(t, output, 1))
+			env.advanceTime(time.Minute)
+			if len(old.Manifests) > 0 {
+				t.Errorf("%d applies were sent", len(old.Manifests))
+			}
+			for _, reported := range []string{strings.Join(env.recordedEvents(), "\n"), env.entries()["old"]} {
+				if want := "does not accept endpoint streams; upgrade the agent's image"; !strings.Contains(reported, want) {
+					t.Errorf("reported %q, want %q", reported, want)
+				}
+			}
+		})
+	})
+}
+
+func TestRehearsal_NeedsSenderOnlyIfOutputNamesServices(t *testing.T) {
+	for want, output := range map[string]*checkpoint.Output{"EndpointsUnavailable": outputWithService(t), "Recoverable": fleettest.SiteOutput(t, "one")} {
+		synctest.Test(t, func(t *testing.T) {
+			env := newTestEnv(t, publish(t, output))
+			env.runRehearsing(t, func(running *runningFleet) {
+				expect := func(problem error, reason string) {
+					running.SetEndpointsProblem(problem)
+					env.advanceTime(minRehearsalInterval)
+					if last := env.rehearsals[len(env.rehearsals)-1]; last.Reason != reason {
+						t.Errorf("with problem %v, the rehearsal is %+v, want %s", problem, last, reason)
+					}
+				}
+				expect(errors.New("forbidden"), want)
+				expect(nil, "Recoverable")
+			})
+		})
+	}
+}

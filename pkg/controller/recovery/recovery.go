@@ -1,0 +1,371 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+const (
+	// minAttemptInterval is the minimum time between two recovery attempts, regardless of how
+	// often discovery triggers them.
+	minAttemptInterval = 200 * time.Millisecond
+	// transientRetryDelay is the retry delay after a transient refusal, such as a pod that is
+	// still starting.
+	transientRetryDelay = 500 * time.Millisecond
+	// recoveryRetryDelay is the default delay after an attempt that started pods or was refused.
+	recoveryRetryDelay = 5 * time.Second
+	// rejectedRetryDelay is the retry delay for a pod whose HAProxy rejected the checkpoint. An
+	// immediate retry would be rejected again.
+	rejectedRetryDelay = time.Minute
+	// idleInterval is the time between attempts when there is nothing to do. Discovery can trigger
+	// an attempt sooner.
+	idleInterval = time.Minute
+	// callTimeout limits one state request to an agent or one request to the API server.
+	callTimeout = 10 * time.Second
+)
+
+// renderError describes why rendering fails.
+type renderError struct{ reason, message string }
+
+// Term is the leadership term that authorizes a recovery. It is implemented by election.Term.
+type Term interface {
+	fleet.Term
+	// SetActiveRecovery records on the retained-state Lease that recovery is active, or that it
+	// has ended if active is nil.
+	SetActiveRecovery(ctx context.Context, active *fencing.ActiveRecovery) error
+}
+
+// Sink receives the results of a Recovery and of its Fleet. Its methods must not block or call either.
+type Sink interface {
+	fleet.Sink
+	// Health sets the recovery status message. An empty text clears it.
+	Health(text string)
+	// OnStoredOutputChecked is called after a rehearsal has verified the stored objects. problem
+	// says why the intended output cannot be restored from them. It is empty if it can.
+	OnStoredOutputChecked(problem string)
+	// OnRehearsal is called with the result of each rehearsal that has one.
+	OnRehearsal(result fencing.Rehearsal)
+}
+
+// Config holds the settings, clients and callbacks of a Recovery.
+type Config struct {
+	Template checkpoint.Template
+	// DriftInterval is that of the Fleet, and also the time between rehearsals.
+	DriftInterval time.Duration
+	// PublishInterval is the minimum time between two checkpoints.
+	PublishInterval time.Duration
+	Term            Term
+	Sink            Sink
+	// Haptic and Core must read directly from the API server, never from a cache.
+	Haptic versioned.Interface
+	Core   kubernetes.Interface
+	Pods   func() (counted []fleet.Pod, excluded []string)
+	// Selector returns the label selector of the fleet's pods.
+	Selector func() labels.Selector
+	// Check validates a checkpoint with the current HAProxy binary. An error means that the check
+	// was canceled.
+	Check func(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
+	// Promoted receives a notification when a checkpoint was promoted.
+	Promoted <-chan struct{}
+	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
+	// term. It must not block.
+	Strict func() bool
+	// Keys reads the keys that authenticate the intent's canary.
+	Keys func(ctx context.Context) (fencing.Keys, error)
+}
+
+// Recovery recovers the pods of one Fleet, and rehearses that. Its methods are safe for concurrent use.
+type Recovery struct {
+	fleet   *fleet.Fleet
+	config  Config
+	metrics *Metrics
+	// changed triggers a rehearsal. It is the Fleet's PodsChanged.
+	changed wakeup.Signal
+	// blocked is true while the leader cannot render.
+	blocked atomic.Bool
+
+	mu sync.Mutex
+	// renderErr and endpointsProblem are the last arguments of SetRenderError and SetEndpointsProblem.
+	renderErr        *renderError
+	endpointsProblem error
+
+	// Only Run accesses the fields in this group. strict is the last seen value of Config.Strict.
+	strict      bool
+	lastAttempt time.Time
+	// active is the desired value of Intent.Active, or nil if no checkpoint is in use. activeDirty
+	// is true until that value has been written to the Lease.
+	active      *fencing.ActiveRecovery
+	activeDirty bool
+	// reported holds the time at which each event was last sent, by reason and deduplication key.
+	reported map[[2]string]time.Time
+
+	// Only Rehearse accesses these. They are zero, or the times since which all rehearsals have been refused, and have
+	// seen a DaemonSet without a pod for one of its nodes.
+	refusedSince, podsMissingSince time.Time
+}
+
+// New returns a Recovery that starts no pod until SetRenderError is called.
+func New(f *fleet.Fleet, config Config, metrics *Metrics) *Recovery {
+	config.DriftInterval = cmp.Or(config.DriftInterval, fleet.DefaultDriftInterval)
+	return &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, strict: config.Strict()}
+}
+
+// Run runs the Fleet, with a step of recovery after each discovery, until ctx is canceled at the end of the term.
+func (r *Recovery) Run(ctx context.Context) {
+	// The next term decides for itself whether to recover. Its claim clears the active recovery on
+	// the Lease, and it reports the recovery again if a pod still runs the checkpoint.
+	defer r.metrics.Active.Set(0)
+	defer r.setHealth("")
+	defer context.AfterFunc(r.fleet.RecoveryContext(), func() { r.setHealth("") })()
+	recoveryCtx, cancel := context.WithCancel(klog.NewContext(r.fleet.RecoveryContext(), klog.FromContext(ctx)))
+	defer context.AfterFunc(ctx, cancel)()
+	defer cancel()
+	r.fleet.Run(ctx, func() time.Duration { return r.syncRecovery(ctx, recoveryCtx) })
+}
+
+// cause returns why rendering fails, or nil if no recovery is needed or it has been stopped.
+func (r *Recovery) cause() *renderError {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.fleet.RecoveryContext().Err() != nil {
+		return nil
+	}
+	return r.renderErr
+}
+
+// SetRenderError starts recovery, or updates its cause. Call it when a render fails or its output
+// is rejected and the term has no accepted output yet. It does nothing after StopRecovery.
+func (r *Recovery) SetRenderError(reason, message string) {
+	next := renderError{reason: reason, message: message}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.fleet.RecoveryContext().Err() == nil && (r.renderErr == nil || *r.renderErr != next) {
+		r.renderErr = &next
+		r.fleet.Wake()
+	}
+}
+
+// syncRecovery attempts or finishes recovery as needed and returns the time until the next call is
+// due. ctx lasts for the term. recoveryCtx is also canceled by StopRecovery.
+func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration {
+	if strict := r.config.Strict(); strict != r.strict {
+		r.strict = strict
+		r.changed.Raise()
+	}
+	renderErr := r.cause()
+	_, converged := r.fleet.LastDeployment()
+	switch wait := time.Until(r.lastAttempt.Add(minAttemptInterval)); {
+	case converged:
+		return r.finishRecovery(ctx)
+	case renderErr == nil:
+		return idleInterval
+	case wait > 0:
+		return wait
+	}
+	outcome, delay := r.attemptRecovery(ctx, recoveryCtx, *renderErr)
+	r.metrics.Attempts.WithLabelValues(outcome).Inc()
+	r.lastAttempt = time.Now()
+	return delay
+}
+
+// attemptRecovery starts bootstrap pods from the checkpoint that matches the intent, or reports
+// why it cannot. It returns the outcome label for Metrics.Attempts and the delay until the next
+// attempt.
+func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr renderError) (outcome string, delay time.Duration) {
+	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
+	//    objects.
+	excluded := r.fleet.SyncMembers(ctx)
+	observed := r.observePods(recoveryCtx, 0)
+	refuse := func(refusal *selection.Refusal) (string, time.Duration) {
+		r.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(observed), excluded...))
+		return "refused", retryDelayFor(refusal)
+	}
+	resumed := r.resumeRecovery(recoveryCtx, observed, renderErr, excluded)
+	for _, refusal := range r.fleet.TakeStartFailures() {
+		refuse(refusal)
+	}
+	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
+	if len(bootstrap) == 0 && r.config.Strict() {
+		// ADR-0033 reports that no checkpoint qualifies even if no pod needs one yet.
+		_, err := r.selectCheckpoint(recoveryCtx, observed, haproxycheck.Recovery)
+		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && recoveryCtx.Err() == nil {
+			refuse(refusal)
+		}
+	}
+	due, wait := r.podsToStart(bootstrap)
+	switch {
+	case recoveryCtx.Err() != nil:
+		return "cancelled", idleInterval
+	case len(due) == 0:
+		if !resumed {
+			wait = min(wait, recoveryRetryDelay)
+		}
+		return "idle", r.handleIdle(recoveryCtx, len(bootstrap) == 0, refusals, min(wait, r.ignoredRetryDelay(observed)))
+	}
+
+	// 2. Select and verify the checkpoint, check that the fleet agrees on it, and validate it with
+	//    HAProxy.
+	d, err := r.selectCheckpoint(recoveryCtx, observed, haproxycheck.Recovery)
+	var refusal *selection.Refusal
+	switch {
+	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):
+		return "cancelled", idleInterval // a fenced term shuts itself down
+	case errors.As(err, &refusal):
+		return refuse(refusal)
+	}
+
+	// 3. Immediately before the applies, recheck everything that may have changed: the set of
+	//    pods, their states and the intent.
+	epoch := r.fleet.CurrentEpoch(recoveryCtx)
+	excluded = r.fleet.SyncMembers(ctx)
+	observed = r.observePods(recoveryCtx, 0, observed...)
+	bootstrap, err = r.confirmDecision(recoveryCtx, observed, d)
+	switch {
+	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):
+		return "cancelled", idleInterval
+	case errors.As(err, &refusal):
+		return refuse(refusal)
+	}
+
+	// 4. Start all pods concurrently. Each apply is conditional on the state that was just
+	//    confirmed.
+	due, _ = r.podsToStart(bootstrap)
+	launched := false
+	for _, o := range due {
+		launched = r.fleet.LaunchStart(ctx, fleet.Start{Pod: o.pod, State: o.state, Output: d.Prepared, Epoch: epoch, Done: r.onStartEnded}) || launched
+	}
+
+	// 5. Report the recovery only now, because the recheck could have refused it.
+	if launched {
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged}, observed, renderErr, excluded)
+	}
+	return "scheduled", recoveryRetryDelay
+}
+
+// podsToStart returns the bootstrap pods that can be started now, and the time until the next one
+// can be retried.
+func (r *Recovery) podsToStart(bootstrap []observation) (due []observation, wait time.Duration) {
+	members := r.fleet.Members()
+	wait = idleInterval
+	for _, o := range bootstrap {
+		switch m, known := members[o.pod.UID]; {
+		case !known || !m.StartBegan.IsZero():
+		case time.Until(m.RetryAfter) > 0:
+			wait = min(wait, time.Until(m.RetryAfter))
+		default:
+			due = append(due, o)
+		}
+	}
+	return due, wait
+}
+
+// onStartEnded counts the result of a start, and returns the delay before another one.
+func (r *Recovery) onStartEnded(refusal *selection.Refusal) time.Duration {
+	switch {
+	case refusal == nil:
+		r.metrics.Starts.WithLabelValues("started").Inc()
+		return 0
+	case refusal.Reason == checkpoint.ReasonPodRejected:
+		r.metrics.Starts.WithLabelValues("rejected").Inc()
+	default:
+		r.metrics.Starts.WithLabelValues("failed").Inc()
+	}
+	return retryDelayFor(refusal)
+}
+
+// ignoredRetryDelay returns the time until the ignored pods should be read again. They do not block
+// recovery, but they may turn out to be bootstrap pods.
+func (r *Recovery) ignoredRetryDelay(observed []observation) time.Duration {
+	wait := idleInterval
+	for _, o := range observed {
+		if refusal := o.validate(r.config.Template.UID); refusal != nil && o.ignored != "" {
+			wait = min(wait, retryDelayFor(refusal))
+		}
+	}
+	return wait
+}
+
+// resumeRecovery reports an active recovery if an earlier term started a pod from a checkpoint and
+// the pod still runs it. It returns false if it could not read the intent to find out.
+func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, renderErr renderError, excluded []string) bool {
+	// Only recovery applies an output with render sequence 0.
+	recovered := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool {
+		return o.validate(r.config.Template.UID) != nil || o.state.IsBootstrap() || o.state.AppliedToken.RenderSeq != 0
+	})
+	if r.active != nil || len(recovered) == 0 {
+		return true
+	}
+	intent, err := r.readIntent(ctx, "")
+	if err != nil {
+		return false
+	}
+	if checksum := recoveredChecksum(recovered, intent); checksum != "" {
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: checksum}, observed, renderErr, excluded)
+	}
+	return true
+}
+
+// recoveredChecksum returns the checksum of a checkpoint that one of the recovered pods runs,
+// preferably the intended one. It returns "" if there is none.
+func recoveredChecksum(recovered []observation, intent fencing.Intent) string {
+	// If the intent was recorded after the pod was recovered, a later render produced the same output and ended the
+	// recovery. That needed no apply, so the pod still has its recovery token and must not count as recovered.
+	recorded := api.Token{LeaderEpoch: intent.Recorded.Epoch, RenderSeq: intent.Recorded.Sequence}
+	if slices.ContainsFunc(recovered, func(o observation) bool {
+		return o.state.AppliedPlanID == intent.PlanID && !o.state.AppliedToken.Before(recorded)
+	}) {
+		return intent.Checksum
+	}
+	for _, entry := range intent.History {
+		if entry.PlanID != intent.PlanID && slices.ContainsFunc(recovered, func(o observation) bool { return o.state.AppliedPlanID == entry.PlanID }) {
+			return entry.Checksum
+		}
+	}
+	return ""
+}
+
+// handleIdle completes an attempt that has no pod to start and returns the delay until the next
+// one. The delay is short if some pod may still turn out to be a bootstrap pod, or if the active
+// recovery could not be written to the Lease.
+func (r *Recovery) handleIdle(ctx context.Context, noBootstrapPods bool, refusals []*selection.Refusal, wait time.Duration) time.Duration {
+	if !r.syncActiveRecovery(ctx) {
+		wait = min(wait, recoveryRetryDelay)
+	}
+	if noBootstrapPods {
+		r.setHealth(r.activeMessage())
+	}
+	for _, refusal := range refusals {
+		wait = min(wait, retryDelayFor(refusal))
+	}
+	return wait
+}
+
+func retryDelayFor(refusal *selection.Refusal) time.Duration {
+	switch {
+	case refusal.Transient:
+		return transientRetryDelay
+	case refusal.Reason == checkpoint.ReasonPodRejected:
+		return rejectedRetryDelay
+	case refusal.Reason == checkpoint.ReasonEndpointsUnavailable:
+		return fleet.EndpointsRetryDelay
+	}
+	return recoveryRetryDelay
+}

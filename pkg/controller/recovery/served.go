@@ -1,0 +1,104 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/routing"
+)
+
+// Served is what a leader can find out about the fleet before it has deployed anything.
+type Served struct {
+	// Table is nil, which is the empty table, if nothing is served.
+	Table *routing.Table
+	// Checkpoint is the intent's checkpoint, or else the newest verified checkpoint. It is nil if there is none.
+	Checkpoint *checkpoint.Output
+}
+
+// Served returns the routing table of the configured pod with the newest applied token, or else that of the newest
+// verified checkpoint. A pod that runs the trial of canary, which may be nil, is the last resort. A pod's TLS names are
+// known only as far as Served.Checkpoint has the same files.
+//
+// It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
+// known. The caller should retry later. Served changes nothing and does not depend on Run.
+func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, error) {
+	var stored storedOutputs
+	var storedErr error
+	var reads sync.WaitGroup
+	reads.Go(func() { stored, storedErr = r.readStoredOutputs(ctx) })
+	p, isTrial, podErr := r.fleet.ServedPlan(ctx, canary)
+	reads.Wait()
+	if storedErr != nil {
+		return Served{}, fmt.Errorf("reading the checkpoints: %w", storedErr)
+	}
+	served := Served{Checkpoint: cmp.Or(stored.intended, stored.newest)}
+	switch {
+	case ctx.Err() != nil:
+		return Served{}, ctx.Err()
+	case p != nil && (!isTrial || stored.newest == nil):
+		served.Table = routing.New(p, nil, routing.Of(served.Checkpoint, nil))
+	case stored.newest != nil:
+		served.Table = routing.Of(stored.newest, nil)
+	default:
+		return Served{}, podErr
+	}
+	return served, nil
+}
+
+// storedOutputs holds the newest checkpoint that passes verification, and the one that the intent can be recovered
+// from. Either may be nil.
+type storedOutputs struct{ newest, intended *checkpoint.Output }
+
+// readStoredOutputs also considers the checkpoints of a deleted template with the same name, as long as they have
+// not been garbage collected. It skips damaged checkpoints.
+func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
+	defer cancel()
+	template := r.config.Template
+	ordinary, err := r.getHAProxyCfg(ctx, checkpoint.OrdinaryName(template.Name))
+	if err != nil || ordinary == nil {
+		return stored, err
+	}
+	owner := convert.ControllerOwner(&ordinary.ObjectMeta)
+	template.UID = owner.UID
+	pointers, _ := convert.PointersAndPods(ordinary)
+	if len(pointers) == 0 || template.OwnerProblem(owner, ordinary.Namespace) != "" {
+		return stored, nil
+	}
+	intent, err := r.config.Term.Intent(ctx)
+	if err != nil {
+		return stored, err
+	}
+	want := intent.Output()
+	children, err := r.listChildren(ctx)
+	if err != nil {
+		return stored, err
+	}
+	for i, pointer := range pointers {
+		mayBeIntended := stored.intended == nil && pointer.Checksum == want.Checksum
+		if !mayBeIntended && (stored.newest != nil || i >= maxCheckpoints) {
+			continue
+		}
+		cfg, err := r.getHAProxyCfg(ctx, pointer.Name)
+		if err != nil {
+			return stored, err
+		}
+		if cfg == nil {
+			continue
+		}
+		verdict, output := checkpoint.Verify(template, convert.Checkpoint(cfg), children, &pointer)
+		if verdict.State != checkpoint.Verified || output == nil {
+			continue
+		}
+		stored.newest = cmp.Or(stored.newest, output)
+		if mayBeIntended && output.Plan.ID == want.PlanID {
+			stored.intended = output
+		}
+	}
+	return stored, nil
+}
