@@ -347,7 +347,7 @@ test-release: build helm ## Test the release images and compare the chart with t
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -skip '$(SIGNING)' ./...
 
 .PHONY: generate
-generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the chart's copied files and docs/reference.
+generate: ## Regenerate clients, deep copies, OpenAPI, CRDs, the Ingress library, the chart's copied files and docs/reference.
 	@hack/generate.sh
 
 .PHONY: verify

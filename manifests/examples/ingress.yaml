@@ -1,3 +1,4 @@
+# Generated from library/ingress by "make generate". To customize a fleet, edit a copy.
 # The Ingress library: a ready-to-use template that serves Ingresses. The "ingress" template
 # function computes the routes, and this template prints them. See docs/reference/templating.md for the
 # routing rules, and ingress-rights.yaml for the required RBAC.
@@ -84,21 +85,7 @@ spec:
     requestRules:
       template: |
         {{- "" -}}
-    # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
-    accessLogFormat:
-      template: |
-        {{- $fields := list
-          `time="%[date,utime(%FT%TZ)]"` `client="%ci"` `status=%ST` `bytes=%B` `duration_ms=%Ta` `server_ms=%Tr` `state="%ts"`
-          `connection_error="%[fc_err]"` `namespace="%[var(txn.route),field(2,|)]"` `ingress="%[var(txn.route),field(3,|)]"` `service="%[var(txn.route),field(4,|)]"`
-          `endpoint="%si"` `request_id="%[var(txn.request_id)]"` `method="%[capture.req.method,bytes(0,256),json]"`
-          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[capture.req.uri,json,regsub(\x5c/,/,g)]"` `protocol="%[capture.req.ver]"`
-          `user_agent="%[var(txn.user_agent),json,regsub(\x5c/,/,g)]"` }}
-        {{- if eq .accessLogFormat "text" }}{{ join " " $fields }}
-        {{- else if eq .accessLogFormat "json" }}{"{{ join `,"` $fields | replace "=" `":` }}}
-        {{- else if regexMatch `^[^'\n]*%[^'\n]*$` (trim .accessLogFormat) }}{{ trim .accessLogFormat }}
-        {{- else }}{{ fail "accessLogFormat must be text, json, or an HAProxy log format on one line and without single quotation marks" }}
-        {{- end -}}
-    # The remaining snippets implement annotations. Their rules are fixed, and read each route's flags and
+    # The rules that implement annotations are fixed, and read each route's flags and
     # settings from maps, so that an edit needs no reload. See docs/design/route-settings.md.
     has:
       template: |-
@@ -146,6 +133,80 @@ spec:
         {{ include "rewrite" . }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
+    # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
+    accessLogFormat:
+      template: |
+        {{- $fields := list
+          `time="%[date,utime(%FT%TZ)]"` `client="%ci"` `status=%ST` `bytes=%B` `duration_ms=%Ta` `server_ms=%Tr` `state="%ts"`
+          `connection_error="%[fc_err]"` `namespace="%[var(txn.route),field(2,|)]"` `ingress="%[var(txn.route),field(3,|)]"` `service="%[var(txn.route),field(4,|)]"`
+          `endpoint="%si"` `request_id="%[var(txn.request_id)]"` `method="%[capture.req.method,bytes(0,256),json]"`
+          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[capture.req.uri,json,regsub(\x5c/,/,g)]"` `protocol="%[capture.req.ver]"`
+          `user_agent="%[var(txn.user_agent),json,regsub(\x5c/,/,g)]"` }}
+        {{- if eq .accessLogFormat "text" }}{{ join " " $fields }}
+        {{- else if eq .accessLogFormat "json" }}{"{{ join `,"` $fields | replace "=" `":` }}}
+        {{- else if regexMatch `^[^'\n]*%[^'\n]*$` (trim .accessLogFormat) }}{{ trim .accessLogFormat }}
+        {{- else }}{{ fail "accessLogFormat must be text, json, or an HAProxy log format on one line and without single quotation marks" }}
+        {{- end -}}
+    # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
+    affinity:
+      template: |
+        cookie holdfast-affinity insert indirect nocache dynamic
+        # Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
+        dynamic-cookie-key {{ sha256sum .template.uid }}
+        http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
+        http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
+        acl arrived_over_tls ssl_fc
+        acl arrived_over_tls dst_port {{ .httpsPort }}
+        http-request set-var-fmt(txn.cookie_attributes) "%[var(txn.cookie_attributes)]; Secure" if arrived_over_tls !{ var(txn.cookie_attributes) -m sub "; Secure" }
+        http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
+        http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
+        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
+        http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
+        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
+    # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
+    # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
+    ambiguousPath:
+      template: |
+        acl guarded var(txn.route),field(8,|),set-var(txn.depth) -m reg .
+        # /admin/;/../x, if dot segments are not resolved
+        acl ambiguous_path path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)'
+        # /admin\x in WHATWG URL parsers, and //x/admin in parsers that read x as a host
+        acl ambiguous_path path -m reg '\\|^//'
+        # /;%2Fx/admin in servlet containers, and /;%%32Fx/admin, which hides the escape
+        acl ambiguous_path path -m reg -i ';[^/]*%2f|%[0-9a-f]?%'
+        # /café without escapes, which does not match the route /caf%C3%A9. Browsers escape all of these.
+        acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
+        # /admin/., which servlet containers and Go read as the exact path /admin
+        acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
+        # /users/;a/edit, if /users/[^/]+/edit is protected. The depth then starts with a plus sign.
+        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|/([.]|%2e)?/)'
+        # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
+        acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
+    # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
+    authentication:
+      template: |
+        {{- $external := include "has" "auth-url" }}
+        http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
+        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
+        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
+        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
+        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 }
+        {{- range list 400 500 503 }}
+        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
+        {{- end }}
+        http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
+        http-request del-header Authorization if {{ include "has" "auth-basic" }} !{{ include "has" "pass-authorization" }}
+        http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
+        http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
+        acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
+        acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
+        http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
+    # proxy-body-size
+    bodySize:
+      template: |
+        acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
+        # Unlike req.hdr_val, the conversion from text does not overflow.
+        http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
     # Tells the application who the client is. Behind trusted proxies, that is the last address in
     # X-Forwarded-For that is not a trusted proxy. txn.bits is unset if there is no such address.
     forwardedFor:
@@ -190,25 +251,6 @@ spec:
     matchClient:
       template: |
         http-request set-var(txn.listed) var(txn.id),concat(|{{ .list }}|,txn.bits),map_beg({{ mapPath "sources.map" }},none) if {{ include "has" .flag }}
-    # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
-    # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
-    ambiguousPath:
-      template: |
-        acl guarded var(txn.route),field(8,|),set-var(txn.depth) -m reg .
-        # /admin/;/../x, if dot segments are not resolved
-        acl ambiguous_path path -m reg -i '(/|%2f|%5c)([.]|%2e){2}($|/|;|%2f|%5c|%3b)'
-        # /admin\x in WHATWG URL parsers, and //x/admin in parsers that read x as a host
-        acl ambiguous_path path -m reg '\\|^//'
-        # /;%2Fx/admin in servlet containers, and /;%%32Fx/admin, which hides the escape
-        acl ambiguous_path path -m reg -i ';[^/]*%2f|%[0-9a-f]?%'
-        # /café without escapes, which does not match the route /caf%C3%A9. Browsers escape all of these.
-        acl ambiguous_path path -m reg '["<>`{}[:^graph:]]'
-        # /admin/., which servlet containers and Go read as the exact path /admin
-        acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
-        # /users/;a/edit, if /users/[^/]+/edit is protected. The depth then starts with a plus sign.
-        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|/([.]|%2e)?/)'
-        # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
-        acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
     # auth-tls-*
     clientCertificates:
       template: |
@@ -251,13 +293,91 @@ spec:
         .else
         http-request return status 403 content-type text/plain string "client certificates need HAProxy 3.4.4\n" if tls_checked
         .endif
-    # allowlist-source-range and denylist-source-range
-    sourceLists:
+    # The ACL cors_allowed matches if the route allows the request's origin.
+    corsOrigin:
       template: |
-        {{- range list "allow" "deny" }}
-        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
-        http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
+        http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
+        acl cors_has_list var(txn.cors) -m beg listed
+        acl cors_has_origin req.fhdr(Origin,1),lower,set-var(txn.origin) -m reg '^[^*]{1,300}$'
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
+        acl cors_listed var(txn.id),concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
+        http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
+        http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
+        acl cors_allowed var(txn.cors_origin) -m found
+    # enable-cors and cors-*
+    cors:
+      template: |
+        {{ include "corsOrigin" . }}
+        http-request return status 204 if cors_allowed METH_OPTIONS
+        http-after-response add-header Vary Origin if cors_has_list !{ res.hdr(Vary) -i -m str Origin }
+        http-after-response set-header Access-Control-Allow-Origin %[var(txn.cors_origin)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Credentials true if cors_allowed { var(txn.cors),field(2,|) -m str true }
+        http-after-response set-header Access-Control-Allow-Methods %[var(txn.cors),field(3,|)] if cors_allowed
+        http-after-response set-header Access-Control-Allow-Headers %[var(txn.cors),field(4,|)] if cors_allowed
+        http-after-response set-header Access-Control-Expose-Headers %[var(txn.cors),field(5,|)] if cors_allowed { var(txn.cors),field(5,|) -m reg . }
+        http-after-response set-header Access-Control-Max-Age %[var(txn.cors),field(6,|)] if cors_allowed
+    # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
+    externalName:
+      template: |
+        {{- with (ingress).ExternalNetworks }}
+        {{- $external := include "has" "external" }}
+        http-request set-var(txn.external) {{ include "pathSetting" "external" }} if {{ $external }}
+        http-request set-var(txn.address) var(txn.external),field(2,:) if { var(txn.external) -m beg address: }
+        http-request do-resolve(txn.address,cluster,ipv4) var(txn.external),field(2,:) if { var(txn.external) -m beg name: }
+        http-request return status 503 content-type text/plain string "the external name does not resolve\n" if {{ $external }} !{ var(txn.address) -m found }
+        {{- range chunk 40 .Allowed }}
+        acl allowed_address var(txn.address) -m ip {{ join " " . }}
         {{- end }}
+        {{- range chunk 40 .Denied }}
+        acl denied_address var(txn.address) -m ip {{ join " " . }}
+        {{- end }}
+        http-request return status 503 content-type text/plain string "the external name has an address that is not allowed\n" if {{ $external }} !allowed_address || {{ $external }} denied_address
+        http-request set-dst var(txn.address) if {{ $external }}
+        {{- end }}
+    # upstream-hash-by
+    hash:
+      template: |
+        balance hash var(txn.hash),sha1
+        hash-type consistent
+        http-request set-var(txn.hash) str(key)
+        {{- range $part, $value := dict "host" "var(txn.host)" "path" "var(txn.path)" "query" "query" "client" "req.fhdr(X-Real-IP)" }}
+        http-request set-var(txn.hash) {{ $value }},concat(|,txn.hash) if {{ include "has" (print "hash-" $part) }}
+        {{- end }}
+        # Fetches need a fixed name, so put the name in front of the text, and find it again with a backreference.
+        {{- range list (list "http" "req.hdrs" `\n` ": " `\r`) (list "cookie" "req.fhdr(Cookie)" "; *" "=" ";") (list "arg" "query" "&" "=" "&") }}
+        {{- $name := print "hash-" (first .) }}
+        {{- $pattern := printf `(?is)^([^;]++);(?:.*?%s)??\1%s([^%s]*).*|.+` (index . 2) (index . 3) (index . 4) }}
+        http-request set-var(txn.hash) '{{ include "setting" $name }},concat(;,txn.text),regsub("{{ $pattern }}",\2),concat(,txn.hash)' if {{ include "has" $name }} { {{ index . 1 }},set-var(txn.text) -m found }
+        {{- end }}
+    # Loads the header edits early, so that they also apply to redirects and denials.
+    headerSettings:
+      template: |
+        http-request deny if {{ include "has" "headers" }} !{ {{ include "setting" "headers" }},set-var(txn.headers) -m found }
+        # Some applications read X-Auth_User and X.Auth.User as the header that the snippet replaces.
+        http-request del-header [^a-z0-9-] -m reg if {{ include "has" "request-headers" }}
+        # Store each variable as ;name= followed by its length and its value, both percent-encoded.
+        http-request set-var-fmt(txn.variables) '
+        {{- range $name, $value := dict "id" "req.fhdr(X-Request-ID)" "client" "req.fhdr(X-Real-IP)" "host" "var(txn.host)" "authority" "req.fhdr(Host)"
+            "scheme" "req.hdr(X-Forwarded-Proto,1)" "method" "method,concat()" "origin" "req.fhdr(Origin)" -}}
+        ;{{ $name }}=%%%[{{ $value }},bytes(0,239),length,hex,bytes(14)]%[{{ $value }},bytes(0,239),url_enc]
+        {{- end }}' if {{ include "has" "header-variables" }}
+    # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
+    headers:
+      template: |
+        {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}
+        {{- $expand := print `concat(,txn.variables),regsub("<([^:]*):([a-z]+)>(?=.*;\2=(%[0-9A-F]{2}[^;]+))","\1\3",g),`
+            `regsub("<[^>]*>|;.*",,g),url_dec,base64,regsub(=,A,g),concat(AAAA),b64dec` }}
+        {{- $success := "{ status 200 201 204 206 301 302 303 304 307 308 }" }}
+        # A rule does nothing if txn.headers is not set.
+        http-request del-headers-bin var(txn.headers),field(1,|),b64dec
+        http-request add-headers-bin var(txn.headers),field(4,|),b64dec
+        http-request add-headers-bin 'var(txn.headers),field(5,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-response del-headers-bin var(txn.headers),field(2,|),b64dec
+        http-after-response del-headers-bin var(txn.headers),field(3,|),b64dec
+        http-after-response add-headers-bin var(txn.headers),field(6,|),b64dec
+        http-after-response add-headers-bin 'var(txn.headers),field(7,|),{{ $expand }}' if { var(txn.variables) -m found }
+        http-after-response add-headers-bin var(txn.headers),field(8,|),b64dec if {{ $success }}
+        http-after-response add-headers-bin 'var(txn.headers),field(9,|),{{ $expand }}' if { var(txn.variables) -m found } {{ $success }}
     # limit-*
     rateLimits:
       template: |
@@ -301,83 +421,6 @@ spec:
         {{- end }}
         http-request redirect location "%[{{ $scheme }}]://www.%[var(txn.site)]%[pathq]" code 308 if {{ include "has" "add-www" }}
         http-request redirect location "%[{{ $scheme }}]://%[var(txn.site),field(2,.,0)]%[pathq]" code 308 if {{ include "has" "remove-www" }}
-    # The ACL cors_allowed matches if the route allows the request's origin.
-    corsOrigin:
-      template: |
-        http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
-        acl cors_has_list var(txn.cors) -m beg listed
-        acl cors_has_origin req.fhdr(Origin,1),lower,set-var(txn.origin) -m reg '^[^*]{1,300}$'
-        acl cors_listed var(txn.id),concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
-        acl cors_listed var(txn.id),concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
-        http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
-        http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
-        acl cors_allowed var(txn.cors_origin) -m found
-    # enable-cors and cors-*
-    cors:
-      template: |
-        {{ include "corsOrigin" . }}
-        http-request return status 204 if cors_allowed METH_OPTIONS
-        http-after-response add-header Vary Origin if cors_has_list !{ res.hdr(Vary) -i -m str Origin }
-        http-after-response set-header Access-Control-Allow-Origin %[var(txn.cors_origin)] if cors_allowed
-        http-after-response set-header Access-Control-Allow-Credentials true if cors_allowed { var(txn.cors),field(2,|) -m str true }
-        http-after-response set-header Access-Control-Allow-Methods %[var(txn.cors),field(3,|)] if cors_allowed
-        http-after-response set-header Access-Control-Allow-Headers %[var(txn.cors),field(4,|)] if cors_allowed
-        http-after-response set-header Access-Control-Expose-Headers %[var(txn.cors),field(5,|)] if cors_allowed { var(txn.cors),field(5,|) -m reg . }
-        http-after-response set-header Access-Control-Max-Age %[var(txn.cors),field(6,|)] if cors_allowed
-    # proxy-body-size
-    bodySize:
-      template: |
-        acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
-        # Unlike req.hdr_val, the conversion from text does not overflow.
-        http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
-    # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
-    authentication:
-      template: |
-        {{- $external := include "has" "auth-url" }}
-        http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
-        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
-        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
-        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
-        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 }
-        {{- range list 400 500 503 }}
-        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
-        {{- end }}
-        http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
-        http-request del-header Authorization if {{ include "has" "auth-basic" }} !{{ include "has" "pass-authorization" }}
-        http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
-        http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
-        acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
-        acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
-        http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
-    # Loads the header edits early, so that they also apply to redirects and denials.
-    headerSettings:
-      template: |
-        http-request deny if {{ include "has" "headers" }} !{ {{ include "setting" "headers" }},set-var(txn.headers) -m found }
-        # Some applications read X-Auth_User and X.Auth.User as the header that the snippet replaces.
-        http-request del-header [^a-z0-9-] -m reg if {{ include "has" "request-headers" }}
-        # Store each variable as ;name= followed by its length and its value, both percent-encoded.
-        http-request set-var-fmt(txn.variables) '
-        {{- range $name, $value := dict "id" "req.fhdr(X-Request-ID)" "client" "req.fhdr(X-Real-IP)" "host" "var(txn.host)" "authority" "req.fhdr(Host)"
-            "scheme" "req.hdr(X-Forwarded-Proto,1)" "method" "method,concat()" "origin" "req.fhdr(Origin)" -}}
-        ;{{ $name }}=%%%[{{ $value }},bytes(0,239),length,hex,bytes(14)]%[{{ $value }},bytes(0,239),url_enc]
-        {{- end }}' if {{ include "has" "header-variables" }}
-    # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
-    headers:
-      template: |
-        {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}
-        {{- $expand := print `concat(,txn.variables),regsub("<([^:]*):([a-z]+)>(?=.*;\2=(%[0-9A-F]{2}[^;]+))","\1\3",g),`
-            `regsub("<[^>]*>|;.*",,g),url_dec,base64,regsub(=,A,g),concat(AAAA),b64dec` }}
-        {{- $success := "{ status 200 201 204 206 301 302 303 304 307 308 }" }}
-        # A rule does nothing if txn.headers is not set.
-        http-request del-headers-bin var(txn.headers),field(1,|),b64dec
-        http-request add-headers-bin var(txn.headers),field(4,|),b64dec
-        http-request add-headers-bin 'var(txn.headers),field(5,|),{{ $expand }}' if { var(txn.variables) -m found }
-        http-response del-headers-bin var(txn.headers),field(2,|),b64dec
-        http-after-response del-headers-bin var(txn.headers),field(3,|),b64dec
-        http-after-response add-headers-bin var(txn.headers),field(6,|),b64dec
-        http-after-response add-headers-bin 'var(txn.headers),field(7,|),{{ $expand }}' if { var(txn.variables) -m found }
-        http-after-response add-headers-bin var(txn.headers),field(8,|),b64dec if {{ $success }}
-        http-after-response add-headers-bin 'var(txn.headers),field(9,|),{{ $expand }}' if { var(txn.variables) -m found } {{ $success }}
     # The ACL scan_paths looks up txn.subject in the host's map of regular expressions, and stores the value
     # in txn.match. It is false if the path is too long. The converter field skips the other maps.
     scanPaths:
@@ -438,60 +481,18 @@ spec:
         http-request set-header X-Forwarded-Prefix %[var(txn.encoded),field(3,?)] if { var(txn.encoded),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
-    # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
-    externalName:
+    # allowlist-source-range and denylist-source-range
+    sourceLists:
       template: |
-        {{- with (ingress).ExternalNetworks }}
-        {{- $external := include "has" "external" }}
-        http-request set-var(txn.external) {{ include "pathSetting" "external" }} if {{ $external }}
-        http-request set-var(txn.address) var(txn.external),field(2,:) if { var(txn.external) -m beg address: }
-        http-request do-resolve(txn.address,cluster,ipv4) var(txn.external),field(2,:) if { var(txn.external) -m beg name: }
-        http-request return status 503 content-type text/plain string "the external name does not resolve\n" if {{ $external }} !{ var(txn.address) -m found }
-        {{- range chunk 40 .Allowed }}
-        acl allowed_address var(txn.address) -m ip {{ join " " . }}
-        {{- end }}
-        {{- range chunk 40 .Denied }}
-        acl denied_address var(txn.address) -m ip {{ join " " . }}
-        {{- end }}
-        http-request return status 503 content-type text/plain string "the external name has an address that is not allowed\n" if {{ $external }} !allowed_address || {{ $external }} denied_address
-        http-request set-dst var(txn.address) if {{ $external }}
-        {{- end }}
-    # upstream-hash-by
-    hash:
-      template: |
-        balance hash var(txn.hash),sha1
-        hash-type consistent
-        http-request set-var(txn.hash) str(key)
-        {{- range $part, $value := dict "host" "var(txn.host)" "path" "var(txn.path)" "query" "query" "client" "req.fhdr(X-Real-IP)" }}
-        http-request set-var(txn.hash) {{ $value }},concat(|,txn.hash) if {{ include "has" (print "hash-" $part) }}
-        {{- end }}
-        # Fetches need a fixed name, so put the name in front of the text, and find it again with a backreference.
-        {{- range list (list "http" "req.hdrs" `\n` ": " `\r`) (list "cookie" "req.fhdr(Cookie)" "; *" "=" ";") (list "arg" "query" "&" "=" "&") }}
-        {{- $name := print "hash-" (first .) }}
-        {{- $pattern := printf `(?is)^([^;]++);(?:.*?%s)??\1%s([^%s]*).*|.+` (index . 2) (index . 3) (index . 4) }}
-        http-request set-var(txn.hash) '{{ include "setting" $name }},concat(;,txn.text),regsub("{{ $pattern }}",\2),concat(,txn.hash)' if {{ include "has" $name }} { {{ index . 1 }},set-var(txn.text) -m found }
+        {{- range list "allow" "deny" }}
+        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
+        http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
         {{- end }}
     # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
     timeouts:
       template: |
         http-request set-timeout server {{ include "setting" "timeout" }} if {{ include "has" "timeout" }}
         http-request set-timeout tunnel {{ include "setting" "timeout" }} if {{ include "has" "tunnel-timeout" }}
-    # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
-    affinity:
-      template: |
-        cookie holdfast-affinity insert indirect nocache dynamic
-        # Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
-        dynamic-cookie-key {{ sha256sum .template.uid }}
-        http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
-        http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
-        acl arrived_over_tls ssl_fc
-        acl arrived_over_tls dst_port {{ .httpsPort }}
-        http-request set-var-fmt(txn.cookie_attributes) "%[var(txn.cookie_attributes)]; Secure" if arrived_over_tls !{ var(txn.cookie_attributes) -m sub "; Secure" }
-        http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
-        http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
-        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
-        http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
-        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
   maps:
     # Maps each host or wildcard to the backend for requests that match none of its paths.
     hosts.map:

@@ -1,0 +1,61 @@
+maps:
+  # Maps each host or wildcard to the backend for requests that match none of its paths.
+  hosts.map:
+    template: |
+      {{ (ingress).Map "hosts" }}
+  # These two map host and path to a backend. Prefixes that match whole segments end with a slash.
+  exact.map:
+    template: |
+      {{ (ingress).Map "exact" }}
+  prefix.map:
+    template: |
+      {{ (ingress).Map "string-prefix" }}
+  # The paths of hosts with regular expressions. A request is compared with the rows of only one map.
+  regex-0.map: {template: "{{ (ingress).Map `regex-0` }}\n"}
+  regex-1.map: {template: "{{ (ingress).Map `regex-1` }}\n"}
+  regex-2.map: {template: "{{ (ingress).Map `regex-2` }}\n"}
+  regex-3.map: {template: "{{ (ingress).Map `regex-3` }}\n"}
+  regex-4.map: {template: "{{ (ingress).Map `regex-4` }}\n"}
+  regex-5.map: {template: "{{ (ingress).Map `regex-5` }}\n"}
+  regex-6.map: {template: "{{ (ingress).Map `regex-6` }}\n"}
+  regex-7.map: {template: "{{ (ingress).Map `regex-7` }}\n"}
+  # The values of annotations, and the networks of source lists.
+  settings.map:
+    template: |
+      {{ (ingress).Map "settings" }}
+  sources.map:
+    template: |
+      {{ (ingress).Map "sources" }}
+  # The expressions of auth-tls-match-cn.
+  subjects.map:
+    template: |
+      {{ (ingress).Map "subjects" }}
+  # Hosts that ask for TLS.
+  tls.map:
+    template: |
+      {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
+files:
+  # The message with which HAProxy asks holdfast-auth about a request.
+  auth.spoe:
+    template: |
+      [auth]
+      spoe-agent auth
+          groups auth
+          use-backend holdfast_auth
+          # holdfast-auth gives up after 15s. Since HAProxy 3.1, only the first timeout applies.
+          timeout processing 20s
+          timeout hello 5s
+          timeout idle 30s
+      spoe-group auth
+          messages request
+      spoe-message request
+          args ingress=var(txn.route),field(5,|) policy=var(req.policy)
+          args site=var(txn.site) host=var(txn.host) method=method,concat() uri=pathq headers=req.hdrs_bin
+          args peer=src,concat() client=var(txn.client),concat()
+  trusted-proxies.txt:
+    template: |
+      {{ .trustedProxies | join "\n" }}
+  # The crt-list: each certificate with its SNI filters.
+  certificates.txt:
+    template: |
+      {{ (ingress).Certificates | join "\n" }}
