@@ -5,6 +5,7 @@
 package endpointfiles
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -43,6 +45,20 @@ func (d Dir) path(key endpoints.Key) string {
 
 // Read returns the stored answer, which is Unknown if there is none.
 func (d Dir) Read(key endpoints.Key) (endpoints.Answer, error) {
+	return new(Cache).Read(d, key)
+}
+
+// Cache avoids decoding an unchanged file again. It compares the content, because a new file can have the inode, size
+// and time of an earlier one. It keeps one answer for each key that was read, and is safe for concurrent use.
+type Cache struct{ files sync.Map }
+
+type decodedFile struct {
+	content []byte
+	answer  endpoints.Answer
+}
+
+// Read is like Dir.Read. The caller must not modify the answer.
+func (c *Cache) Read(d Dir, key endpoints.Key) (endpoints.Answer, error) {
 	file, err := os.Open(d.path(key))
 	if errors.Is(err, fs.ErrNotExist) {
 		return endpoints.Answer{}, nil
@@ -51,12 +67,23 @@ func (d Dir) Read(key endpoints.Key) (endpoints.Answer, error) {
 		return endpoints.Answer{}, err
 	}
 	defer file.Close()
+	content, err := io.ReadAll(io.LimitReader(file, maxFileBytes))
+	if err != nil {
+		return endpoints.Answer{}, err
+	}
+	if last, found := c.files.Load(key); found && bytes.Equal(last.(decodedFile).content, content) {
+		return last.(decodedFile).answer, nil
+	}
 	var answer endpoints.Answer
-	if err := json.NewDecoder(io.LimitReader(file, maxFileBytes)).Decode(&answer); err != nil {
+	if err := json.Unmarshal(content, &answer); err != nil {
 		return endpoints.Answer{}, fmt.Errorf("decoding %s: %w", file.Name(), err)
 	}
+	c.files.Store(key, decodedFile{content, answer})
 	return answer, nil
 }
+
+// Clear forgets all answers.
+func (c *Cache) Clear() { c.files.Clear() }
 
 // Load returns the answers that can be read, and the time of the last Confirm, which is zero if there was none.
 func (d Dir) Load() (answers map[endpoints.Key]endpoints.Answer, confirmedAt time.Time) {

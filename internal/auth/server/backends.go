@@ -26,6 +26,8 @@ const maxLineBytes = 1 << 20
 type backends struct {
 	// dir holds HAProxy's current files. Its parent is the agent's directory.
 	dir string
+	// answers is cleared with each new configuration, which bounds it.
+	answers endpointfiles.Cache
 
 	mu sync.Mutex
 	// loaded describes the file from which servers and references were read.
@@ -48,7 +50,7 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 		return listed, nil
 	}
 	// A deleted Service keeps its addresses for a few seconds, during which another pod can get one of them.
-	answer, err := endpointfiles.In(filepath.Dir(b.dir)).Read(reference.Key)
+	answer, err := b.answers.Read(endpointfiles.In(filepath.Dir(b.dir)), reference.Key)
 	if err != nil || answer.State != endpoints.Known {
 		return nil, err
 	}
@@ -88,6 +90,7 @@ func (b *backends) load() error {
 	b.servers = servers
 	b.references = references
 	b.loaded = info
+	b.answers.Clear()
 	return nil
 }
 

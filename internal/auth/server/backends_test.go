@@ -47,6 +47,8 @@ func TestBackends_TrustOnlyKnownEndpoints(t *testing.T) {
 	wantServers("streamed")
 	mustStore(endpoints.Known, "192.0.2.3:80")
 	wantServers("streamed", "192.0.2.3:80")
+	mustStore(endpoints.Known, "192.0.2.5:80") // a file of the same size
+	wantServers("streamed", "192.0.2.5:80")
 
 	// A failed write must not leave the previous address.
 	if err := os.Mkdir(filepath.Join(string(endpointfiles.In(dir)), "temporary"), 0o700); err != nil {
