@@ -102,3 +102,11 @@ func declaredBackend(line []byte) string {
 	name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
 	return string(name)
 }
+
+// HigherLimit returns the limit of a namespace whose references disagree. A limit of 0 is unlimited.
+func HigherLimit(a, b int) int {
+	if a == 0 || b == 0 {
+		return 0
+	}
+	return max(a, b)
+}

@@ -107,10 +107,7 @@ func divideLimit(backends []*backend) (changed []*backend) {
 	limit := backends[0].reference.Limit
 	for i, b := range backends {
 		demands[i] = b.answer.Len()
-		// As in the subscription, the most generous limit applies.
-		if other := b.reference.Limit; other == 0 || limit != 0 && other > limit {
-			limit = other
-		}
+		limit = endpoints.HigherLimit(limit, b.reference.Limit)
 	}
 	for i, share := range endpoints.Shares(demands, limit) {
 		b := backends[i]

@@ -54,10 +54,10 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 	limits := map[string]int{}
 	for _, r := range references {
 		entries[r.Key] = t.entries[r.Key]
-		limit, seen := limits[r.Namespace]
-		if !seen || r.Limit == 0 || limit != 0 && r.Limit > limit {
-			limits[r.Namespace] = r.Limit
+		if limit, seen := limits[r.Namespace]; seen {
+			r.Limit = endpoints.HigherLimit(limit, r.Limit)
 		}
+		limits[r.Namespace] = r.Limit
 	}
 	same := maps.Equal(limits, t.limits) && maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
 	t.entries = entries

@@ -64,6 +64,7 @@ func (s *session) run(ctx context.Context, conn stream.SenderEnd, onStatus func(
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return s.sendUpdates(ctx, conn, subscriptions) })
 	group.Go(func() error {
+		var permitted uint64 // the last Relist that has passed the limiter
 		for s.limits.requests.Wait(ctx) == nil {
 			request, err := conn.Receive(ctx)
 			if err != nil {
@@ -72,6 +73,13 @@ func (s *session) run(ctx context.Context, conn stream.SenderEnd, onStatus func(
 			onStatus(request.Status)
 			if request.Subscription == nil {
 				continue
+			}
+			// Wait in this goroutine, so that heartbeats continue.
+			if len(request.Subscription.Topics) > 0 && request.Subscription.Relist != permitted {
+				if err := s.limits.relists.Wait(ctx); err != nil {
+					return err
+				}
+				permitted = request.Subscription.Relist
 			}
 			select {
 			case <-ctx.Done():
@@ -95,9 +103,7 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 			due = true
 		case <-s.wake:
 		case subscription := <-subscriptions:
-			if err := s.subscribe(ctx, subscription); err != nil {
-				return err
-			}
+			s.subscribe(subscription)
 		}
 		readinessChanged := s.updateReadiness()
 		for service := range s.takeChanged() {
@@ -117,11 +123,8 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 	}
 }
 
-func (s *session) subscribe(ctx context.Context, subscription *stream.Subscription) error {
+func (s *session) subscribe(subscription *stream.Subscription) {
 	if len(subscription.Topics) > 0 && subscription.Relist != s.relist {
-		if err := s.limits.relists.Wait(ctx); err != nil {
-			return err
-		}
 		s.relist = subscription.Relist
 		for _, w := range s.catalog.watchers {
 			s.requiredLists[w] = w.relist()
@@ -133,7 +136,6 @@ func (s *session) subscribe(ctx context.Context, subscription *stream.Subscripti
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subscribed = subscribed
-	return nil
 }
 
 // updateReadiness marks all keys of the scopes whose readiness has changed, and reports whether there were any.
