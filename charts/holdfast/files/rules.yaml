@@ -105,6 +105,15 @@ spec:
         summary: The endpoints of a proxy in {{ $labels.namespace }} are {{ $value | humanizeDuration }} old
         description: 'Requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
+    - alert: HAProxyEndpointsUnreadable
+      expr: max by (namespace) (holdfast_agent_endpoints_unreadable_namespaces) > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: A proxy in {{ $labels.namespace }} gets no endpoints for some namespaces
+        description: 'Their sites fail when their pods are replaced. For the namespaces, run: kubectl retained status -n {{ $labels.namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsunreadable
     # Leader metrics use max_over_time, because a new leader reports nothing during its first
     # seconds and would reset the alert.
     # HAProxyInputsQuarantined covers objects that keep an earlier revision.

@@ -96,7 +96,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,
 		MaxDraining: maxDraining, DrainingClosed: a.metrics.drainingClosed, ApplySeconds: a.metrics.endpointsApply,
 	})
-	registerEndpointsAge(config.Registry, a.endpoints.Status)
+	registerEndpointsStatus(config.Registry, a.endpoints.Status)
 	return a
 }
 

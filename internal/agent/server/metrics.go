@@ -74,7 +74,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return m
 }
 
-func registerEndpointsAge(reg prometheus.Registerer, status func() endpoints.Status) {
+func registerEndpointsStatus(reg prometheus.Registerer, status func() endpoints.Status) {
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_age_seconds",
 		Help: "Time for which the pod's endpoints have been unconfirmed by a controller or unapplied to HAProxy, whichever is longer. It is 0 if no backend names a Service.",
@@ -82,4 +82,8 @@ func registerEndpointsAge(reg prometheus.Registerer, status func() endpoints.Sta
 		s := status()
 		return max(s.UnconfirmedFor, s.UnappliedFor).Seconds()
 	})
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_unreadable_namespaces",
+		Help: "Number of namespaces whose endpoints the pod's sender cannot read, counted up to 10. Their backends keep their servers.",
+	}, func() float64 { return float64(len(status().UnknownNamespaces)) })
 }

@@ -267,6 +267,23 @@ tests:
         summary: The endpoints of a proxy in edge are 4m 0s old
         description: 'Requests can go to addresses that are unused or belong to other pods. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyservingstaleendpoints
+- name: the endpoints of a namespace are unreadable for long, or only briefly
+  interval: 1m
+  input_series:
+  - series: holdfast_agent_endpoints_unreadable_namespaces{namespace="edge",pod="p-0"}
+    values: 1x10
+  - series: holdfast_agent_endpoints_unreadable_namespaces{namespace="passing",pod="p-0"}
+    values: 0 0 1x3 0
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyEndpointsUnreadable, exp_alerts: []}
+  - eval_time: 5m
+    alertname: HAProxyEndpointsUnreadable
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge}
+      exp_annotations:
+        summary: A proxy in edge gets no endpoints for some namespaces
+        description: 'Their sites fail when their pods are replaced. For the namespaces, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsunreadable
 - name: the last known good template is used across a leader change
   interval: 1m
   input_series:
@@ -587,6 +604,7 @@ tests:
   - {eval_time: 60m, alertname: HAProxyMostBackendsEmpty, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyEndpointsUnreadable, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
