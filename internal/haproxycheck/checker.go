@@ -66,6 +66,10 @@ type Verdict struct {
 	// Skipped is the number of crt-list lines that HAProxy did not load, because it had accepted them
 	// with the same certificates and settings. Warnings about those lines are not repeated.
 	Skipped int
+	// Rejected has the certificates, CAs and revocation lists of crt-lists that HAProxy rejects on their own with the
+	// output's settings. It maps the SHA-256 of a file to a reason that quotes no content, and may be incomplete. It is
+	// nil unless the check of a rendered output has failed at such a file.
+	Rejected map[[sha256.Size]byte]string
 }
 
 // Checker validates outputs with HAProxy. It is safe for concurrent use.
@@ -142,8 +146,7 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 	if err != nil {
 		return Verdict{}, err
 	}
-	// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
-	if (priority == NewOutput || priority == Isolation) && !c.AllowUnsafe {
+	if priority == NewOutput || priority == Isolation {
 		if lists, ok := parseCRTLists(output); ok {
 			return c.checkChangedCertificates(ctx, version, lists)
 		}
@@ -152,16 +155,21 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 }
 
 // checkChangedCertificates validates an output without the crt-list lines that HAProxy has accepted before. A Refused
-// verdict always comes from a check of the complete output, so that omitting a file never causes an input to be
-// rejected.
+// verdict either has rejected files or comes from a check of the complete output, so that omitting a file never causes
+// an input to be rejected.
 func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
-	reduced, skipped := lists.without(func(key entryKey) bool {
+	accepted := func(key entryKey) bool {
 		_, found := c.accepted.Get(acceptedEntry{version, key})
-		return found
-	})
+		// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
+		return found && !c.AllowUnsafe
+	}
+	reduced, skipped := lists.without(accepted)
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
-	if err == nil && verdict.Outcome != Valid && skipped > 0 {
+	if err == nil && verdict.Outcome == Refused {
+		verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
+	}
+	if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil && skipped > 0 {
 		verdict, err = c.runCached(ctx, version, lists.output)
 	}
 	if err == nil && verdict.Outcome == Valid {
@@ -182,7 +190,7 @@ func (c *Checker) runCached(ctx context.Context, version string, output *checkpo
 		verdict.Cached = true
 		return verdict, nil
 	}
-	verdict, err := c.run(ctx, output)
+	verdict, err := c.run(ctx, output, &logParser{})
 	verdict.Version = version
 	if err == nil {
 		c.cache.Add(key, verdict)

@@ -39,7 +39,7 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 
 // run writes the output to a temporary directory and runs HAProxy on it. Only the current user can
 // read the directory, because it contains private keys.
-func (c *Checker) run(ctx context.Context, output *checkpoint.Output) (verdict Verdict, err error) {
+func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *logParser) (verdict Verdict, err error) {
 	output, err = withPlaceholders(output)
 	if err != nil {
 		return Verdict{Outcome: Refused, Message: err.Error(), File: plan.ConfigPath}, nil
@@ -68,13 +68,13 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output) (verdict V
 	if err != nil {
 		return verdict, fmt.Errorf("creating a working directory: %w", withoutPath(err))
 	}
-	parser := &logParser{stripPath: dir.Name() + "/"}
+	parser.stripPath = dir.Name() + "/"
 	err = c.exec(ctx, parser, workDir, "-c", "-dr", "-f", filepath.Join(dir.Name(), plan.ConfigPath))
 	verdict = Verdict{Outcome: Valid, Warnings: parser.warnings.all()}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		verdict.Outcome = Refused
 		verdict.Message = cmp.Or(parser.errorMessage(), "haproxy failed with "+exit.String())
-		verdict.File, verdict.Line = parser.errorLocation(func(path string) bool {
+		verdict.File, verdict.Line = errorLocation(parser.alerts.lines, func(path string) bool {
 			return slices.ContainsFunc(output.Artifacts, func(a checkpoint.Artifact) bool { return a.RuntimePath == path })
 		})
 		return verdict, nil

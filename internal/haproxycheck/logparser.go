@@ -18,6 +18,8 @@ const (
 	// maxMessageBytes and maxAlerts limit Verdict.Message.
 	maxMessageBytes = 1 << 10
 	maxAlerts       = 5
+	// maxKeptAlerts allows for several alerts about each fatal error.
+	maxKeptAlerts = 4 * maxFatalErrors
 	// maxWarnings and maxWarningBytes limit Verdict.Warnings.
 	maxWarnings     = 20
 	maxWarningBytes = 256
@@ -34,6 +36,8 @@ type logParser struct {
 	// severity and message hold the current message, which may continue on the next line.
 	severity, message       string
 	alerts, warnings, other lineSet
+	// everyAlert has up to maxKeptAlerts alerts, including repeated ones.
+	everyAlert []string
 }
 
 // lineSet holds distinct lines up to a limit and counts the lines beyond it.
@@ -101,6 +105,9 @@ func (p *logParser) flushMessage() {
 	case strings.HasPrefix(p.message, "Error(s) found in") || strings.HasPrefix(p.message, "Fatal errors found"):
 	case p.severity == "ALERT":
 		p.alerts.add(redact.OmitKeywordLists(p.message), maxAlerts)
+		if len(p.everyAlert) < maxKeptAlerts {
+			p.everyAlert = append(p.everyAlert, p.message)
+		}
 	case p.severity == "WARNING":
 		p.warnings.add(truncate(p.message, maxWarningBytes), maxWarnings)
 	}
@@ -137,8 +144,8 @@ var fileReference = regexp.MustCompile(`line (\d+) (?:of|in) file '([^']+)'|\[([
 // errorLocation returns the file and line that caused a failed check. An alert lists locations
 // from outermost to innermost, for example configuration line, crt-list, certificate. The last
 // file that belongs to the output is therefore the cause.
-func (p *logParser) errorLocation(isFile func(path string) bool) (file string, line int) {
-	for _, alert := range p.alerts.lines {
+func errorLocation(alerts []string, isFile func(path string) bool) (file string, line int) {
+	for _, alert := range alerts {
 		for _, found := range fileReference.FindAllStringSubmatch(alert, -1) {
 			path := found[2] + found[3] + found[5] + found[6]
 			if certificate := strings.TrimSuffix(path, ".key"); isFile(certificate) {

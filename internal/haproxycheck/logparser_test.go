@@ -83,7 +83,7 @@ func TestLogParser_JoinsContinuationLines(t *testing.T) {
 		t.Errorf("errorMessage() (-want +got):\n%s", diff)
 	}
 	for files, want := range map[string]string{"ssl.list ssl/b.pem": "ssl/b.pem:0", "ssl.list": "ssl.list:2", "": "haproxy.cfg:9"} {
-		file, line := parser.errorLocation(func(path string) bool { return slices.Contains(strings.Fields(files), path) })
+		file, line := errorLocation(parser.alerts.lines, func(path string) bool { return slices.Contains(strings.Fields(files), path) })
 		if got := fmt.Sprintf("%s:%d", file, line); got != want {
 			t.Errorf("errorLocation() = %s with files %q, want %s", got, files, want)
 		}
