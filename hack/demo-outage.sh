@@ -61,7 +61,7 @@ pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{
 condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
 intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
 state_is() { [[ $(field deploymentintent "$template" '{.status.state}') == "$1" ]]; }
-template_is_held_back() { [[ $(field deploymentintent "$template" '{.status.heldBack[?(@.input=="template")].earlierRevision}') == true ]]; }
+template_is_held_back() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input=="template")].earlierRevision}') == true ]]; }
 pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
 pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
 two_are_ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == 2/2 ]] && pod_count_is "$2" 2; }

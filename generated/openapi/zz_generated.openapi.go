@@ -71,7 +71,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
 		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
 		retainedv1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
-		retainedv1alpha1.HeldInput{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_HeldInput(ref),
+		retainedv1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
@@ -3091,27 +3091,27 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Ref:         ref(retainedv1alpha1.Routing{}.OpenAPIModelName()),
 						},
 					},
-					"heldBack": {
+					"held": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
 								"x-kubernetes-list-type": "atomic",
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "heldBack lists up to 50 inputs whose newest revision is not in use.",
+							Description: "held lists up to 50 inputs whose newest revision is not in use.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.HeldInput{}.OpenAPIModelName()),
+										Ref: ref(retainedv1alpha1.HeldChange{}.OpenAPIModelName()),
 									},
 								},
 							},
 						},
 					},
-					"omittedHeldBack": {
+					"omittedHeld": {
 						SchemaProps: spec.SchemaProps{
-							Description: "omittedHeldBack is the number of further inputs that heldBack does not list.",
+							Description: "omittedHeld is the number of further inputs that held does not list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3136,7 +3136,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"startFrom": {
 						SchemaProps: spec.SchemaProps{
-							Description: "startFrom is where a new proxy would get its output now: FreshRender, LastKnownGood, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.",
+							Description: "startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3261,7 +3261,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.HeldInput{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.HeldChange{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -3314,11 +3314,11 @@ func schema_pkg_apis_retained_v1alpha1_Envelope(ref common.ReferenceCallback) co
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_HeldInput(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "HeldInput is an input whose newest revision is not in use.",
+				Description: "HeldChange is an input whose newest revision is not in use.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"input": {

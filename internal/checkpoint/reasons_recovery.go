@@ -69,11 +69,11 @@ const (
 // Reasons for refusing a recovery that arise while the checkpoint is validated or applied. A
 // bootstrap pod is a proxy pod that has no configuration yet.
 const (
-	// ReasonGateRefused means that the controller's HAProxy binary rejects the checkpoint.
-	ReasonGateRefused Reason = "GateRefused"
-	// ReasonGateUnknown means that validation with the controller's HAProxy binary produced no
+	// ReasonCheckFailed means that the controller's HAProxy binary rejects the checkpoint.
+	ReasonCheckFailed Reason = "CheckFailed"
+	// ReasonCheckUnfinished means that validation with the controller's HAProxy binary produced no
 	// result.
-	ReasonGateUnknown Reason = "GateUnknown"
+	ReasonCheckUnfinished Reason = "CheckUnfinished"
 	// ReasonPodRejected means that HAProxy in a bootstrap pod rejected the checkpoint.
 	ReasonPodRejected Reason = "PodRejected"
 	// ReasonPodMoved means that a new pod received a configuration just before the checkpoint was

@@ -43,18 +43,18 @@ var remedies = map[checkpoint.Reason]string{
 	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
 	"TooLarge":          "Reduce the size of the output, or split the template.",
 	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
-	"GateRefused":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
-	"GateUnknown":       "Find out why the controller cannot validate the change.",
+	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
+	"CheckUnfinished":   "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",
 	"CanaryFailed":      "Fix the template or its probes.",
 	"LoadFailed":        "Fix the cause that the pod reports.",
 
 	// Reasons of warnings.
-	"HAPTICInstalled":        "Remove HAPTIC and apply Holdfast's CRDs again.",
-	"CheckpointNotStored":    "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
-	"LastKnownGoodNotStored": "Fix the cause. Until then, a new leader may be unable to fall back to the last known good inputs.",
-	"NotCurrent":             "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
-	"AboveHighWaterMark":     remedyFull,
+	"HAPTICInstalled":     "Remove HAPTIC and apply Holdfast's CRDs again.",
+	"CheckpointNotStored": "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
+	"InputsNotStored":     "Fix the cause. Until then, a new leader may be unable to fall back to the last known good inputs.",
+	"NotCurrent":          "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
+	"AboveHighWaterMark":  remedyFull,
 
 	// HAPTIC's reasons.
 	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
@@ -121,8 +121,8 @@ func overrideCommand(intent *views.DeploymentIntent) command {
 
 // quarantineEventsCommand covers all namespaces, because the objects are in those of their owners.
 var quarantineEventsCommand = command{
-	line:    "kubectl get events -A --field-selector reason=InputQuarantined",
-	purpose: "list the InputQuarantined events, which give the causes",
+	line:    "kubectl get events -A --field-selector reason=ChangeHeld",
+	purpose: "list the ChangeHeld events, which give the causes",
 	needs:   permission{Verb: "list", Resource: "events"},
 }
 

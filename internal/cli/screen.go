@@ -55,7 +55,8 @@ func (r *Report) screenOf(intent *views.DeploymentIntent) *screen {
 	for _, w := range intent.Status.Warnings {
 		s.addProblem("warning", w.Reason, w.Message)
 	}
-	s.addHeldBack()
+	s.addHeld()
+	s.addWaiting()
 	s.addRehearsal()
 	s.addFacts()
 	s.addCertificates()
@@ -154,21 +155,32 @@ func (s *screen) addCanary() {
 	}
 }
 
-func (s *screen) addHeldBack() {
-	held := s.intent.Status.HeldBack
+func (s *screen) addHeld() {
+	held := s.intent.Status.Held
 	listed := held[:min(len(held), maxListedNames)]
 	for _, h := range listed {
 		effect := "it is omitted"
 		if h.EarlierRevision {
 			effect = "an earlier revision is used"
 		}
-		s.add("held back", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
+		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
 	}
-	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeldBack); more > 0 {
-		s.add("held back", "%d more", more)
+	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeld); more > 0 {
+		s.add("held", "%d more", more)
 	}
-	if slices.ContainsFunc(held, func(h views.HeldInput) bool { return h.Input != "template" }) {
+	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input != "template" }) {
 		s.suggest(quarantineEventsCommand)
+	}
+}
+
+func (s *screen) addWaiting() {
+	waiting := s.intent.Status.Waiting
+	listed := waiting[:min(len(waiting), maxListedNames)]
+	for _, name := range listed {
+		s.add("waiting", "%s has not taken effect", name)
+	}
+	if more := len(waiting) - len(listed) + int(s.intent.Status.OmittedWaiting); more > 0 {
+		s.add("waiting", "%d more", more)
 	}
 }
 
@@ -193,10 +205,10 @@ func (s *screen) addRehearsal() {
 }
 
 var sourceTexts = map[fleetstatus.Source]string{
-	fleetstatus.SourceFreshRender:   "a fresh render",
-	fleetstatus.SourceLastKnownGood: "the last known good inputs",
-	fleetstatus.SourceLastOutput:    "the leader's last output",
-	fleetstatus.SourceCheckpoint:    "the checkpoint",
+	fleetstatus.SourceFreshRender:  "a fresh render",
+	fleetstatus.SourceProvenInputs: "the last known good inputs",
+	fleetstatus.SourceLastOutput:   "the leader's last output",
+	fleetstatus.SourceCheckpoint:   "the checkpoint",
 }
 
 func (s *screen) addFacts() {

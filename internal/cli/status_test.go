@@ -66,7 +66,7 @@ func (e *fixture) refuseRecovery(reason, message string) {
 }
 
 func (e *fixture) quarantine(input string) {
-	e.report.HeldBack = append(e.report.HeldBack, fleetstatus.HeldInput{Input: input, Reason: "CertificateInvalid", Since: created.Time, EarlierRevision: true})
+	e.report.Held = append(e.report.Held, fleetstatus.HeldChange{Input: input, Reason: "CertificateInvalid", Since: created.Time, EarlierRevision: true})
 }
 
 func (e *fixture) damageMaps() {

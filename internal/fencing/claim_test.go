@@ -3,7 +3,6 @@ package fencing
 import (
 	"math"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -19,8 +18,7 @@ func previousIntent(edits ...func(*Intent)) Intent {
 
 func withInputs(i *Intent) {
 	i.Inputs = Inputs{
-		Template: "t", HTTPResources: map[string]string{"url": "body"}, Quarantine: "q", ResourceVersions: map[string]uint64{"ingresses": 7},
-		Fallbacks: []Fallback{{Input: "template", Reason: "GateRefused", Since: time.Unix(1000, 0).UTC()}}, MoreFallbacks: 2,
+		Template: "t", HTTPResources: map[string]string{"url": "body"}, Index: "i", Proven: &Inputs{Index: "p"},
 	}
 }
 

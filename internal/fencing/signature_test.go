@@ -15,7 +15,7 @@ func signedIntent(s *Signer) Intent {
 	i := Intent{UID: "uid"}
 	s.Record(&i, Output{
 		PlanID: "plan", Checksum: "sum",
-		Inputs: Inputs{Template: "a", ResourceVersions: map[string]uint64{}}, Canary: &Canary{Template: "b"},
+		Inputs: Inputs{Template: "a", Proven: &Inputs{Index: "c"}}, Canary: &Canary{Template: "b"},
 	})
 	return ReadIntent(i.Encode()).Intent
 }

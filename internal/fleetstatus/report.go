@@ -56,10 +56,13 @@ type Report struct {
 	// UnlabeledPods means that some pods lack ProxyLabel, so the API server does not see the whole fleet.
 	UnlabeledPods bool `json:"unlabeledPods,omitempty"`
 
-	// Routing and HeldBack describe the intended output. Routing is nil if no leader has reported one.
-	Routing         *Routing    `json:"routing,omitempty"`
-	HeldBack        []HeldInput `json:"heldBack,omitempty"`
-	OmittedHeldBack int         `json:"omittedHeldBack,omitempty"`
+	// Routing and Held describe the intended output. Routing is nil if no leader has reported one.
+	Routing     *Routing     `json:"routing,omitempty"`
+	Held        []HeldChange `json:"held,omitempty"`
+	OmittedHeld int          `json:"omittedHeld,omitempty"`
+	// Waiting names the changes that have no verdict yet. It is set only while Rendering is False.
+	Waiting        []string `json:"waiting,omitempty"`
+	OmittedWaiting int      `json:"omittedWaiting,omitempty"`
 
 	// UnknownNamespaces and LimitedNamespaces combine the lists in the endpoints.Status of all Ready pods. They can
 	// follow from endpoint changes, so they wait for the next periodic report.
@@ -78,8 +81,8 @@ type Source string
 
 // Values of Source.
 const (
-	SourceFreshRender   Source = "FreshRender"
-	SourceLastKnownGood Source = "LastKnownGood"
+	SourceFreshRender  Source = "FreshRender"
+	SourceProvenInputs Source = "ProvenInputs"
 	// SourceLastOutput is the output that the leader rendered before rendering failed. It is lost when that
 	// leader exits.
 	SourceLastOutput Source = "LastOutput"
@@ -93,8 +96,8 @@ type Routing struct {
 	BackendsWithoutEndpoints int32 `json:"backendsWithoutEndpoints"`
 }
 
-// HeldInput is an input whose newest revision is not in use.
-type HeldInput struct {
+// HeldChange is an input whose newest revision is not in use.
+type HeldChange struct {
 	// Input is "template", or the name of a watched resource followed by that of an object.
 	Input  string    `json:"input"`
 	Reason string    `json:"reason"`
@@ -140,8 +143,8 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 	}
 	if r.Routing == nil {
 		r.Routing = stored.Routing
-		r.HeldBack = stored.HeldBack
-		r.OmittedHeldBack = stored.OmittedHeldBack
+		r.Held = stored.Held
+		r.OmittedHeld = stored.OmittedHeld
 	}
 	r.bound()
 	for i := range r.Pods {
@@ -149,10 +152,10 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 			r.Pods[i].AuthRestarted = time.Time{}
 		}
 	}
-	for i := range r.HeldBack {
-		held := &r.HeldBack[i]
-		if j := slices.IndexFunc(stored.HeldBack, func(h HeldInput) bool { return h.Input == held.Input }); j >= 0 {
-			held.Since = stored.HeldBack[j].Since
+	for i := range r.Held {
+		held := &r.Held[i]
+		if j := slices.IndexFunc(stored.Held, func(h HeldChange) bool { return h.Input == held.Input }); j >= 0 {
+			held.Since = stored.Held[j].Since
 		} else {
 			held.Since = now
 		}
@@ -192,7 +195,8 @@ func (r *Report) Supersedes(stored *Report) bool {
 		return true
 	}
 	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool { return a.Status == b.Status && a.Reason == b.Reason })
-	sameInputs := slices.EqualFunc(r.HeldBack, stored.HeldBack, func(a, b HeldInput) bool { return a.Input == b.Input && a.Reason == b.Reason })
+	sameInputs := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
+	sameInputs = sameInputs && slices.Equal(r.Waiting, stored.Waiting)
 	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
 	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
 	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
@@ -204,8 +208,13 @@ func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serv
 func (r *Report) bound() {
 	r.OmittedPods += max(0, len(r.Pods)-MaxListed)
 	r.Pods = slices.Clone(r.Pods[:min(len(r.Pods), MaxListed)])
-	r.OmittedHeldBack += max(0, len(r.HeldBack)-MaxListed)
-	r.HeldBack = slices.Clone(r.HeldBack[:min(len(r.HeldBack), MaxListed)])
+	r.OmittedHeld += max(0, len(r.Held)-MaxListed)
+	r.Held = slices.Clone(r.Held[:min(len(r.Held), MaxListed)])
+	r.OmittedWaiting += max(0, len(r.Waiting)-MaxListed)
+	r.Waiting = slices.Clone(r.Waiting[:min(len(r.Waiting), MaxListed)])
+	for i, name := range r.Waiting {
+		r.Waiting[i] = truncate(name, maxDetailBytes)
+	}
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	for _, v := range r.verdicts() {
@@ -230,8 +239,8 @@ func (r *Report) bound() {
 		r.Rehearsal.Message = truncate(r.Rehearsal.Message, 2*maxMessageBytes)
 		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
 	}
-	for i := range r.HeldBack {
-		r.HeldBack[i].Input = truncate(r.HeldBack[i].Input, maxDetailBytes)
+	for i := range r.Held {
+		r.Held[i].Input = truncate(r.Held[i].Input, maxDetailBytes)
 	}
 }
 
@@ -272,7 +281,7 @@ func (r *Report) isValid() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(r.HeldBack, func(h HeldInput) bool { return !reasonSyntax.MatchString(h.Reason) || !isEncodable(h.Since) }) &&
+	return !slices.ContainsFunc(r.Held, func(h HeldChange) bool { return !reasonSyntax.MatchString(h.Reason) || !isEncodable(h.Since) }) &&
 		!slices.ContainsFunc(r.Pods, func(p Pod) bool { return !isEncodable(p.Created) })
 }
 

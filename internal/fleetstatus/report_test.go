@@ -16,7 +16,7 @@ var start = time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
 func healthyReport() *Report {
 	r := &Report{
 		TemplateUID: "t", Rendering: True("Rendering", ""), InUse: True("Ready", ""), Routing: &Routing{Routes: 1},
-		HeldBack:  []HeldInput{{Input: "sites a/b", Reason: "GateRefused"}},
+		Held:      []HeldChange{{Input: "sites a/b", Reason: "CheckFailed"}},
 		Rehearsal: &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Since: start},
 	}
 	r.SetPods([]Pod{{Name: "a", Ready: true}})
@@ -42,7 +42,7 @@ func TestSucceed_DatesOnlyTransitions(t *testing.T) {
 	next.SetPods(nil)
 	next.Rehearsal.Since = later
 	next.Succeed(stored, later)
-	got := []time.Time{next.Serving.Since, next.Rendering.Since, next.HeldBack[0].Since, next.Rehearsal.Since}
+	got := []time.Time{next.Serving.Since, next.Rendering.Since, next.Held[0].Since, next.Rehearsal.Since}
 	if diff := cmp.Diff([]time.Time{later, start, start, start}, got); diff != "" {
 		t.Errorf("times (-want +got):\n%s", diff)
 	}
@@ -60,12 +60,12 @@ func TestSucceed_BoundsListsAndKeepsFailingPods(t *testing.T) {
 	var pods []Pod
 	for i := range 500 {
 		pods = append(pods, Pod{Name: fmt.Sprint("p", i), Ready: true, Progress: Progress{Error: long}})
-		r.HeldBack = append(r.HeldBack, HeldInput{Input: long, Reason: "GateRefused"})
+		r.Held = append(r.Held, HeldChange{Input: long, Reason: "CheckFailed"})
 	}
 	r.SetPods(append(pods, Pod{Name: "z", Ready: true, Progress: Progress{State: PodOverdue}}))
 	r.Succeed(nil, start)
 	got := Decode(r.Encode())
-	if got == nil || got.Pods[0].Name != "z" || got.OmittedPods != 501-MaxListed || got.OmittedHeldBack != 501-MaxListed || got.ReadyPods != 501 {
+	if got == nil || got.Pods[0].Name != "z" || got.OmittedPods != 501-MaxListed || got.OmittedHeld != 501-MaxListed || got.ReadyPods != 501 {
 		t.Errorf("decoded report = %.500v", got)
 	}
 }

@@ -37,10 +37,10 @@ func newAwaitedFleet(rejected bool) *awaitedFleet {
 	f.controllers.ObjectMeta = metav1.ObjectMeta{Namespace: "edge", Name: controllerDeployment}
 	f.leader.ObjectMeta = metav1.ObjectMeta{Namespace: "edge", Name: "leader"}
 	if rejected {
-		f.report.InUse = fleetstatus.False("GateRefused", "typo")
+		f.report.InUse = fleetstatus.False("CheckFailed", "typo")
 		f.template.Status.Conditions = []metav1.Condition{
-			{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, ObservedGeneration: 2, Reason: "GateRefused", Message: "typo"},
-			{Type: v1alpha1.ConditionStalled, Status: metav1.ConditionTrue, ObservedGeneration: 2, Reason: "GateRefused", Message: "typo"},
+			{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, ObservedGeneration: 2, Reason: "CheckFailed", Message: "typo"},
+			{Type: v1alpha1.ConditionStalled, Status: metav1.ConditionTrue, ObservedGeneration: 2, Reason: "CheckFailed", Message: "typo"},
 		}
 	}
 	return f
@@ -74,11 +74,11 @@ func TestWait_ReturnsTheVerdict(t *testing.T) {
 		t.Errorf("waiting for a fleet without proxies: %v", err)
 	}
 	f := newAwaitedFleet(true)
-	if err := f.wait(t); !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "GateRefused: typo") {
+	if err := f.wait(t); !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "CheckFailed: typo") {
 		t.Errorf("waiting for a Stalled template: %v, want a rejection with its cause", err)
 	}
 	f.template.Status.Conditions = f.template.Status.Conditions[:1]
-	if err := f.wait(t); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "GateRefused: typo") {
+	if err := f.wait(t); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "CheckFailed: typo") {
 		t.Errorf("waiting for a template that is neither Ready nor Stalled: %v, want a timeout with its cause", err)
 	}
 }

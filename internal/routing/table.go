@@ -202,17 +202,8 @@ func (t *Table) Routes(key string, accept func(backend string) bool) bool {
 	return false
 }
 
-// SharedFiles returns the paths of the files that are equal in the plans of both tables.
-func SharedFiles(a, b *Table) sets.Set[string] {
-	inA := sets.New(a.orEmpty().plan.Files...)
-	shared := sets.New[string]()
-	for _, file := range b.orEmpty().plan.Files {
-		if inA.Has(file) {
-			shared.Insert(file.Path)
-		}
-	}
-	return shared
-}
+// PlanID returns the ID of the plan that the table describes, or "" for the empty table.
+func (t *Table) PlanID() string { return t.orEmpty().plan.ID }
 
 // HasRow reports whether the map at path has a row with the key, whether or not it is a route.
 func (t *Table) HasRow(path, key string) bool {

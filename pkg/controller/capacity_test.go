@@ -98,7 +98,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 		pass(time.Second)
 		s.fill()
 		pass(usageInterval)
-		s.expectWarning(eventQuarantined, "the fleet is full: new routes of namespace filler")
+		s.expectWarning(eventChangeHeld, "the fleet is full: new routes of namespace filler")
 		admitted := s.countServed("maps/prefix.map", "filler.example")
 
 		// Another namespace can still scale, renew its certificate and add a route.
@@ -152,8 +152,8 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		s.setIngress("shop/two", "x")
 		s.setEndpoints("shop", "fd01", 5)
 		pass(10 * time.Second)
-		s.expectQuarantined("ingresses a/two")
-		s.expectWarning(eventQuarantined, "namespace a would exceed its limit of 2 routes")
+		s.expectHeld("ingresses a/two")
+		s.expectWarning(eventChangeHeld, "namespace a would exceed its limit of 2 routes")
 		s.expectWarning(string(ingress.ReasonEndpointsLimited), "namespace shop exceeds its limit of 3 endpoints")
 		if got := s.countServers("fd01"); got != 3 {
 			t.Errorf("the shop has %d servers, want 3", got)
@@ -169,7 +169,7 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		setLimits(`{"*": {routes: 1}, a: {routes: 3}}`)
 		s.apply()
 		pass(10 * time.Second)
-		s.expectQuarantined()
+		s.expectHeld()
 		s.expectServed("two.a.example/x/")
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -35,21 +34,20 @@ type lastRecorded struct {
 	table func() *routing.Table
 	// template is the hash of the template.
 	template string
-	// objects is nil if a predecessor recorded the output. versions then says up to where it had seen the objects.
-	objects  render.Snapshot
-	versions map[string]uint64
+	// objects is nil if a predecessor recorded the output and its stored objects are lost.
+	objects render.Snapshot
 }
 
 func recordedFrom(r core.Record) lastRecorded {
 	return lastRecorded{
 		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
-		template: r.Inputs.Template, objects: r.Objects,
+		template: r.Template, objects: r.Objects,
 	}
 }
 
 // inheritedFrom describes a predecessor's output. stored is its checkpoint, or nil.
-func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output) lastRecorded {
-	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, versions: intent.Inputs.ResourceVersions}
+func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) lastRecorded {
+	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, objects: objects}
 	if stored != nil {
 		last.plan = stored.Plan
 		last.table = func() *routing.Table { return routing.Of(stored, nil) }
@@ -70,9 +68,9 @@ func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause
 	case last.table != nil:
 		c = describeDifference(routing.Diff(last.table(), next.Output.Table))
 	}
-	c.Incomplete = last.id.Checksum != "" && last.objects == nil
+	c.Incomplete = last.id.Checksum != "" && (last.objects == nil || last.table == nil)
 
-	if last.template != next.Inputs.Template {
+	if last.template != next.Template {
 		c.Causes = append(c.Causes, template)
 	}
 	changes := last.changedObjects(next.Objects)
@@ -89,14 +87,12 @@ func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause
 }
 
 func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
-	changes := objects.Diff(last.objects)
-	if last.objects != nil {
-		return changes
+	if last.objects == nil {
+		return nil
 	}
-	return slices.DeleteFunc(changes, func(c render.Change) bool {
-		seen, known := last.versions[c.Key.Resource]
-		version, err := strconv.ParseUint(c.New.GetResourceVersion(), 10, 64)
-		return !known || err != nil || version <= seen
+	// A predecessor's revisions lack their resourceVersions, and some lack their content.
+	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.Change) bool {
+		return c.Old != nil && c.Old.GetResourceVersion() == "" && slices.Contains([]string{"", core.ContentHash(c.New)}, core.ContentHash(c.Old))
 	})
 }
 

@@ -137,6 +137,6 @@ func TestReport_IsNeitherServingNorRecoverableWithoutSender(t *testing.T) {
 		pass(2 * time.Minute)
 		expect(checkpoint.ReasonProxiesCurrent, checkpoint.ReasonRecoverable)
 		s.rollOut("shop", promptly)
-		s.expectNothingRejected()
+		s.expectNothingHeld()
 	})
 }

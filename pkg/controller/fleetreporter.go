@@ -173,7 +173,10 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 	}
 	report := fleetstatus.Report{
 		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation, Drift: r.fleet.Drift(),
-		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(r.endpoints), HeldBack: state.heldBack, Rehearsal: rehearsal,
+		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(r.endpoints), Held: state.held, Rehearsal: rehearsal,
+	}
+	if report.Rendering.IsFalse() {
+		report.Waiting = state.Waiting
 	}
 
 	progress := r.fleet.Progress(state.recorded)

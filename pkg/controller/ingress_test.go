@@ -87,13 +87,13 @@ func TestIngress_RejectedRenewalKeepsCertificateAcrossLeaders(t *testing.T) {
 		pass(time.Second)
 		for range 3 {
 			s.expectServed(certificate)
-			s.expectQuarantined("certificates shop/tls")
+			s.expectHeld("certificates shop/tls")
 			s.restart()
 		}
 		renewed := s.setCertificate("shop/tls", true)
 		pass(10 * time.Second)
 		s.expectServed(renewed)
-		s.expectQuarantined()
+		s.expectHeld()
 	})
 }
 
@@ -134,12 +134,12 @@ func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 		s.spec.HAProxyConfig.Template += `{{ range resources "ingresses" }}  log-tag '{{ dig "metadata" "annotations" "tag" "none" . }}'` + "\n{{ end }}"
 		s.restart()
 		setAnnotations("tag: faulty")
-		s.expectQuarantined("ingresses shop/web")
+		s.expectHeld("ingresses shop/web")
 		s.expectServed(open)
 
 		setAnnotations("tag: faulty, nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24")
 		for range 3 {
-			s.expectQuarantined("ingresses shop/web")
+			s.expectHeld("ingresses shop/web")
 			s.expectServed(closed)
 			s.restart()
 		}
@@ -153,7 +153,7 @@ func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 		s.expectServed(closed)
 
 		setAnnotations("nginx.ingress.kubernetes.io/allowlist-source-range: 192.0.2.0/24")
-		s.expectQuarantined()
+		s.expectHeld()
 		s.expectServed(fmt.Sprintf("|allow|4:%08b%08b%08b pass", 192, 0, 2), "10.0.0.1")
 	})
 }

@@ -21,14 +21,14 @@ import (
 // before they count as a failure.
 const syncGrace = 10 * time.Second
 
-// inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the last known good template.
+// inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the base's template.
 // It outlives terms, so a replica has already fetched the HTTP resources when it becomes the leader.
 type inputs struct {
 	watches   *watches.Set
 	documents *httpsource.Sources
 
-	mu               sync.Mutex
-	newest, lastGood v1alpha1.HAProxyTemplateConfigSpec
+	mu           sync.Mutex
+	newest, base v1alpha1.HAProxyTemplateConfigSpec
 	// opened is false until open is called. Until then, nothing is watched or fetched.
 	opened bool
 }
@@ -46,9 +46,9 @@ func (in *inputs) setNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateC
 	in.set(ctx, &in.newest, spec)
 }
 
-// setLastGood watches and fetches the inputs of the last known good template. spec may be nil.
-func (in *inputs) setLastGood(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
-	in.set(ctx, &in.lastGood, spec)
+// setBase watches and fetches the inputs of the base's template. spec may be nil.
+func (in *inputs) setBase(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.set(ctx, &in.base, spec)
 }
 
 func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
@@ -66,21 +66,12 @@ func (in *inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplate
 // update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
 func (in *inputs) update(ctx context.Context) {
 	err := errors.Join(
-		in.watches.Update(watches.Of(&in.newest), watches.Of(&in.lastGood)),
-		in.documents.Update(in.newest.HTTPResources, in.lastGood.HTTPResources))
+		in.watches.Update(watches.Of(&in.newest), watches.Of(&in.base)),
+		in.documents.Update(in.newest.HTTPResources, in.base.HTTPResources))
 	if err != nil {
 		// The leader reports the same error when it compiles the template.
 		klog.FromContext(ctx).V(2).Info("Ignoring invalid inputs of the template", "err", err)
 	}
-}
-
-// setQuarantined keeps the Secrets watched that the accepted revisions of quarantined Ingresses name.
-func (in *inputs) setQuarantined(entries []core.Entry) {
-	accepted := make([]*core.Object, len(entries))
-	for i := range entries {
-		accepted[i] = entries[i].Accepted
-	}
-	in.watches.SetAccepted(accepted)
 }
 
 // revision is one compiled revision of the template.
@@ -110,8 +101,8 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTem
 	return rev
 }
 
-// load returns everything that a revision is rendered from. A snapshot is complete or
-// absent, because partial inputs could render a valid configuration that lacks routes.
+// load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
+// still has the watched objects, so that a blocked leader can name the changes that wait.
 func (in *inputs) load(ctx context.Context, rev *revision) core.Source {
 	source := core.Source{Template: rev.hash}
 	err := rev.err
@@ -136,9 +127,9 @@ func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateCo
 	}
 	documents, err := in.documents.Documents(spec.HTTPResources)
 	if errors.Is(err, httpsource.ErrTooLarge) {
-		return nil, &render.Error{Reason: render.ReasonTooLarge, Err: err}
+		return objects, &render.Error{Reason: render.ReasonTooLarge, Err: err}
 	} else if err != nil {
-		return nil, &render.Error{Reason: render.ReasonInputUnavailable, Err: err}
+		return objects, &render.Error{Reason: render.ReasonInputUnavailable, Err: err}
 	}
 	var kind render.Kind
 	for _, d := range documents {
@@ -148,7 +139,7 @@ func (in *inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateCo
 	return objects, nil
 }
 
-// documentObject wraps an HTTP resource as an object, so that it is quarantined like one.
+// documentObject wraps an HTTP resource as an object, so that its changes are held like those of one.
 func documentObject(d httpsource.Document) *core.Object {
 	o := render.NewDocument(d.Name, d.Text)
 	if d.Critical {
@@ -170,22 +161,24 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 }
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
-// returns them as accepted objects.
+// returns them as objects. A body that is not stored becomes a stub.
 func (in *inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
 	for name, resource := range spec.HTTPResources {
 		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
 			content := in.documents.Restore(name, resource.URL, text)
 			accepted = append(accepted, documentObject(httpsource.Document{Name: name, Critical: resource.Critical, Content: content}))
+		} else {
+			accepted = append(accepted, core.NewStub(core.Key{Name: name}, render.KindDocument, "", ""))
 		}
 	}
 	return accepted
 }
 
 // documentsToStore returns the accepted bodies that may be retained, by URL hash.
-func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, accepted []*core.Object) map[string]string {
-	texts := render.Snapshot{render.DocumentResource: {Objects: accepted}}.Documents()
+func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects render.Snapshot) map[string]string {
+	texts := objects.Documents()
 	bodies := map[string]string{}
-	for _, o := range accepted {
+	for _, o := range objects[render.DocumentResource].Objects {
 		name := o.GetName()
 		if url := spec.HTTPResources[name].URL; o.GetResourceVersion() != "" && mayRetain(newest, name, url) {
 			bodies[store.URLHash(url)] = texts[name]

@@ -3,7 +3,6 @@ package controller
 import (
 	"bytes"
 	"context"
-	"maps"
 	"reflect"
 	"time"
 
@@ -11,16 +10,13 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
-
-// versionsInterval is the minimum time between two intent writes that change only the resourceVersions. Without it,
-// every change to an object would cause a write, even if the output stays the same.
-const versionsInterval = 5 * time.Second
 
 // intentWriter records outputs as the intent and then hands them to the fleet.
 type intentWriter struct {
@@ -34,7 +30,7 @@ type intentWriter struct {
 	// last is what the next change is compared with. templateCause identifies a revision of the template by its hash.
 	last          lastRecorded
 	templateCause func(hash string) fencing.ChangeCause
-	// inputs are the references to the stored last known good inputs in the last confirmed intent, and writtenAt is
+	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
 	writtenAt time.Time
@@ -62,7 +58,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	newOutput := w.unconfirmed || output != w.current
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(key, w.key)
-	if !newOutput && !newKey && !w.inputsChanged(inputs) {
+	if !newOutput && !newKey && reflect.DeepEqual(inputs, w.inputs) {
 		w.last = recordedFrom(record)
 		return nil
 	}
@@ -71,10 +67,10 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		return err
 	}
 	described := w.describe(output, inputs)
-	described.Canary = record.Inputs.Canary
+	described.Canary = record.Canary
 	described.Previous = w.last.id.Checksum
 	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, w.templateCause(record.Inputs.Template))
+		described.Change = w.last.changeTo(record, w.templateCause(record.Template))
 	}
 	err := w.term.Record(ctx, described)
 	w.unconfirmed = err != nil
@@ -118,24 +114,10 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 
 // inherit takes over the predecessor's references and canary. intent must come from
 // store.Load, because this term signs what it inherits. stored is the intent's checkpoint, or nil.
-func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output) {
+func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) {
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary
-	w.last = inheritedFrom(intent, stored)
-}
-
-// inputsChanged reports whether inputs differs enough from the recorded references to require an intent write without
-// a new output.
-func (w *intentWriter) inputsChanged(inputs fencing.Inputs) bool {
-	if time.Since(w.writtenAt) < versionsInterval && (inputs.ResourceVersions == nil) == (w.inputs.ResourceVersions == nil) {
-		inputs.ResourceVersions = w.inputs.ResourceVersions
-	}
-	return !reflect.DeepEqual(inputs, w.inputs)
-}
-
-// hasVersions reports whether the intent has exactly these resourceVersions.
-func (w *intentWriter) hasVersions(versions map[string]uint64) bool {
-	return maps.Equal(w.inputs.ResourceVersions, versions)
+	w.last = inheritedFrom(intent, stored, objects)
 }
 
 // describe returns an output as the intent and its history store it.
@@ -151,21 +133,4 @@ func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) f
 		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
 	}
 	return o
-}
-
-// withFallbacks returns inputs with the given fallbacks. An input that was already a fallback keeps the time at which
-// it became one, even if an earlier leader recorded it.
-func (w *intentWriter) withFallbacks(inputs fencing.Inputs, fallbacks []fencing.Fallback) fencing.Inputs {
-	listed := min(len(fallbacks), fencing.MaxFallbacks)
-	inputs.MoreFallbacks = len(fallbacks) - listed
-	for _, f := range fallbacks[:listed] {
-		f.Since = time.Now().UTC().Truncate(time.Second)
-		for _, before := range w.inputs.Fallbacks {
-			if before.Input == f.Input {
-				f.Since = before.Since
-			}
-		}
-		inputs.Fallbacks = append(inputs.Fallbacks, f)
-	}
-	return inputs
 }

@@ -76,8 +76,8 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	t.loop = &loop{
 		templateClient: c.templateClient, checker: c.checker, store: t.store, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher, reporter: t.reporter,
-		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started, pods: c.pods,
-		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, endpoints: c.sender.Lookup, reserved: &c.reserved, byHash: map[string]*revision{}},
+		certificates: &c.certificates, changed: c.inputsChanged, fleetReporter: t.fleetReporter, started: started, pods: c.pods, endpoints: c.sender.Lookup,
+		revisions: &revisions{uid: template.UID, templates: c.templates, inputs: c.inputs, reserved: &c.reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: c.sizeLimit, StoredSize: t.publisher.CheckSize},
 		intent:    &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer},
 	}

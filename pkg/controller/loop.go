@@ -10,6 +10,7 @@ import (
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -38,6 +39,7 @@ type loop struct {
 	fleet          *fleet.Fleet
 	recovery       *recovery.Recovery
 	pods           *fleet.Discovery
+	endpoints      routing.Lookup
 	publisher      *publish.Publisher
 	reporter       *reporter
 	fleetReporter  *fleetReporter
@@ -52,8 +54,8 @@ type loop struct {
 	blocking core.Effect
 	checks   checks
 	timer    timer
-	// storeProblems are the parts of the last known good inputs that could not be restored or stored.
-	storeProblems []string
+	// saved is what the store was last given.
+	saved store.State
 	// failures counts consecutive failed API requests.
 	failures int
 	// started is the start of the term, and state what the loop last passed to fleetReporter.
@@ -100,7 +102,7 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 			l.noteBusy()
 			answer := l.runEffect(ctx, renderCtx, effect)
 			if _, isRender := effect.(core.Render); isRender {
-				// A search can take many renders, and a new template must be able to end it.
+				// A search can take many renders, and must not keep new changes and receipts waiting.
 				l.poll(ctx, renderCtx)
 			}
 			l.step(renderCtx, answer)
@@ -126,11 +128,16 @@ func (l *loop) waitingSince() time.Time {
 // noteBusy precedes a call that can block. All changes wait until it returns.
 func (l *loop) noteBusy() { l.fleetReporter.setWaitingSince(cmp.Or(l.waitingSince(), time.Now())) }
 
-// poll reads the inputs if that is due. It does not wait.
+// poll reads the results of pods, and the inputs if that is due. It does not wait.
 func (l *loop) poll(ctx, renderCtx context.Context) {
 	select {
 	case <-l.changed:
 		l.timer.inputsChanged()
+	default:
+	}
+	select {
+	case <-l.fleet.ResultsChanged:
+		l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
 	default:
 	}
 	select {
@@ -195,8 +202,8 @@ func (l *loop) runEffect(ctx, renderCtx context.Context, effect core.Effect) cor
 	case core.Render:
 		l.recoverWhileSearching()
 		return core.Rendered{Job: e.Job, Result: l.builder.Render(renderCtx, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
-	case core.RenderTable:
-		return core.TableRendered{Job: e.Job, Table: l.builder.Table(renderCtx, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
+	case core.Compare:
+		return l.compare(renderCtx, e)
 	case core.ReadServed:
 		return l.readServed(renderCtx, e)
 	case core.StartTrial:
@@ -218,6 +225,7 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 		return
 	}
 	l.revisions.follow(ctx, l.machine)
+	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
 	observed := l.revisions.load(renderCtx)
 	l.timer.wakeAt(time.Now().Add(resyncInterval))
 	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) {

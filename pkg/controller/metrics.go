@@ -1,18 +1,16 @@
 package controller
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -21,8 +19,7 @@ type Metrics struct {
 	Renders, Events, Deployments   *prometheus.CounterVec
 	RenderSeconds                  prometheus.Histogram
 	Blocked, Pods, Failing         prometheus.Gauge
-	Quarantined, Problems          *prometheus.GaugeVec
-	UsingLastKnownGood             *prometheus.GaugeVec
+	Held, Problems                 *prometheus.GaugeVec
 	Canaries                       *prometheus.CounterVec
 	CanaryRejected                 prometheus.Gauge
 	CapacityUsed, OmittedEndpoints prometheus.Gauge
@@ -42,7 +39,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		return in.NewGaugeVec(prometheus.GaugeOpts(named(name, help)), []string{label})
 	}
 	return &Metrics{
-		Renders:     counter("renders_total", "Number of renders by the leader, by outcome: accepted or failed."),
+		Renders:     counter("renders_total", "Number of batches that the leader has tried, by outcome: accepted or failed."),
 		Events:      counter("events_total", "Number of attempts to create an event, by outcome: stored, failed (will be retried), refused (permanent error) or dropped (queue full)."),
 		Deployments: counter("deployments_total", "Number of attempts to apply an output to a pod, by outcome: served, noop (the pod already ran it), scheduled (the reload was deferred), rejected or failed."),
 		RenderSeconds: in.NewHistogram(prometheus.HistogramOpts{
@@ -50,16 +47,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:           counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
-		CanaryRejected:     gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
-		CapacityUsed:       gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
-		OmittedEndpoints:   gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
-		Blocked:            gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, otherwise 0."),
-		Pods:               gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
-		Failing:            gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
-		Quarantined:        gauges("quarantined_inputs", "resource", "Number of quarantined objects and HTTP resources, by watched resource."),
-		UsingLastKnownGood: gauges("using_last_known_good", "input", "1 while the deployed output uses an earlier revision of an input, by kind of input: template, httpResource or object."),
-		Problems:           gauges("ingress_problems", "reason", "Number of problems of served Ingresses, such as a missing Service or a host conflict, by reason."),
+		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
+		CanaryRejected:   gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
+		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
+		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
+		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, otherwise 0."),
+		Pods:             gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
+		Failing:          gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
+		Held:             gauges("held_changes", "resource", "Number of held changes, by the name of the watched resource, template or httpResource."),
+		Problems:         gauges("ingress_problems", "reason", "Number of problems of served Ingresses, such as a missing Service or a host conflict, by reason."),
 	}
 }
 
@@ -72,20 +68,14 @@ func (m *Metrics) observeRender(outcome build.Outcome, took time.Duration) {
 	m.RenderSeconds.Observe(took.Seconds())
 }
 
-func (m *Metrics) observeState(s termState) {
+func (m *Metrics) observeState(s loopState) {
 	m.Blocked.Set(gaugeValue(s.Blocked != nil))
-	m.Quarantined.Reset()
-	keepsObject := false
-	for _, e := range s.Quarantined {
-		m.Quarantined.WithLabelValues(strings.TrimSuffix(e.Key.Resource, "/")).Inc()
-		keepsObject = keepsObject || e.Accepted != nil && e.Key.Resource != render.DocumentResource
+	m.CanaryRejected.Set(gaugeValue(s.CanaryPhase == core.CanaryRejected))
+	m.Held.Reset()
+	for _, h := range s.held {
+		resource, _, _ := strings.Cut(h.Input, " ")
+		m.Held.WithLabelValues(resource).Inc()
 	}
-	hasFallback := func(prefix string) bool {
-		return slices.ContainsFunc(s.inputs.Fallbacks, func(f fencing.Fallback) bool { return strings.HasPrefix(f.Input+" ", prefix+" ") })
-	}
-	m.UsingLastKnownGood.WithLabelValues(fallbackTemplate).Set(gaugeValue(hasFallback(fallbackTemplate)))
-	m.UsingLastKnownGood.WithLabelValues(render.KindDocument).Set(gaugeValue(hasFallback(render.KindDocument)))
-	m.UsingLastKnownGood.WithLabelValues("object").Set(gaugeValue(keepsObject && s.Output != nil))
 }
 
 func (m *Metrics) observeIngressProblems(report ingress.Report) {
@@ -104,14 +94,13 @@ func gaugeValue(b bool) float64 {
 
 // reset clears the gauges that only a leader reports.
 func (m *Metrics) reset() {
-	m.UsingLastKnownGood.Reset()
 	m.Blocked.Set(0)
 	m.CanaryRejected.Set(0)
 	m.CapacityUsed.Set(0)
 	m.OmittedEndpoints.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)
-	m.Quarantined.Reset()
+	m.Held.Reset()
 	m.Problems.Reset()
 }
 

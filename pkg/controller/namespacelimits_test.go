@@ -52,13 +52,13 @@ func TestNamespaceLimits_DefaultRefusesLongTLSList(t *testing.T) {
 		s.setRules("dev/large", list, "*.dev.example/")
 		s.setRules("dormant/large", list, "*.dev.example/other")
 		pass(10 * time.Second)
-		s.expectWarning(eventQuarantined, "limit of 1000 routes; this Ingress counts as 1001")
-		s.expectQuarantined("ingresses dev/large", "ingresses dormant/large")
+		s.expectWarning(eventChangeHeld, "limit of 1000 routes; this Ingress counts as 1001")
+		s.expectHeld("ingresses dev/large", "ingresses dormant/large")
 
 		// Neither adds a route, but a new leader must not conclude that they are being served.
 		s.restart()
 		pass(10 * time.Second)
-		s.expectQuarantined("ingresses dev/large", "ingresses dormant/large")
+		s.expectHeld("ingresses dev/large", "ingresses dormant/large")
 	})
 }
 
@@ -76,13 +76,13 @@ func TestNamespaceLimits_LargeCertificateCounts(t *testing.T) {
 		setLarge("shop/tls")
 		setLarge("shop/unused")
 		pass(10 * time.Second)
-		s.expectQuarantined("certificates shop/tls")
+		s.expectHeld("certificates shop/tls")
 		s.expectServed(small)
 
 		renewed := s.setCertificate("shop/tls", true)
 		s.setRules("shop/web", "[{hosts: [shop.example], secretName: unused}]", "shop.example/")
 		pass(10 * time.Second)
-		s.expectQuarantined("ingresses shop/web")
+		s.expectHeld("ingresses shop/web")
 		s.expectServed(renewed)
 	})
 }
@@ -97,7 +97,7 @@ func TestNamespaceLimits_AdmitFewChallenges(t *testing.T) {
 		s.setRules("shop/mixed", "[]", "shop.example"+challengePath+"mixed", "shop.example/mixed")
 		s.setRules("shop/tls", "[{hosts: [other.example]}]", "shop.example"+challengePath+"tls")
 		pass(10 * time.Second)
-		s.expectQuarantined("ingresses shop/mixed", "ingresses shop/new-host", "ingresses shop/tls")
+		s.expectHeld("ingresses shop/mixed", "ingresses shop/new-host", "ingresses shop/tls")
 		s.expectPrefixRows(challengePath, 2)
 
 		s.setRules("shop/solver", "[]", "shop.example/ordinary")
@@ -153,7 +153,7 @@ func TestQuarantine_RemovalsTakeEffect(t *testing.T) {
 		// Undoing the edit would bring the routes back, so they still count.
 		s.setRules("dev/new", "[]", "dev.example/new")
 		pass(10 * time.Second)
-		s.expectQuarantined("ingresses dev/new", "ingresses dev/old")
+		s.expectHeld("ingresses dev/new", "ingresses dev/old")
 	})
 }
 
@@ -168,7 +168,7 @@ func TestQuarantine_RemovalThatActivatesTooLargeIngressFreezesNothing(t *testing
 		s.setRules("a/holder", "[]", "held.example/", "a.example/")
 		s.setRules("b/dormant", "[]", append(large("held.example"), "b.example/")...)
 		s.restart()
-		s.expectQuarantined()
+		s.expectHeld()
 		s.setRules("a/holder", "[]", append(large("a.example"), "a.example/")...)
 		pass(10 * time.Second)
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
@@ -241,7 +241,7 @@ func TestNamespaceLimits_BoundTheSizeOfTheOutput(t *testing.T) {
 			s.must(err)
 			s.put("Ingress", i.Namespace+"/"+i.Name, fields)
 			pass(2 * usageInterval)
-			s.expectQuarantined()
+			s.expectHeld()
 			share := (testutil.ToFloat64(s.leader.metrics.CapacityUsed) - before) * 1000 / routes
 			t.Logf("%s: 1,000 routes take %.0f%% of the fleet", name, 100*share)
 			if share <= 0 || share > 0.5 {

@@ -125,7 +125,7 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 			s.spec.Files = map[string]v1alpha1.Template{"large.txt": {Template: `{{ http "a" }}`}}
 			s.apply()
 		}, []string{"TooLarge", "large.txt"}},
-		{"rejected by HAProxy", config(configHead + "  faulty\n"), []string{"GateRefused HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
+		{"rejected by HAProxy", config(configHead + "  faulty\n"), []string{"CheckFailed HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
 	}
 	for _, tc := range tests {
 		for _, strict := range []bool{false, true} {
@@ -168,7 +168,7 @@ func TestReconciler_UnfinishedCheckIsReportedAfter30Seconds(t *testing.T) {
 				pass(29 * time.Second)
 				s.expectCondition(v1alpha1.ConditionValidated, "True")
 				pass(2 * time.Second)
-				s.expectCondition(v1alpha1.ConditionValidated, "False GateUnknown haproxy -c did not finish: took too long")
+				s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
 				s.expectHistory("one")
 				if got := s.intent(); !got.Matches(before.PlanID, before.Checksum) {
 					t.Errorf("intent = %v, want %v", got, before)
@@ -368,7 +368,7 @@ func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *te
 		s.setEndpoint("faulty")
 		pass(time.Minute)
 		s.expectHistory("", "route")
-		s.expectQuarantined("endpoints app/app")
+		s.expectHeld("endpoints app/app")
 	})
 }
 
@@ -384,7 +384,7 @@ func TestQuarantine_InvalidObjectAffectsOnlyItself(t *testing.T) {
 		s.setSite("z/site", "faulty too")
 		pass(500 * time.Millisecond)
 		s.expectTags("x1 y2")
-		s.expectQuarantined("sites x/site", "sites z/site")
+		s.expectHeld("sites x/site", "sites z/site")
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "HAProxy 3.0 rejects the configuration: unknown keyword")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 
@@ -398,7 +398,7 @@ func TestQuarantine_InvalidObjectAffectsOnlyItself(t *testing.T) {
 		s.setSite("z/site", "z4")
 		pass(time.Second)
 		s.expectTags("x4 y3 z4")
-		s.expectQuarantined()
+		s.expectHeld()
 	})
 }
 
@@ -421,7 +421,7 @@ func TestQuarantine_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 		s.setConfig(requiring("new"))
 		pass(time.Minute)
 		s.expectHistory("old old", "new new")
-		s.expectQuarantined()
+		s.expectHeld()
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }
@@ -439,7 +439,7 @@ func TestQuarantine_FirstInstallationOmitsInvalidObjects(t *testing.T) {
 				s.setSite("c/site", "good")
 				s.restart()
 				s.expectHistory("good")
-				s.expectQuarantined("sites a/site", "sites b/site")
+				s.expectHeld("sites a/site", "sites b/site")
 			})
 		})
 	}
@@ -451,11 +451,11 @@ func TestQuarantine_RetriesObjectWhenConflictEnds(t *testing.T) {
 		s.restart()
 		s.setSite("a/site", "right")
 		pass(time.Second)
-		s.expectQuarantined("sites a/site")
+		s.expectHeld("sites a/site")
 		s.remove("ConfigMap", "b/site")
 		pass(5 * time.Second)
 		s.expectTags("right")
-		s.expectQuarantined()
+		s.expectHeld()
 	})
 }
 
@@ -502,7 +502,7 @@ func TestQuarantine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
 			}
 		})
 		s.expectHistory("first", strings.Join(want, " "))
-		s.expectQuarantined("sites n125/wrong", "sites n150/wrong")
+		s.expectHeld("sites n125/wrong", "sites n150/wrong")
 	})
 }
 
@@ -528,7 +528,7 @@ func TestQuarantine_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing
 			s.remove("ConfigMap", fmt.Sprint("tenant/web", i))
 		}
 		pass(time.Second)
-		s.expectQuarantined()
+		s.expectHeld()
 		s.expectHistory("shop")
 	})
 }
@@ -555,12 +555,12 @@ func TestQuarantine_DeletedDependencyAffectsOnlyItsNamespace(t *testing.T) {
 					change()
 					pass(time.Second)
 					s.expectTags("a2 c1")
-					s.expectQuarantined("sites b/site")
+					s.expectHeld("sites b/site")
 				}
 				s.put("Service", "b/web", map[string]any{})
 				pass(10 * time.Second)
 				s.expectTags("a2 b1 c1")
-				s.expectQuarantined()
+				s.expectHeld()
 			})
 		})
 	}

@@ -224,8 +224,8 @@ func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
 		if terms := s.intent().Epoch - epoch; terms < 2 || terms > 7 || len(pod.loaded()) > 0 {
 			t.Errorf("the pod loaded %q in %d terms, want nothing in 2 to 7", pod.loaded(), terms)
 		}
-		s.expectWarning(selection.EventUnavailable, string(checkpoint.ReasonGateRefused))
-		s.expectRehearsal(checkpoint.ReasonGateRefused)
+		s.expectWarning(selection.EventUnavailable, string(checkpoint.ReasonCheckFailed))
+		s.expectRehearsal(checkpoint.ReasonCheckFailed)
 
 		s.haproxy.verdict.Store(nil)
 		pass(90 * time.Second)

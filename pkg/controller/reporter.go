@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
@@ -52,14 +53,14 @@ const (
 	// starting and less than two minutes old.
 	eventPodFailed = "DeploymentFailed"
 
-	// eventFallback means that the output uses an earlier revision of the inputs in the message. It is
+	// eventChangesHeld means that the output uses an earlier revision of the inputs in the message. It is
 	// also emitted on the DeploymentIntent.
-	eventFallback = "UsingLastKnownGood"
+	eventChangesHeld = "ChangesHeld"
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	eventCanaryPassed = "CanaryPassed"
-	// eventQuarantined means that the newest revision of an input is invalid and has been quarantined.
+	// eventChangeHeld means that the newest revision of an input has failed and is held.
 	// It is emitted on that object or, for an HTTP resource, on the template.
-	eventQuarantined = "InputQuarantined"
+	eventChangeHeld = "ChangeHeld"
 )
 
 // Reasons of conditions. Those of failures are also the reasons of their events.
@@ -74,9 +75,8 @@ const (
 	// reasonNotCurrent means that HTTPResourcesCurrent is False, because an HTTP resource cannot be
 	// fetched and its cached content is used.
 	reasonNotCurrent = "NotCurrent"
-	// reasonQuarantined means that InputsAccepted is False, because the inputs in the message are
-	// quarantined.
-	reasonQuarantined = "Quarantined"
+	// reasonHeld means that InputsAccepted is False, because the changes in the message are held.
+	reasonHeld = "Held"
 	// reasonRetained means that Retained is True: the last acknowledged output is stored and
 	// verified.
 	reasonRetained = "CheckpointStored"
@@ -84,15 +84,15 @@ const (
 	// The message has the cause.
 	reasonNotRetained = "CheckpointNotStored"
 
-	// reasonInputsStored means that LastKnownGoodStored is True: a new leader can restore the last
-	// known good inputs.
-	reasonInputsStored = "LastKnownGoodStored"
-	// reasonInputsNotStored means that LastKnownGoodStored is False, because a Secret with last
-	// known good inputs cannot be written.
-	reasonInputsNotStored = "LastKnownGoodNotStored"
-	// reasonInputsNotRestored means that LastKnownGoodStored is False, because a new leader found a
-	// Secret with last known good inputs missing or damaged.
-	reasonInputsNotRestored = "LastKnownGoodNotRestored"
+	// reasonInputsStored means that InputsStored is True: a new leader can restore the
+	// proven inputs.
+	reasonInputsStored = "InputsStored"
+	// reasonInputsNotStored means that InputsStored is False, because a Secret with
+	// proven inputs cannot be written.
+	reasonInputsNotStored = "InputsNotStored"
+	// reasonInputsNotRestored means that InputsStored is False, because a new leader found a
+	// Secret with proven inputs missing or damaged.
+	reasonInputsNotRestored = "InputsNotRestored"
 
 	// reasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
 	// routes.
@@ -103,24 +103,12 @@ const (
 )
 
 const (
-	// fallbackTemplate is the name of the template in a fencing.Fallback.
-	fallbackTemplate = "template"
 	// maxListedInputs bounds the names in the InputsAccepted condition.
 	maxListedInputs = 50
 	// usageInterval is the minimum time between two reports of the usage. Each needs the exact size of
 	// an output, and may write the template's status.
 	usageInterval = 15 * time.Second
 )
-
-// termState is everything that the conditions of a term are derived from.
-type termState struct {
-	core.Status
-	template *v1alpha1.HAProxyTemplateConfig
-	// inputs are the intent's references to the stored inputs of Output.
-	inputs fencing.Inputs
-
-	storeProblems, watchProblems, fetchProblems []string
-}
 
 // reporter reports the state of one term through conditions, events, metrics and /healthz.
 type reporter struct {
@@ -133,7 +121,7 @@ type reporter struct {
 	endpoints routing.Lookup
 
 	// Only the loop's goroutine uses the following fields. lastEvent has the text of the last event about each
-	// condition. notified has the hash of each quarantined revision for which an event was emitted.
+	// condition. notified has the hash of each held revision for which an event was emitted.
 	lastEvent  map[string]string
 	notified   map[core.Key]string
 	lastOutput *build.Output
@@ -174,27 +162,28 @@ func (r *reporter) isNew(subject, text string) bool {
 	return changed
 }
 
-func (r *reporter) report(ctx context.Context, s termState) {
+func (r *reporter) report(ctx context.Context, s loopState) {
 	r.metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
 	if s.Output != nil {
 		r.reportIngresses(s.Output)
 	}
-	if text := strings.Join(s.watchProblems, "; "); r.isNew(eventWatches, text) && text != "" {
+	if text := s.watchError; r.isNew(eventWatches, text) && text != "" {
 		r.event(corev1.EventTypeWarning, eventWatches, text)
 	}
-	if text := s.inputs.DescribeFallbacks(); s.Output != nil && r.isNew(eventFallback, text) && text != "" {
-		r.eventWithViews(nil, corev1.EventTypeWarning, eventFallback, text)
+	if text := describeEarlierRevisions(s.held); s.Output != nil && r.isNew(eventChangesHeld, text) && text != "" {
+		r.eventWithViews(nil, corev1.EventTypeWarning, eventChangesHeld, text)
+	}
+	// The template gets its own event about a rejection, when its Validated condition changes.
+	if s.CanaryPhase == core.CanaryRejected && r.isNew(core.ReasonCanaryFailed, s.Canary.Describe()) {
+		view := convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID))
+		r.events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, s.Canary.Describe())
 	}
 	conditions := []metav1.Condition{
 		r.documentsCondition(s),
-		r.quarantineCondition(s.Quarantined),
+		r.heldCondition(s.Held),
 		r.storeCondition(s),
 		newCondition(v1alpha1.ConditionLeaderElected, true, reasonElected, ""),
-	}
-	// Remove the conditions that earlier releases set, because nothing would update them.
-	for _, retired := range []string{"CanaryPassed", "UsingLastKnownGood", "WatchesCurrent"} {
-		conditions = append(conditions, metav1.Condition{Type: retired})
 	}
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
@@ -224,7 +213,7 @@ func (r *reporter) reportIngresses(output *build.Output) {
 }
 
 // override returns the value of the override annotation that lifts the first failure that has one.
-func (s termState) override() string {
+func (s loopState) override() string {
 	for _, failure := range []*build.Failure{s.TemplateFailure, s.Blocked} {
 		if failure != nil && failure.Override != "" {
 			return failure.Override
@@ -234,7 +223,7 @@ func (s termState) override() string {
 }
 
 // validatedCondition describes the newest template. failure is nil if it is accepted.
-func (r *reporter) validatedCondition(ctx context.Context, s termState, failure *build.Failure) metav1.Condition {
+func (r *reporter) validatedCondition(ctx context.Context, s loopState, failure *build.Failure) metav1.Condition {
 	if failure == nil {
 		message := messageAccepted
 		if len(s.Output.Check.Warnings) > 0 {
@@ -248,8 +237,8 @@ func (r *reporter) validatedCondition(ctx context.Context, s termState, failure 
 	}
 
 	message := fleet.Truncate(failure.Message, maxMessageBytes)
-	if blocked := s.Blocked; blocked != nil && blocked != failure {
-		message += ". The last known good template also fails: " + fleet.Truncate(blocked.Message, maxMessageBytes)
+	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
+		message += ". The proven template also fails: " + fleet.Truncate(blocked.Message, maxMessageBytes)
 	}
 	if override := s.override(); override != "" {
 		advice := ". Fix the input, or accept this loss: "
@@ -266,7 +255,7 @@ func (r *reporter) validatedCondition(ctx context.Context, s termState, failure 
 		case s.Blocked != nil:
 			logger.Error(errors.New(message), "Rendered no valid output, so the proxies keep their routes")
 		case s.TemplateFailure != nil:
-			logger.Error(errors.New(message), "The newest template is invalid, so the last known good one is used")
+			logger.Error(errors.New(message), "The newest template is invalid, so the proven one is used")
 		default:
 			logger.Error(errors.New(message), "Some changes are not deployed")
 		}
@@ -276,9 +265,9 @@ func (r *reporter) validatedCondition(ctx context.Context, s termState, failure 
 
 // documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
 // fetch fails.
-func (r *reporter) documentsCondition(s termState) metav1.Condition {
+func (r *reporter) documentsCondition(s loopState) metav1.Condition {
 	const conditionType = v1alpha1.ConditionHTTPResources
-	text := strings.Join(s.fetchProblems, "; ")
+	text := s.fetchError
 	if r.isNew(conditionType, text) && text != "" {
 		r.event(corev1.EventTypeWarning, eventDocuments, text)
 	}
@@ -291,25 +280,40 @@ func (r *reporter) documentsCondition(s termState) metav1.Condition {
 	return newCondition(conditionType, true, reasonCurrent, "")
 }
 
-// quarantineCondition lists the quarantined inputs. Each one gets an event per revision.
-func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
+// describeEarlierRevisions returns the message of the ChangesHeld event, or "" if no earlier revision is in use.
+func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
+	var names []string
+	for _, h := range held {
+		if h.EarlierRevision {
+			names = append(names, h.Input+" ("+h.Reason+")")
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "Using the proven revision of: " + strings.Join(names, "; ") + "."
+}
+
+// heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
+func (r *reporter) heldCondition(entries []core.Held) metav1.Condition {
 	notified := make(map[core.Key]string, len(entries))
 	for _, e := range entries {
-		if e.Rejected == nil || e.Undecided() {
-			continue // the predecessor has emitted the event, or the object has not been found invalid
-		}
-		notified[e.Key] = e.Hash
-		if r.notified[e.Key] == e.Hash {
+		// Without a message, the predecessor has emitted the event. Without a hash, the newest revision is untried.
+		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
+		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
 			continue
 		}
-		consequence := "is quarantined and not used: "
-		if e.Accepted != nil {
-			consequence = "is quarantined, and its last accepted revision stays in use: "
+		consequence := "is held and not used: "
+		switch {
+		case e.New == nil:
+			consequence = "stays in use, because its deletion is held: "
+		case e.Old != nil:
+			consequence = "is held, and its proven revision stays in use: "
 		}
 		if e.Key.Resource == render.DocumentResource {
-			r.event(corev1.EventTypeWarning, eventQuarantined, e.Key.String()+" "+consequence+e.Message)
+			r.event(corev1.EventTypeWarning, eventChangeHeld, e.Key.String()+" "+consequence+e.Message)
 		} else {
-			r.events.Event(e.Rejected, corev1.EventTypeWarning, eventQuarantined, "This object "+consequence+e.Message)
+			r.events.Event(cmp.Or(e.New, e.Old), corev1.EventTypeWarning, eventChangeHeld, "This object "+consequence+e.Message)
 		}
 	}
 	r.notified = notified
@@ -325,13 +329,13 @@ func (r *reporter) quarantineCondition(entries []core.Entry) metav1.Condition {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	first := entries[0]
-	message := fmt.Sprintf("Quarantined: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
-	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonQuarantined, message)
+	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
+	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeld, message)
 }
 
-// storeCondition describes the Secrets that hold the last known good inputs.
-func (r *reporter) storeCondition(s termState) metav1.Condition {
-	const conditionType = v1alpha1.ConditionLastKnownGoodStored
+// storeCondition describes the Secrets that hold the proven inputs.
+func (r *reporter) storeCondition(s loopState) metav1.Condition {
+	const conditionType = v1alpha1.ConditionInputsStored
 	text := fleet.Truncate(strings.Join(s.storeProblems, "; "), maxMessageBytes)
 	switch {
 	case s.Output == nil && text == "":
@@ -377,18 +381,12 @@ func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 	return time.Time{}, false
 }
 
-// reportCanaryResult emits an event unless the canary will be tried again. after is the state that the result led to.
-// A rejection is emitted only on the DeploymentIntent, because the template already gets an event when its Validated
-// condition changes.
-func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult, after core.Status) {
+// reportCanaryResult counts the result of a template's canary.
+func (r *reporter) reportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
 	r.metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
 	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)
-	switch {
-	case result.Outcome == fencing.CanaryPassed:
+	if result.Outcome == fencing.CanaryPassed {
 		r.event(corev1.EventTypeNormal, eventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
-	case after.CanaryPhase == core.CanaryRejected:
-		view := convert.IntentViewReference(r.template.Namespace, r.template.Name, string(r.template.UID))
-		r.events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, after.Canary.Describe())
 	}
 }
 

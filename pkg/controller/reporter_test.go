@@ -64,16 +64,16 @@ func (s *fakeTemplateAPI) validated() metav1.Condition {
 	return ptr.Deref(meta.FindStatusCondition(s.object.Status.Conditions, v1alpha1.ConditionValidated), metav1.Condition{})
 }
 
-func failedState(reason, message string) termState {
-	return termState{Status: core.Status{Blocked: &build.Failure{Reason: reason, Message: message}}}
+func failedState(reason, message string) loopState {
+	return loopState{Report: core.Report{Blocked: &build.Failure{Reason: reason, Message: message}}}
 }
 
-func acceptedState() termState {
-	return termState{Status: core.Status{NewestAccepted: true, Output: &build.Output{Check: &build.Check{}}}}
+func acceptedState() loopState {
+	return loopState{Report: core.Report{NewestAccepted: true, Output: &build.Output{Check: &build.Check{}}}}
 }
 
 // withReporter runs a test with a reporter for the template, in virtual time.
-func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, report func(termState))) {
+func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, report func(loopState))) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeTemplateAPI()
@@ -87,7 +87,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, repo
 		var running sync.WaitGroup
 		running.Go(func() { r.status.Run(ctx) })
 		running.Go(func() { r.ingresses.Run(ctx) })
-		test(t, s, func(o termState) {
+		test(t, s, func(o loopState) {
 			o.template = current()
 			r.report(ctx, o)
 			pass(time.Second)
@@ -98,7 +98,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *fakeTemplateAPI, repo
 }
 
 func TestReporter_ReportsOnlyChanges(t *testing.T) {
-	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, report func(termState)) {
+	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, report func(loopState)) {
 		for range 3 {
 			report(failedState("RenderFailed", "line 3: no key"))
 		}
@@ -122,11 +122,11 @@ func TestReporter_ReportsOnlyChanges(t *testing.T) {
 }
 
 func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
-	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, tell func(termState)) {
+	withReporter(t, func(t *testing.T, s *fakeTemplateAPI, tell func(loopState)) {
 		s.object.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://host/"}}
 		report := func(problems ...string) []metav1.Condition {
 			state := acceptedState()
-			state.fetchProblems = problems
+			state.fetchError = strings.Join(problems, "; ")
 			tell(state)
 			var out []metav1.Condition
 			for _, c := range s.object.Status.Conditions {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
@@ -22,15 +21,14 @@ type revisions struct {
 	uid       types.UID
 	templates *templateWatch
 	inputs    *inputs
-	endpoints routing.Lookup
 	reserved  *atomic.Pointer[addresses.Reserved]
 
 	// template is the object that newest was compiled from.
 	template *v1alpha1.HAProxyTemplateConfig
 	newest   *revision
-	// intended is the revision whose inputs are watched beside those of newest. It is nil if it is not known.
-	intended *revision
-	byHash   map[string]*revision
+	// base is the revision whose inputs are watched beside those of newest. It is nil if it is not known.
+	base   *revision
+	byHash map[string]*revision
 }
 
 // refresh compiles the newest template if it has changed. It returns false if the term's template is gone.
@@ -54,39 +52,43 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec, hash string) *
 	return r.byHash[hash]
 }
 
-// follow watches the inputs of the machine's intended template, and forgets the revisions that it cannot return to.
+// follow watches the inputs of the machine's base template, and forgets the revisions that it cannot return to.
 func (r *revisions) follow(ctx context.Context, machine *core.Machine) {
-	if intended := r.byHash[machine.Template()]; intended != r.intended {
-		r.intended = intended
-		r.inputs.setLastGood(ctx, r.intendedSpec())
-	}
+	r.setBase(ctx, machine.Template())
 	keep := append(machine.Templates(), r.newest.hash)
 	maps.DeleteFunc(r.byHash, func(hash string, _ *revision) bool { return !slices.Contains(keep, hash) })
 }
 
-// intendedSpec returns nil if the intended template is not known.
-func (r *revisions) intendedSpec() *v1alpha1.HAProxyTemplateConfigSpec {
-	if r.intended == nil {
+func (r *revisions) setBase(ctx context.Context, hash string) {
+	if r.base != r.byHash[hash] {
+		r.base = r.byHash[hash]
+		r.inputs.setBase(ctx, r.baseSpec())
+	}
+}
+
+// baseSpec returns nil if the base template is not known.
+func (r *revisions) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
+	if r.base == nil {
 		return nil
 	}
-	return r.intended.spec
+	return r.base.spec
 }
 
 // stop ends the watches that only the leader needs.
-func (r *revisions) stop(ctx context.Context) { r.inputs.setLastGood(ctx, nil) }
+func (r *revisions) stop(ctx context.Context) { r.inputs.setBase(ctx, nil) }
 
 func (r *revisions) renderer(hash string) *render.Renderer { return r.byHash[hash].renderer }
 
 func (r *revisions) policy() core.Policy { return core.PolicyOf(r.template) }
 
-// load reads the inputs of the newest and the intended revision.
+// load reads the inputs of the newest and the base revision.
 func (r *revisions) load(ctx context.Context) core.Observed {
-	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy(), Endpoints: r.endpoints}
-	if observed.Policy.Strict || r.intended != nil && r.intended.spec.Recovery.Strict {
+	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy()}
+	if observed.Policy.Strict || r.base != nil && r.base.spec.Recovery.Strict {
 		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)
 	}
-	if r.intended != nil && r.intended != r.newest {
-		observed.Previous = new(r.inputs.load(ctx, r.intended))
+	if r.base != nil && r.base != r.newest {
+		observed.Previous = new(r.inputs.load(ctx, r.base))
 	}
 	return observed
 }

@@ -79,7 +79,7 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 				pass(time.Second)
 				s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "pod p1", `probe "ready"`)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CanaryFailed", "responded with 503", v1alpha1.AnnotationOverride)
-				s.expectFallbacks("template (CanaryFailed)")
+				s.expectEarlierRevisions("template (CanaryFailed)")
 				if got := testutil.ToFloat64(s.leader.metrics.CanaryRejected); got != 1 {
 					t.Errorf("the gauge is %v, want 1", got)
 				}
@@ -312,7 +312,7 @@ func TestCanary_RepairsFirstOutputThatNoPodCanLoad(t *testing.T) {
 			repair(s)
 			pass(30 * time.Second)
 			s.expectCondition(v1alpha1.ConditionReady, "True")
-			s.expectQuarantined()
+			s.expectHeld()
 			for _, p := range pods {
 				if !p.serves("a1") {
 					t.Errorf("after the repair of %q, pod %s does not serve the sites", unloadable, p.name)

@@ -241,14 +241,14 @@ func (s *scenario) expectCondition(conditionType, prefix string, parts ...string
 	}
 }
 
-// expectQuarantined checks the names in the InputsAccepted condition.
-func (s *scenario) expectQuarantined(names ...string) {
+// expectHeld checks the names in the InputsAccepted condition.
+func (s *scenario) expectHeld(names ...string) {
 	s.t.Helper()
 	if len(names) == 0 {
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "True")
 		return
 	}
-	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False Quarantined Quarantined: "+strings.Join(names, "; ")+". ")
+	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False Held Held: "+strings.Join(names, "; ")+". ")
 }
 
 // scriptedChecker rejects configurations that contain "faulty" or "sever ", or both of the

@@ -61,7 +61,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 				pass(time.Second)
 				s.rollOut("shop", maxTenantDelay)
 				pass(maxTenantDelay)
-				s.expectOnlyQuarantined("evil/web")
+				s.expectOnlyHeld("evil/web")
 
 				// A failed reload can pause a pod, so the object is not tried again.
 				before := rejections()
@@ -78,12 +78,12 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 					s.occupyPort(s.addProxy())
 					s.expectUp(10*time.Second, "shop")
 					s.rollOut("shop", promptly)
-					s.expectOnlyQuarantined("evil/web")
+					s.expectOnlyHeld("evil/web")
 				}
 				s.setTag("evil", "fine")
 				s.expectUp(maxTenantDelay, "evil")
 				pass(time.Second)
-				s.expectQuarantined()
+				s.expectHeld()
 			})
 		})
 	}
@@ -101,7 +101,7 @@ func TestPodRejection_EditKeepsRevisionThatPodsRun(t *testing.T) {
 		d.do(s)
 		s.rollOut("blog", promptly)
 		s.expectText(0, "'first'")
-		s.expectOnlyQuarantined("blog/web")
+		s.expectOnlyHeld("blog/web")
 	})
 }
 
@@ -121,7 +121,7 @@ func TestPodRejection_SearchSparesOtherChangesAndUsesOnePod(t *testing.T) {
 		}
 		s.passWithChurn(maxTenantDelay)
 		s.expectUp(0, "t0", "t1", "t3", "t4", "t6", "t7")
-		s.expectQuarantined("ingresses t2/web", "ingresses t5/web")
+		s.expectHeld("ingresses t2/web", "ingresses t5/web")
 		s.rollOut("shop", promptly)
 		if counts := slices.Sorted(slices.Values(rejections())); counts[1] > 2 {
 			t.Errorf("rejections by pod = %v, want at most two on all pods but one", counts)
@@ -142,7 +142,7 @@ func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
 		s.expectUp(maxTenantDelay, "wiki")
 		s.rollOut("shop", maxTenantDelay)
 		pass(time.Second)
-		s.expectOnlyQuarantined("evil/web")
+		s.expectOnlyHeld("evil/web")
 		s.occupyPort(s.addProxy())
 		s.expectUp(10*time.Second, "shop")
 	})
@@ -167,7 +167,7 @@ func TestPodRejection_SuccessorFinishesInterruptedSearch(t *testing.T) {
 				s.expectUp(time.Minute, "wiki")
 				s.rollOut("blog", maxTenantDelay)
 				pass(maxTenantDelay)
-				s.expectOnlyQuarantined("evil/web")
+				s.expectOnlyHeld("evil/web")
 			})
 		})
 	}
@@ -197,7 +197,7 @@ func TestPodRejection_FaultOfPodBlamesNoObject(t *testing.T) {
 				breakPods(s)
 				s.setTag("blog", unbindable)
 				pass(5 * time.Minute)
-				s.expectNothingRejected()
+				s.expectNothingHeld()
 				for _, p := range s.proxies {
 					p.With(func() { p.Rejects = nil })
 				}
@@ -218,7 +218,7 @@ func TestPodRejection_TemplateBlamesNoObject(t *testing.T) {
 		s.setConfig(good + `{{ range resources "ingresses" }}# ` + unbindable + "\n{{ end }}")
 		pass(time.Minute)
 		s.expectCondition(v1alpha1.ConditionValidated, "False")
-		s.expectNothingRejected()
+		s.expectNothingHeld()
 		if !s.spec.Recovery.Strict {
 			s.rollOut("shop", promptly)
 		}
@@ -278,7 +278,7 @@ func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
 			s.rollOut("shop", promptly)
 			s.rollOut("blog", promptly)
 		}
-		if text := s.conditions(); !strings.Contains(text, "GateUnknown") && !strings.Contains(text, "blog/web") {
+		if text := s.conditions(); !strings.Contains(text, "CheckUnfinished") && !strings.Contains(text, "blog/web") {
 			s.t.Errorf("the waiting change is not reported%s", text)
 		}
 		s.haproxy.verdict.Store(nil)
@@ -292,11 +292,11 @@ func TestUnfinishedCheck_TemplateIsReportedAndRetried(t *testing.T) {
 		s.keepUp("shop", "blog")
 		s.setConfig(s.spec.HAProxyConfig.Template + "  log-tag 'slow'\n")
 		s.passWithChurn(time.Minute)
-		s.expectCondition(v1alpha1.ConditionValidated, "False GateUnknown")
+		s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished")
 		s.rollOut("shop", promptly)
 		s.setTag("blog", "edited")
 		s.expectText(maxTenantDelay, "'edited'")
-		s.expectNothingRejected()
+		s.expectNothingHeld()
 		s.hangs.Store(0)
 		s.expectText(6*time.Minute, "'slow'")
 	})
@@ -359,7 +359,7 @@ func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
 				for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
 					d.do(s)
 					s.within(0, "the certificate is kept after: "+d.name, presents("shop.example", served))
-					s.expectOnlyQuarantined("shop/tls")
+					s.expectOnlyHeld("shop/tls")
 					s.rollOut("shop", promptly)
 					pass(2 * throttle)
 				}
@@ -381,12 +381,12 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 				s.rollOut("shop", promptly)
 				s.addProxy()
 				s.within(promptly, "shop.example has its first certificate", presents("shop.example", served))
-				s.expectOnlyQuarantined("shop/tls")
+				s.expectOnlyHeld("shop/tls")
 
 				renewed := s.issue("shop/tls", nil)
 				s.within(10*time.Second, "shop.example has the valid renewal", presents("shop.example", renewed))
 				pass(time.Second)
-				s.expectQuarantined()
+				s.expectHeld()
 			})
 		})
 	}
@@ -512,7 +512,7 @@ func TestTemplateError_ForLargeBackendsRemovesNoServer(t *testing.T) {
 				s.passWithChurn(5 * time.Second)
 				pass(5 * time.Minute)
 				s.expectCondition(v1alpha1.ConditionValidated, "False", line)
-				s.expectNothingRejected()
+				s.expectNothingHeld()
 				s.setConfig(good)
 				s.rollOut("shop", 10*time.Second)
 			})
@@ -594,7 +594,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 				d.do(s)
 				s.passWithChurn(5 * time.Second)
 				s.refusal("WouldRemoveRoutes")
-				s.expectNothingRejected()
+				s.expectNothingHeld()
 				if strings.HasSuffix(d.name, " leader") { // the others lose the last known good template
 					s.rollOut("shop", promptly)
 					s.addSites("wiki")
@@ -862,13 +862,13 @@ func TestDormantObject_DoesNotFreezeFleetWhenItBecomesActive(t *testing.T) {
 				s.setTag("blog", "edited")
 				s.expectText(maxTenantDelay, "'edited'")
 				pass(time.Second)
-				s.expectOnlyQuarantined("staging/web")
+				s.expectOnlyHeld("staging/web")
 
 				s.restart()
 				s.rollOut("staging", promptly)
 				s.addSites("new")
 				s.expectUp(maxTenantDelay, "new")
-				s.expectOnlyQuarantined("staging/web")
+				s.expectOnlyHeld("staging/web")
 			})
 		})
 	}

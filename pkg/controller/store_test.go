@@ -119,7 +119,7 @@ func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
 					s.restart()
 					s.expectHistory("a1 b1")
 					s.expectCondition(v1alpha1.ConditionValidated, "True")
-					s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "True")
+					s.expectCondition(v1alpha1.ConditionInputsStored, "True")
 					if events := s.warnings(reasonInputsNotRestored); len(events) != 1 || !strings.Contains(events[0], "ignoring the stored inputs") {
 						t.Errorf("events = %q, want one about the forgery", events)
 					}
@@ -150,7 +150,7 @@ func TestSignature_BlockedLeadersSignNoForgery(t *testing.T) {
 		pass(3 * time.Minute)
 		s.restart()
 		s.expectHistory("a1 b1")
-		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False "+reasonInputsNotRestored, "ignoring the stored inputs")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+reasonInputsNotRestored, "ignoring the stored inputs")
 	})
 }
 
@@ -318,7 +318,7 @@ func TestHTTPResource_ColdLeaderKeepsContentOfPreviousURL(t *testing.T) {
 				s.restart()
 				s.expectHistory("a1 b1")
 				s.expectCondition(v1alpha1.ConditionValidated, "True")
-				s.expectFallbacks("httpResource a (InputUnavailable)")
+				s.expectEarlierRevisions("httpResource a (InputUnavailable)")
 			}
 			s.publish("a", "a2")
 			s.expectHistory("a1 b1", "a2 b1")

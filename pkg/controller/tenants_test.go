@@ -381,8 +381,8 @@ func (s *tenants) passWithChurn(d time.Duration) {
 	}
 }
 
-// expectOnlyQuarantined checks that InputsAccepted names an object, and none of the sites shop and blog besides.
-func (s *tenants) expectOnlyQuarantined(name string) {
+// expectOnlyHeld checks that InputsAccepted names an object, and none of the sites shop and blog besides.
+func (s *tenants) expectOnlyHeld(name string) {
 	s.t.Helper()
 	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", name)
 	others := strings.ReplaceAll(strings.Join(s.condition(v1alpha1.ConditionInputsAccepted), " "), name, "")
@@ -391,10 +391,10 @@ func (s *tenants) expectOnlyQuarantined(name string) {
 	}
 }
 
-func (s *tenants) expectNothingRejected() {
+func (s *tenants) expectNothingHeld() {
 	s.t.Helper()
-	if events := s.warnings("InputRejected"); len(events) > 0 {
-		s.t.Errorf("InputRejected events %q, want none", events)
+	if events := s.warnings(eventChangeHeld); len(events) > 0 {
+		s.t.Errorf("ChangeHeld events %q, want none", events)
 	}
 }
 

@@ -7,27 +7,31 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
-// loopState is what the loop last said about its work. The verdicts of the report are derived from it.
+// loopState is what the loop last said about its work. All verdicts, conditions, events and metrics are derived from it.
 type loopState struct {
-	core.Status
-	// generation is the template's generation that Status is about.
+	core.Report
+	// template is the revision that Report is about. Its generation is also known before the loop's first report.
+	template   *v1alpha1.HAProxyTemplateConfig
 	generation int64
 	// recorded is the output that the intent names, which may be the predecessor's. deployed is the last output that
 	// this term has recorded, or nil.
 	recorded checkpoint.OutputID
 	deployed *build.Output
-	// template is the hash of the newest template. templateSequence is the sequence of its first recorded output, or 0
+	// templateHash is the hash of the newest template. templateSequence is the sequence of its first recorded output, or 0
 	// if there is none.
-	template         string
+	templateHash     string
 	templateSequence uint64
-	heldBack         []fleetstatus.HeldInput
-	// recordError is the error of the last attempt to write the intent. watchError lists the failing watches.
-	recordError, watchError string
+	held             []fleetstatus.HeldChange
+	// recordError is the error of the last attempt to write the intent. The others list the failing watches and fetches.
+	recordError, watchError, fetchError string
+	// storeProblems are the parts of the inputs that could not be restored or stored.
+	storeProblems []string
 }
 
 // rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
@@ -54,8 +58,7 @@ func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
 // templateFailure returns why the newest template has no output, or nil.
 func (s *loopState) templateFailure() *build.Failure {
 	// During a canary, the newest template has a valid output, so Blocked is about the previous one.
-	inCanary := s.CanaryPhase.IsInProgress()
-	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated && !inCanary {
+	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated && s.CanaryPhase == core.CanaryNone {
 		return s.Blocked
 	}
 	return s.TemplateFailure
@@ -90,9 +93,9 @@ func (s *loopState) source() fleetstatus.Source {
 	case s.Blocked != nil:
 		return fleetstatus.SourceLastOutput
 	}
-	for _, held := range s.heldBack {
+	for _, held := range s.held {
 		if held.EarlierRevision {
-			return fleetstatus.SourceLastKnownGood
+			return fleetstatus.SourceProvenInputs
 		}
 	}
 	return fleetstatus.SourceFreshRender

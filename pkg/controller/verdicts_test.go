@@ -35,12 +35,12 @@ func (in *installation) report() *fleetstatus.Report {
 	return fleetstatus.ReportOf(in.lease(reportName))
 }
 
-// expectFallbacks checks the inputs of which an earlier revision is used. Each has the form "INPUT (REASON)".
-func (s *scenario) expectFallbacks(want ...string) {
+// expectEarlierRevisions checks the inputs of which an earlier revision is used. Each has the form "INPUT (REASON)".
+func (s *scenario) expectEarlierRevisions(want ...string) {
 	s.t.Helper()
 	pass(minVerdictInterval)
 	var got []string
-	for _, held := range s.report().HeldBack {
+	for _, held := range s.report().Held {
 		if held.EarlierRevision {
 			got = append(got, fmt.Sprintf("%s (%s)", held.Input, held.Reason))
 		}
@@ -108,7 +108,7 @@ func TestKstatus_FollowsEachGeneration(t *testing.T) {
 
 		s.setSite("b/site", "faulty")
 		pass(time.Minute)
-		s.expectQuarantined("sites b/site")
+		s.expectHeld("sites b/site")
 		expect(kstatus.CurrentStatus)
 	})
 }
@@ -152,7 +152,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 		"pods are desired":      {readiness{}, accepted, "False NoReadyProxy"},
 		"scaled to zero":        {readiness{scaledToZero: true}, accepted, "True ScaledToZero"},
 		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(checkpoint.ReasonProgressing, ""), "True ScaledToZero"},
-		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("GateRefused", ""), "False GateRefused"},
+		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("CheckFailed", ""), "False CheckFailed"},
 	} {
 		tc.report = &fleetstatus.Report{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
 		if got := tc.ready(); fmt.Sprint(got.Status, " ", got.Reason) != tc.want {
@@ -246,14 +246,14 @@ func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
 		s.restart(func() {
 			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unknown keyword"})
 		})
-		s.expectCondition(v1alpha1.ConditionStalled, "True GateRefused")
+		s.expectCondition(v1alpha1.ConditionStalled, "True CheckFailed")
 	})
 }
 
 // After an upgrade, the controller may be unable to render the template that the proxies still run.
 func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
-	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning, core.CanaryPassed} {
-		s := loopState{Status: core.Status{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
+	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
+		s := loopState{Report: core.Report{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
 		if got := s.inUse(0); got.Reason != checkpoint.ReasonProgressing {
 			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
 		}

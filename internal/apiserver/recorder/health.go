@@ -79,13 +79,13 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 // fallbackOf returns the Fallback condition, or the zero value if it is not known.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	// A quarantined object does not count. Otherwise a tenant could displace other records.
-	isTemplate := func(held views.HeldInput) bool { return held.Input == "template" }
+	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }
 	switch source := fleetstatus.Source(s.StartFrom); {
 	case s.Active != nil || s.State == views.IntentRecovering:
 		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: string(fleetstatus.SourceCheckpoint)}
-	case source == fleetstatus.SourceLastKnownGood && slices.ContainsFunc(s.HeldBack, isTemplate):
+	case source == fleetstatus.SourceProvenInputs && slices.ContainsFunc(s.Held, isTemplate):
 		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: s.StartFrom}
-	case source != fleetstatus.SourceFreshRender && source != fleetstatus.SourceLastKnownGood:
+	case source != fleetstatus.SourceFreshRender && source != fleetstatus.SourceProvenInputs:
 		return metav1.Condition{}
 	}
 	return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionFalse, Reason: string(fleetstatus.SourceFreshRender)}

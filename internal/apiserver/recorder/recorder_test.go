@@ -253,11 +253,11 @@ func TestHealth_IgnoresMomentsAndTenants(t *testing.T) {
 		w.status.State = views.IntentUnrecoverable
 		w.want("Health NotCheckpointed")
 
-		w.status.StartFrom = string(fleetstatus.SourceLastKnownGood)
-		w.status.HeldBack = []views.HeldInput{{Input: "ingresses web/pay"}}
+		w.status.StartFrom = string(fleetstatus.SourceProvenInputs)
+		w.status.Held = []views.HeldChange{{Input: "ingresses web/pay"}}
 		w.want()
-		w.status.HeldBack = []views.HeldInput{{Input: "template"}}
-		w.want("Health LastKnownGood")
+		w.status.Held = []views.HeldChange{{Input: "template"}}
+		w.want("Health ProvenInputs")
 		w.status.StartFrom = string(fleetstatus.SourceFreshRender)
 		w.want("Health FreshRender")
 	})

@@ -19,7 +19,7 @@ var (
 	routesDesc        = fleetDesc("routes", "Number of routes in the intended output.")
 	backendsDesc      = fleetDesc("backends", "Number of backends in the intended output.")
 	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
-	heldBackDesc      = fleetDesc("held_back_inputs", "Number of inputs whose newest revision is not in use.")
+	heldDesc          = fleetDesc("held_changes", "Number of inputs whose newest revision is not in use.")
 	recoveringDesc    = fleetDesc("recovering", "1 while replacement pods are started from a checkpoint, otherwise 0.")
 	expirationDesc    = fleetDesc("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read.")
 )
@@ -37,7 +37,7 @@ type fleetCollector struct {
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldBackDesc, recoveringDesc, expirationDesc} {
+	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc} {
 		to <- desc
 	}
 }
@@ -64,7 +64,7 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 		gauge(routesDesc, float64(r.Routes))
 		gauge(backendsDesc, float64(r.Backends))
 		gauge(emptyBackendsDesc, float64(r.BackendsWithoutEndpoints))
-		gauge(heldBackDesc, float64(len(status.HeldBack)+int(status.OmittedHeldBack)))
+		gauge(heldDesc, float64(len(status.Held)+int(status.OmittedHeld)))
 	}
 	if c := status.Certificates; c != nil && len(c.ExpiringFirst) > 0 {
 		gauge(expirationDesc, float64(c.ExpiringFirst[0].NotAfter.Unix()))

@@ -228,9 +228,11 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	// These facts describe the intended output, which the proxies keep when the report expires.
 	status.ObservedGeneration = report.Generation
 	status.Routing = (*views.Routing)(report.Routing)
-	status.OmittedHeldBack = int32(report.OmittedHeldBack)
-	for _, held := range report.HeldBack {
-		status.HeldBack = append(status.HeldBack, views.HeldInput{
+	status.Waiting = report.Waiting
+	status.OmittedWaiting = int32(report.OmittedWaiting)
+	status.OmittedHeld = int32(report.OmittedHeld)
+	for _, held := range report.Held {
+		status.Held = append(status.Held, views.HeldChange{
 			Input: held.Input, Reason: held.Reason, Since: metav1.NewTime(held.Since), EarlierRevision: held.EarlierRevision,
 		})
 	}

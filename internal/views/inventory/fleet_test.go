@@ -56,7 +56,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 	const quoted = "text from the configuration"
 	var (
 		blocked   = func(f *testFleet) { f.report.Rendering = fleetstatus.False("InputUnavailable", "") }
-		rejected  = func(f *testFleet) { f.report.InUse = fleetstatus.False("GateRefused", "") }
+		rejected  = func(f *testFleet) { f.report.InUse = fleetstatus.False("CheckFailed", "") }
 		edited    = func(f *testFleet) { f.Template.Generation++ }
 		stale     = func(f *testFleet) { f.Leases.ReportExpired = recorded }
 		rehearsed = func(f *testFleet) {
@@ -98,7 +98,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		"healthy":                      {nil, "True True True Recoverable"},
 		"an object is quarantined":     {[]change{quarantined}, "True True True Recoverable Quarantined"},
 		"blocked beside a quarantine":  {[]change{blocked, quarantined}, "False False True Recoverable InputUnavailable"},
-		"the template is rejected":     {[]change{rejected}, "False True True Recoverable GateRefused"},
+		"the template is rejected":     {[]change{rejected}, "False True True Recoverable CheckFailed"},
 		"the template was just fixed":  {[]change{rejected, edited}, "Unknown True True Recoverable Progressing"},
 		"the report is old":            {[]change{rehearsed, stale}, "Unknown Unknown Unknown Unknown ReportMissing"},
 		"no leader":                    {[]change{stale, leaderless}, "False False Unknown Unrecoverable NoLeader"},
@@ -147,16 +147,16 @@ func TestIntentView_Verdicts(t *testing.T) {
 
 func TestIntentView_ShowsFactsAsFields(t *testing.T) {
 	f := newTestFleet()
-	f.report.HeldBack = []fleetstatus.HeldInput{{Input: "template", Reason: "GateRefused", Since: modified, EarlierRevision: true}}
-	f.report.OmittedHeldBack = 2
+	f.report.Held = []fleetstatus.HeldChange{{Input: "template", Reason: "CheckFailed", Since: modified, EarlierRevision: true}}
+	f.report.OmittedHeld = 2
 	s := f.status()
 	want := []any{
 		&views.Proxies{Ready: 1, Total: 1, Pods: []views.Proxy{{Name: "p1", Ready: true, State: "Current", Checksum: checksum}}},
 		&views.Routing{Routes: 4, Backends: 4},
-		[]views.HeldInput{{Input: "template", Reason: "GateRefused", Since: metav1.NewTime(modified), EarlierRevision: true}},
+		[]views.HeldChange{{Input: "template", Reason: "CheckFailed", Since: metav1.NewTime(modified), EarlierRevision: true}},
 		int32(2), "Holdfast", "h1", "FreshRender",
 	}
-	if diff := cmp.Diff(want, []any{s.Proxies, s.Routing, s.HeldBack, s.OmittedHeldBack, s.Controller, s.Leader, s.StartFrom}); diff != "" {
+	if diff := cmp.Diff(want, []any{s.Proxies, s.Routing, s.Held, s.OmittedHeld, s.Controller, s.Leader, s.StartFrom}); diff != "" {
 		t.Errorf("fields (-want +got):\n%s", diff)
 	}
 }

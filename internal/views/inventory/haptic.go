@@ -151,7 +151,7 @@ func (in *leadership) hapticSource() fleetstatus.Source {
 	case failure.Reason == checkpoint.ReasonHAProxyValidationFailed:
 		return fleetstatus.SourceLastOutput
 	case failure.IsFalse():
-		return fleetstatus.SourceLastKnownGood
+		return fleetstatus.SourceProvenInputs
 	case in.Template.validated().Status == metav1.ConditionTrue:
 		return fleetstatus.SourceFreshRender
 	}

@@ -69,7 +69,7 @@ func (in *intentInput) checkpointDueAt() time.Time {
 
 // warningConditions are the conditions of a template that become warnings if they are False, most severe first.
 var warningConditions = []string{
-	v1alpha1.ConditionConflictFree, v1alpha1.ConditionRetained, v1alpha1.ConditionLastKnownGoodStored,
+	v1alpha1.ConditionConflictFree, v1alpha1.ConditionRetained, v1alpha1.ConditionInputsStored,
 	v1alpha1.ConditionHTTPResources, v1alpha1.ConditionCapacityAvailable, v1alpha1.ConditionInputsAccepted,
 }
 

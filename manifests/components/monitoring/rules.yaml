@@ -218,13 +218,13 @@ spec:
         description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - alert: HAProxyInputsQuarantined
-      expr: max by (namespace, resource) (holdfast_controller_quarantined_inputs) > 0
+      expr: max by (namespace, resource) (holdfast_controller_held_changes) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
         summary: '{{ $value }} {{ $labels.resource }} are quarantined by the fleet in {{ $labels.namespace }}'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event InputQuarantined on each one has the cause.'
+        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event ChangeHeld on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
     - alert: HAProxyFleetNearlyFull
       expr: max by (namespace) (holdfast_controller_capacity_used_ratio) > 0.8

@@ -74,7 +74,7 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 		return Result{Output: &checked}
 	case haproxycheck.Refused:
 	default:
-		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnknown, Message: "haproxy -c did not finish: " + verdict.Message}}
+		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnfinished, Message: "haproxy -c did not finish: " + verdict.Message}}
 	}
 
 	logUnredacted(ctx, verdict.Message)
@@ -89,9 +89,8 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 		Message:  summary + ": " + redact(verdict.Message),
 		Suspects: KeysOf(suspects, attempt.Objects),
 	}
-	// Locating the template's line takes another render. A search needs it only for endpoints, which
-	// cannot be at fault themselves.
-	if verdict.File == plan.ConfigPath && (!attempt.Searching || len(attempt.Changes) == 1 && IsEndpointChange(attempt.Changes[0])) {
+	// Locating the template's line takes another render, and the error of a batch that is split is not reported.
+	if verdict.File == plan.ConfigPath && !attempt.Searching {
 		if location, ok := renderer.Locate(ctx, attempt.Objects, output.Prepared.Configuration, verdict.Line, options); ok {
 			failure.Message += fmt.Sprintf(" (from %s)", location)
 		}

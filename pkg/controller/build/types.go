@@ -14,15 +14,14 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
-// Reasons of the Validated condition, in addition to those of package render. The values that start with
-// "Gate" are about `haproxy -c`, not about the gate of package core.
+// Reasons of the Validated condition, in addition to those of package render.
 const (
 	// ReasonCheckFailed means that Validated is False, because `haproxy -c` rejected the output or
 	// the output has an unsafe directive.
-	ReasonCheckFailed = "GateRefused"
-	// ReasonCheckUnknown means that Validated is False, because a change has had no verdict for 30
-	// seconds, for example because `haproxy -c` times out. The change is retried.
-	ReasonCheckUnknown = "GateUnknown"
+	ReasonCheckFailed = "CheckFailed"
+	// ReasonCheckUnfinished means that Validated is False, because a change gets no verdict, for example because
+	// `haproxy -c` times out. The change is retried.
+	ReasonCheckUnfinished = "CheckUnfinished"
 )
 
 // ReasonCapacityExceeded is the reason of a valid object for which there is no room.
@@ -54,8 +53,6 @@ type Failure struct {
 	NoRoom map[render.ObjectKey]*Failure
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string
-	// DependsOnStreams means that a change of streamed endpoints, which are not inputs, may lift this failure.
-	DependsOnStreams bool
 }
 
 // Outcome returns the outcome that f stands for. A nil failure is Valid.
@@ -99,13 +96,6 @@ type Attempt struct {
 type Served struct {
 	Table        *routing.Table
 	Certificates ingress.ServedCertificates
-}
-
-// WithCertificatesOf returns a copy of s that also has those certificates of an output that the fleet serves. They
-// may be newer than the last checkpoint.
-func (s *Served) WithCertificatesOf(o *Output) *Served {
-	isServed := routing.SharedFiles(s.Table, o.Table).Has
-	return &Served{Table: s.Table, Certificates: s.Certificates.With(o.Prepared.Output, isServed)}
 }
 
 // Output is a rendered output that fits into the fleet. It is never modified.

@@ -43,7 +43,7 @@ func TestChurn_DoesNotStarveSearchOrRetry(t *testing.T) {
 			h.runUnderChurn(5 * time.Minute)
 			h.wantValue("b/r", "slow 2")
 			h.wantValue("b/old", "")
-			h.wantQuarantined("a/r")
+			h.wantHeld("a/r")
 
 			before := h.served["busy/ep"]
 			h.runUnderChurn(time.Minute)
@@ -52,7 +52,7 @@ func TestChurn_DoesNotStarveSearchOrRetry(t *testing.T) {
 			}
 
 			h.set("a/r:fixed")
-			h.runUnderChurn(time.Minute)
+			h.runUnderChurn(checkTimeout + mediumBackoff.Max + 3*slowCheck)
 			h.wantValue("a/r", "fixed")
 		})
 	}
@@ -78,13 +78,54 @@ func TestChurn_DoesNotOutrunRejectionBySlowPod(t *testing.T) {
 	m := h.machine
 	proven := m.proven
 	for range 2 * lag {
-		output := *m.intended.output
-		output.ID.PlanID += "x"
-		m.intend(*m.intended, &job{output: &output})
+		h.intendAnother()
 	}
-	rejected := m.intended.sequence - lag
+	rejected := m.base.sequence - lag
 	m.onPodsReported([]fleet.PodResult{{Ready: true, Answered: rejected, Rejected: rejected, Version: proven.output.Check.Version}})
-	if m.intended.id != proven.id {
+	if m.base.PlanID != proven.PlanID {
 		t.Error("the machine has not returned to the proven output")
+	}
+}
+
+// intendAnother records another output, which no pod answers.
+func (h *harness) intendAnother() {
+	m := h.machine
+	before := m.base.output
+	m.base = new(*m.base)
+	m.base.PlanID += "x"
+	m.base.output = new(*before)
+	m.base.output.ID.PlanID = m.base.PlanID
+	m.intend(before)
+}
+
+// During a long search, a deletion and an edit in another namespace each wait for one attempt.
+func TestChurn_LongSearchDelaysNobodyElse(t *testing.T) {
+	h := newHarness(t, "a/r:1", "a/old:1", "b/r:1")
+	h.settle()
+	h.set("b/other:bad")
+	h.settle()
+	var invalid []string
+	for i := range 100 {
+		invalid = append(invalid, fmt.Sprintf("evil/r%d:bad", i))
+	}
+	within := func(attempts int, id, want string) {
+		t.Helper()
+		for range attempts {
+			h.set(invalid...)
+			h.step()
+		}
+		h.wantValue(id, want)
+	}
+	h.set("a/r:2")
+	within(2, "a/r", "2")
+	within(10, "a/old", "1")
+	delete(h.objects, "a/old")
+	within(2, "a/old", "")
+	h.set("a/r:3")
+	within(3, "a/r", "3")
+	h.set("b/r:2") // its namespace has a held change, so it shares the queue's turns
+	within(5, "b/r", "2")
+	if len(h.machine.queue) == 0 {
+		t.Error("the search has ended too early for this test")
 	}
 }

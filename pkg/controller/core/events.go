@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -23,7 +24,7 @@ type Object = unstructured.Unstructured
 type Source struct {
 	// Template is the hash of the revision.
 	Template string
-	// Objects is valid only if Pending is false and Failure is nil.
+	// Objects may be rendered only if Pending is false and Failure is nil. Otherwise it is nil or lacks resources.
 	Objects render.Snapshot
 	// Pending means that a watch or the first fetch of an HTTP resource has not finished.
 	Pending bool
@@ -32,6 +33,22 @@ type Source struct {
 }
 
 func (s *Source) loaded() bool { return s != nil && !s.Pending && s.Failure == nil }
+
+// state summarizes whether and why a source, which may be nil, cannot be loaded.
+func (s *Source) state() string {
+	switch {
+	case s == nil, s.Pending:
+		return "pending"
+	case s.Failure != nil:
+		return s.Failure.Message
+	}
+	return "loaded"
+}
+
+// hasEditsSince reports whether objects other than listed endpoints have changed. Both sources may be nil.
+func (s *Source) hasEditsSince(before *Source) bool {
+	return s != nil && before != nil && slices.ContainsFunc(s.Objects.Diff(before.Objects), isEdit)
+}
 
 // JobID identifies one output while it is being built. The machine ignores the results of jobs that
 // it has abandoned.
@@ -42,7 +59,7 @@ type Event interface{ event() }
 
 // Effect is work for the caller of Machine.Step.
 //
-// Render, RenderTable, ReadServed, StartTrial and Record are blocking: the machine returns no other
+// Render, Compare, ReadServed, StartTrial and Record are blocking: the machine returns no other
 // blocking effect until it has received the event that answers the last one.
 type Effect interface{ effect() }
 
@@ -51,17 +68,15 @@ type Observed struct {
 	// Newest is the template as it is stored in the cluster.
 	Newest Source
 	// Previous is the template that Machine.Template names. It is nil if that template is the newest
-	// one or is not available.
+	// one or is lost.
 	Previous *Source
 	Policy   Policy
-	// Endpoints reads a cache, and must not block. Only the gate calls it. If it is nil, all endpoints are unknown.
-	Endpoints routing.Lookup
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
 	Reserved addresses.Reserved
 }
 
-// Observe asks for an Observed event, because inputs changed while a round ran. Quiet is how long that
-// round took. Waiting as long for more changes keeps a burst from using more than half of a core.
+// Observe asks for an Observed event, because inputs changed while a batch was tried. Quiet is how long that
+// took. Waiting as long for more changes keeps a burst from using more than half of a core.
 type Observe struct{ Quiet time.Duration }
 
 // Render asks for build.Builder.Render. Rendered answers it.
@@ -92,16 +107,18 @@ type Checked struct {
 // CancelCheck stops the check of an abandoned job. That check needs no answer.
 type CancelCheck struct{ Job JobID }
 
-// RenderTable asks for build.Builder.Table. TableRendered answers it.
-type RenderTable struct {
-	Job     JobID
-	Attempt build.Attempt
+// Compare asks for the routing tables that the gate compares, all with the same current endpoints. Compared answers it.
+type Compare struct {
+	Job               JobID
+	Served, Candidate *routing.Table
+	// Reference is to be rendered for its table only. It may be nil.
+	Reference *build.Attempt
 }
 
-// TableRendered answers RenderTable. Table is nil if the attempt cannot be rendered.
-type TableRendered struct {
-	Job   JobID
-	Table *routing.Table
+// Compared answers Compare. Reference is nil if there is none, or if it cannot be rendered.
+type Compared struct {
+	Job                          JobID
+	Served, Candidate, Reference *routing.Table
 }
 
 // ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a trial, so it does
@@ -122,14 +139,15 @@ type StartTrial struct {
 	Canary   fencing.Canary
 	Output   *build.Output
 	Sequence uint64
+	// Optional asks to skip the trial if no pod serves traffic that it could protect.
+	Optional bool
 }
 
-// TrialStarted answers StartTrial. If Err is nil, TrialEnded follows.
+// TrialStarted answers StartTrial. If Canary is set, TrialEnded follows. If Canary and Err are nil, the trial was skipped.
 type TrialStarted struct {
 	Job    JobID
-	Canary fencing.Canary
-	// Err is fleet.ErrNothingServed if there is no traffic that a canary could protect.
-	Err error
+	Canary *fencing.Canary
+	Err    error
 }
 
 // TrialEnded carries the result of the last trial.
@@ -142,9 +160,7 @@ type Record struct {
 	Output *build.Output
 	// Sequence numbers the outputs of a term. Receipts refer to it.
 	Sequence uint64
-	Inputs   Stored
-	// Objects are the objects that Output was rendered from.
-	Objects render.Snapshot
+	Stored
 	// HoldsPod keeps the pod of the last trial on that trial's output.
 	HoldsPod bool
 }
@@ -159,27 +175,27 @@ type Withdraw struct{}
 // PodsReported carries the results of the deployments so far, for all pods.
 type PodsReported struct{ Pods []fleet.PodResult }
 
-// Decided reports that an output was accepted, or that no output is usable. It is only for metrics.
+// Decided reports that a batch has passed or failed. It is only for metrics.
 type Decided struct {
 	Outcome build.Outcome
 	Took    time.Duration
 }
 
-func (Observed) event()      {}
-func (Rendered) event()      {}
-func (Checked) event()       {}
-func (TableRendered) event() {}
-func (ServedRead) event()    {}
-func (TrialStarted) event()  {}
-func (TrialEnded) event()    {}
-func (Recorded) event()      {}
-func (PodsReported) event()  {}
+func (Observed) event()     {}
+func (Rendered) event()     {}
+func (Checked) event()      {}
+func (Compared) event()     {}
+func (ServedRead) event()   {}
+func (TrialStarted) event() {}
+func (TrialEnded) event()   {}
+func (Recorded) event()     {}
+func (PodsReported) event() {}
 
 func (Observe) effect()     {}
 func (Render) effect()      {}
 func (Check) effect()       {}
 func (CancelCheck) effect() {}
-func (RenderTable) effect() {}
+func (Compare) effect()     {}
 func (ReadServed) effect()  {}
 func (StartTrial) effect()  {}
 func (Record) effect()      {}

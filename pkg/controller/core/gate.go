@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routing"
@@ -13,115 +12,101 @@ import (
 // names that no valid edit or deletion removes. The message says what would be lost.
 const ReasonWouldRemoveRoutes = "WouldRemoveRoutes"
 
-// maxListedObjects bounds the objects that a refusal names.
-const maxListedObjects = 3
-
-// question is everything that the gate knows about an output.
-type question struct {
-	output *build.Output
-	// served is the routing table that the fleet serves.
-	served *routing.Table
-	// newTemplate: the output is from another template than the served one. unknownTemplate: it may be.
-	newTemplate, unknownTemplate bool
-	// cold and unrecorded are the round's conditions.
-	cold, unrecorded bool
-	// omitted are the objects that are left out or reduced although no rule above func gate allows their loss.
-	// The values are the revisions in use, or nil.
-	omitted map[Key]*Object
-	// rejected are the objects that a new template fails on.
-	rejected []Key
-	// reference separates the losses under review from those of valid edits and deletions. It is nil if it is
-	// not available, and then every loss counts. It is the table of:
-	//
-	//   - the served template with the same objects, if newTemplate is set;
-	//   - the same inputs with nothing omitted, if cold is set;
-	//   - otherwise the served inputs with the same omissions.
-	reference *routing.Table
-}
-
 // refusal is a loss that the gate does not allow.
 type refusal struct {
 	// subject identifies what would be lost. message describes it without route keys, which can be credentials.
 	subject, message string
 }
 
-// isTrivial reports whether the gate allows the output whatever the fleet serves.
-func (q question) isTrivial() bool {
-	return len(q.omitted) == 0 && !q.newTemplate && !q.unknownTemplate
+// limitsRemovals reports whether the candidate comes from a new template or release, which may remove only a share
+// of what is served.
+func (m *Machine) limitsRemovals(f *flight) bool {
+	return m.in.Policy.limitsRemovals() && (f.hasTemplate() || m.otherRelease)
 }
 
-// withEndpoints returns the question with the same current endpoints in all of its tables.
-func (q question) withEndpoints(lookup routing.Lookup) question {
-	served, others := routing.WithEndpoints(lookup, q.served, q.output.Table, q.reference)
-	output := *q.output
-	output.Table = others[0]
-	q.served = served
-	q.output = &output
-	q.reference = others[1]
-	return q
-}
-
-// gate decides whether an output may lose what is served. It returns no refusal if it may.
-//
-//	Loss                                                              Allowed
-//	A valid edit or a deletion removes something.                     Yes.
-//	A deletion makes other objects of its namespace invalid.          Yes.
-//	A changed object is invalid, and its earlier revision is unknown. Yes, unless it is an EndpointSlice.
-//	Any other omission removes a route, a backend or a TLS name.      No.
-//	A new template lowers the number of routes, backends or names.    By up to Policy.MaxRemovedPercent.
-//
-// round.question applies the second and third row when it lists the omitted objects.
-func gate(q question, policy Policy) (refusals []refusal) {
-	if len(q.rejected) > 0 {
-		refusals = append(refusals, refuseQuarantine(q.rejected))
+// runGate asks for the tables to compare, unless only valid edits and deletions can have removed something.
+func (m *Machine) runGate(f *flight) {
+	omitted := map[Key]*Object{}
+	for _, key := range f.gatedKeys() {
+		omitted[key] = nil
 	}
-	loss := q.lossByOmission()
-	if !loss.IsEmpty() {
-		return append(refusals, refusal{loss.Digest(), "leaving out the invalid objects would remove " + loss.String()})
-	}
-	if percent, limited := policy.maxRemovedPercent(); limited && (q.newTemplate || q.unknownTemplate) {
-		refusals = append(refusals, q.refuseTemplate(percent)...)
-	}
-	return refusals
-}
-
-// lossByOmission returns what the output loses because of the omitted objects.
-func (q question) lossByOmission() routing.Loss {
-	if len(q.omitted) == 0 {
-		return routing.Loss{}
-	}
-	loss := routing.Lost(q.served, q.output.Table)
-	loss = loss.Without(routing.Loss{TLSNames: q.output.Ingresses.NamesWithoutCertificate})
+	served := m.currentlyServed()
 	switch {
-	case q.reference == nil || q.newTemplate:
-		return loss
-	case q.cold:
-		return loss.KeptBy(q.reference)
+	case len(omitted) == 0 && !m.limitsRemovals(f):
+		f.moveTo(stepPod)
+	case served == nil:
+		m.await(ReadServed{Canary: m.canary})
+	default:
+		compare := Compare{Job: f.job, Served: served.Table, Candidate: f.output.Table}
+		if len(omitted) > 0 && m.intended() != nil {
+			// What the base keeps without these objects is lost for another reason. Without a base, every loss counts.
+			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
+		}
+		f.pending = true
+		m.await(compare)
 	}
-	return loss.Without(loss.KeptBy(q.reference))
 }
 
-// refuseTemplate compares counts, so that a template may rename its backends and map keys.
-func (q question) refuseTemplate(percent int) []refusal {
-	reference := q.served
-	if q.newTemplate && q.reference != nil {
-		reference = q.reference
+func (m *Machine) onCompared(tables Compared) {
+	f := m.flight
+	if !f.is(tables.Job) {
+		return
 	}
-	before := reference.Counts()
-	after := q.output.Table.Counts()
-	before.BackendsWithServers -= routing.MergedBackends(reference, q.output.Table)
-	loss := routing.Lost(reference, q.output.Table)
+	policy := m.in.Policy
+	refusals := m.refuseOmissions(f, tables)
+	// A refusal of omissions names every loss, unless it is about a new template.
+	if m.limitsRemovals(f) && (len(refusals) == 0 || m.changesKnownTemplate(f)) {
+		refusals = append(refusals, refuseRemovals(tables, f.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
+	}
+	for _, r := range refusals {
+		id := policy.refusalID(m.base.Override, r.subject)
+		if !policy.overrides(id) {
+			m.fail(f, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
+			return
+		}
+		f.overridden = true
+	}
+	f.moveTo(stepPod)
+}
+
+// refuseOmissions applies the rule that an object that is left out may remove nothing that is served.
+func (m *Machine) refuseOmissions(f *flight, tables Compared) []refusal {
+	keys := f.gatedKeys()
+	switch {
+	case len(keys) == 0:
+		return nil
+	case m.changesKnownTemplate(f) && m.base.Objects != nil:
+		return []refusal{refuseForTemplate(keys)}
+	}
+	loss := routing.Lost(tables.Served, tables.Candidate).Without(routing.Loss{TLSNames: f.output.Ingresses.NamesWithoutCertificate})
+	if tables.Reference != nil {
+		loss = loss.Without(loss.KeptBy(tables.Reference))
+	}
+	if loss.IsEmpty() {
+		return nil
+	}
+	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], f.omitted[keys[0]].failure.Message)
+	return []refusal{{loss.Digest(), message}}
+}
+
+// refuseRemovals applies maxRemovedPercent. It compares counts, so that a template may rename its backends and map
+// keys. unusable are the TLS names whose Secret has no valid certificate.
+func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
+	before := tables.Served.Counts()
+	after := tables.Candidate.Counts()
+	before.BackendsWithServers -= routing.MergedBackends(tables.Served, tables.Candidate)
+	loss := routing.Lost(tables.Served, tables.Candidate)
 	// A certificate that its owner has made unusable is not the template's fault.
-	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: q.output.Ingresses.NamesWithoutCertificate}).TLSNames)
+	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: unusable}).TLSNames)
 
 	type counted struct {
 		what          string
 		before, after int
 	}
 	tls := counted{"TLS names", before.TLSNames, after.TLSNames}
-	if !reference.KnowsTLSNames() {
+	if !tables.Served.KnowsTLSNames() {
 		// A recreated template has no checkpoint, and pods report only the files of their certificates.
-		tls = counted{"certificates", reference.CertificateFiles(), q.output.Table.CertificateFiles() + len(q.output.Ingresses.NamesWithoutCertificate)}
+		tls = counted{"certificates", tables.Served.CertificateFiles(), tables.Candidate.CertificateFiles() + len(unusable)}
 	}
 	var excess []string
 	for _, count := range []counted{
@@ -144,29 +129,23 @@ func (q question) refuseTemplate(percent int) []refusal {
 	return []refusal{{loss.Digest(), message + ". It would remove " + loss.String()}}
 }
 
-// refuseQuarantine returns the refusal of a new template that fails on objects. Such a template never causes a
-// quarantine by itself, because a typo would remove every route.
-func refuseQuarantine(keys []Key) refusal {
-	names := make([]string, len(keys))
-	for i, key := range keys {
-		names[i] = key.String()
-	}
-	slices.Sort(names)
-	listed := strings.Join(names[:min(len(names), maxListedObjects)], ", ")
-	if more := len(names) - maxListedObjects; more > 0 {
-		listed += fmt.Sprintf(" and %d more", more)
-	}
-	return refusal{strings.Join(names, "\n"), "the template would quarantine " + listed}
+// refuseForTemplate returns the refusal of a new template that fails on objects.
+func refuseForTemplate(keys []Key) refusal {
+	return refusal{fmt.Sprint(keys), "the template would leave out " + listKeys(keys)}
 }
 
-// offerOverride returns the failure of a round with a new template. If the error names objects, the operator may
-// choose to quarantine them. The search for all such objects starts only then, because it can take long.
-func (m *Machine) offerOverride(r *round) *build.Failure {
-	failure := *r.failure
-	if failure.Override == "" && !failure.Undecided && !r.mayOverride && len(failure.Suspects) > 0 {
-		refusal := refuseQuarantine(failure.Suspects)
-		failure.Message += "; with the override, " + refusal.message
-		failure.Override = m.in.Policy.overrideFor(m.in.Policy.refusalID(m.intended.override, refusal.subject))
+// offerOverride adds the override to the error of a new template that names objects. The search for all such objects
+// starts only once the operator uses it, because that can take long.
+func (m *Machine) offerOverride(f *flight, failure *build.Failure) *build.Failure {
+	policy := m.in.Policy
+	if !m.changesKnownTemplate(f) || policy.namesRefusal() {
+		return failure
 	}
-	return &failure
+	offer := *failure
+	if named := f.named(failure); len(named) > 0 {
+		r := refuseForTemplate(named)
+		offer.Message += "; with the override, " + r.message
+		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, r.subject))
+	}
+	return &offer
 }

@@ -1,18 +1,44 @@
 package core
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-func TestGate_NewLeaderDoesNotOmitEndpoints(t *testing.T) {
-	h := newHarness(t, "a/route:1", "a/ep:1")
-	h.settle()
-	h.set("a/ep:bad")
-	h.restart()
-	h.wait(time.Minute)
-	h.wantServed("a/route:1", "a/ep:1")
-	h.wantBlocked(true)
+// tableOf returns a table whose routes 0, 1 and so on lead to the given backends, each of the form NAME@SERVER.
+func tableOf(backends string) *routing.Table {
+	p := &plan.Plan{Backends: map[string]plan.Backend{}}
+	var rows []plan.MapEntry
+	for i, backend := range strings.Fields(backends) {
+		name, server, _ := strings.Cut(backend, "@")
+		p.Backends[name] = plan.Backend{Name: name, Servers: []plan.Server{{Address: server}}}
+		rows = append(rows, plan.MapEntry{Key: strconv.Itoa(i), Value: name})
+	}
+	p.Maps = map[string]plan.Map{"m": {Path: "m", Entries: rows}}
+	return routing.New(p, nil, nil)
+}
+
+func TestGate_TemplateMayMergeBackendsOfOneApplication(t *testing.T) {
+	for _, tc := range []struct {
+		name, before, after string
+		allowed             bool
+	}{
+		{"into a new backend", "a@1 b@1 c@1 d@2", "x@1 x@1 x@1 d@2", true},
+		{"into one of them", "a@1 b@1 c@1 d@2", "a@1 a@1 a@1 d@2", true},
+		{"different applications", "a@1 b@2 c@3 d@4", "a@1 a@1 a@1 d@4", false},
+		{"renaming offsets no loss", "a@1 a@1 b@2 c@3 d@4", "x@1 x@1 y@2 y@2 y@2", false},
+	} {
+		if refusals := refuseRemovals(Compared{Served: tableOf(tc.before), Candidate: tableOf(tc.after)}, nil, 30); (len(refusals) == 0) != tc.allowed {
+			t.Errorf("%s: refusals = %v, want allowed = %t", tc.name, refusals, tc.allowed)
+		}
+	}
 }
 
 func TestGate_LastRouteIsRemovedOnlyInStrictMode(t *testing.T) {
@@ -24,6 +50,33 @@ func TestGate_LastRouteIsRemovedOnlyInStrictMode(t *testing.T) {
 		h.wait(time.Minute)
 		if deployed := h.servedTemplate == h.template; deployed != strict {
 			t.Errorf("strict = %t: the served template is %q", strict, h.servedTemplate)
+		}
+	}
+}
+
+func TestGate_LimitsRemovalsOfNewRelease(t *testing.T) {
+	for _, otherRelease := range []bool{false, true} {
+		h := newHarness(t, "a/route:x", "b/route:x")
+		h.settle()
+		h.servedTable = tableOf("a@1 b@2 c@3 d@4") // the predecessor rendered more from the same inputs
+		h.record.OtherRelease = otherRelease
+		h.restart()
+		h.settle()
+		h.wantBlocked(otherRelease)
+	}
+}
+
+// The gate would allow leaving out a protected Ingress, because that only closes its routes.
+func TestRescue_OutdatedTemplateLeavesNothingOut(t *testing.T) {
+	h := newHarness(t, "a/route:x")
+	h.settle()
+	for reason, want := range map[render.Reason]bool{render.ReasonTemplateOutdated: false, render.ReasonRenderFailed: true} {
+		m := h.machine
+		m.start(batch{kind: rescue})
+		m.render(m.flight)
+		failure := &build.Failure{Reason: string(reason), Suspects: []Key{{Resource: "Ingress", Namespace: "a", Name: "route"}}}
+		if got := m.omit(m.flight, failure); got != want {
+			t.Errorf("%s: omit() = %t, want %t", reason, got, want)
 		}
 	}
 }

@@ -40,7 +40,8 @@ const (
 //	unloadable    the pod cannot load an output with it
 //	dormant=NS/NAME it has no effect while that object exists, and is rejected without it
 //
-// Objects whose name starts with "ep" are EndpointSlices. The value "@1,2" gives one the addresses 1 and 2.
+// Objects are Ingresses, unless their name starts with "secret", "service", "config" or "ep". The value "@1,2" gives
+// an EndpointSlice the addresses 1 and 2.
 // A template is also a list of words:
 //
 //	rejects=WORD  it rejects the objects that have that word
@@ -128,9 +129,11 @@ func (h *harness) set(objects ...string) {
 		id, value, _ := strings.Cut(spec, ":")
 		namespace, name, _ := strings.Cut(id, "/")
 		h.version++
-		o := &Object{Object: map[string]any{"kind": "Route", "value": value}}
-		if strings.HasPrefix(name, "ep") {
-			o.SetKind("EndpointSlice")
+		o := &Object{Object: map[string]any{"kind": "Ingress", "value": value}}
+		for prefix, kind := range map[string]string{"ep": "EndpointSlice", "secret": "Secret", "service": "Service", "config": "ConfigMap"} {
+			if strings.HasPrefix(name, prefix) {
+				o.SetKind(kind)
+			}
 		}
 		o.SetNamespace(namespace)
 		o.SetName(name)
@@ -146,7 +149,21 @@ func (h *harness) set(objects ...string) {
 }
 
 func (h *harness) restart() {
-	h.machine = New(h.record)
+	stored := h.record
+	stored.Objects = maps.Clone(stored.Objects)
+	for resource, kind := range stored.Objects {
+		var objects []*Object
+		for _, o := range kind.Objects {
+			key := render.KeyOf(resource, o)
+			if (resource == "Secret" || resource == "EndpointSlice") && !slices.ContainsFunc(stored.Held, func(held Held) bool { return held.Old == o }) {
+				objects = append(objects, NewStub(key, resource, o.GetUID(), ContentHash(o)))
+			} else {
+				objects = append(objects, &Object{Object: Content(o)})
+			}
+		}
+		stored.Objects[resource] = render.Kind{Objects: objects}
+	}
+	h.machine = New(stored)
 	h.blocking = nil
 	h.checks = nil
 	h.pod = fleet.PodResult{Name: "p1", Ready: true}
@@ -155,7 +172,7 @@ func (h *harness) restart() {
 // override sets the annotation as the operator would, to the value that the status offers.
 func (h *harness) override() {
 	h.t.Helper()
-	s := h.machine.Status()
+	s := h.machine.Report()
 	for _, failure := range []*build.Failure{s.TemplateFailure, s.Blocked} {
 		if failure != nil && failure.Override != "" {
 			h.policy.Override = failure.Override
@@ -166,7 +183,7 @@ func (h *harness) override() {
 }
 
 func (h *harness) observe() {
-	objects := render.Snapshot{"Route": {}, "EndpointSlice": {}}
+	objects := render.Snapshot{"Ingress": {}, "Secret": {}, "Service": {}, "ConfigMap": {}, "EndpointSlice": {}}
 	for _, id := range slices.Sorted(maps.Keys(h.objects)) {
 		o := h.objects[id]
 		objects[o.GetKind()] = render.Kind{Objects: append(objects[o.GetKind()].Objects, o)}
@@ -233,17 +250,15 @@ func (h *harness) run(effect Effect) {
 		output, result := h.build(e.Attempt)
 		h.logf("Render %s -> %s", output.describe(true), describeResult(result))
 		h.send(Rendered{Job: e.Job, Result: result})
-	case RenderTable:
-		e.Attempt.Changes = nil
-		output, result := h.build(e.Attempt)
-		h.logf("RenderTable %s", output.describe(true))
-		answer := TableRendered{Job: e.Job}
-		if result.Output != nil {
-			answer.Table = result.Output.Table
+	case Compare:
+		answer := Compared{Job: e.Job, Served: e.Served, Candidate: e.Candidate}
+		if e.Reference != nil {
+			if _, result := h.build(*e.Reference); result.Output != nil {
+				answer.Reference = result.Output.Table
+			}
 		}
 		h.send(answer)
 	case ReadServed:
-		h.logf("ReadServed")
 		h.send(ServedRead{Served: build.Served{Table: h.servedTable}})
 	case StartTrial:
 		h.runTrial(e)
@@ -265,8 +280,8 @@ func describeResult(result build.Result) string {
 }
 
 func (h *harness) runTrial(e StartTrial) {
-	if h.served == nil && !e.Canary.Search {
-		h.send(TrialStarted{Job: e.Job, Err: fleet.ErrNothingServed})
+	if h.served == nil && e.Optional {
+		h.send(TrialStarted{Job: e.Job})
 		return
 	}
 	output := h.outputs[e.Output.ID]
@@ -289,21 +304,17 @@ func (h *harness) runTrial(e StartTrial) {
 		result.Outcome = fencing.CanaryPassed
 	}
 	h.logf("StartTrial %s -> %s", output.describe(true), strings.Join(strings.Fields(fmt.Sprint(result.Outcome, " ", result.Reason, " ", result.Detail)), " "))
-	h.send(TrialStarted{Job: e.Job, Canary: e.Canary})
+	h.send(TrialStarted{Job: e.Job, Canary: &e.Canary})
 	h.send(TrialEnded{Result: result})
 }
 
 func (h *harness) runRecord(e Record) {
-	h.record.Canary = e.Inputs.Canary
+	h.record.Canary = e.Canary
 	if e.Output == nil {
 		h.send(Recorded{})
 		return
 	}
-	h.record = e.Inputs
-	for i := range h.record.Quarantined {
-		h.record.Quarantined[i].Rejected = nil // not stored
-		h.record.Quarantined[i].Message = ""
-	}
+	h.record = e.Stored
 	output := h.outputs[e.Output.ID]
 	switch {
 	case e.Sequence == h.pod.Answered:
@@ -364,7 +375,7 @@ func (h *harness) finishCheck() {
 	checked.Check = &build.Check{Version: "3.2.7"}
 	result := build.Result{Output: &checked}
 	if h.outputs[c.Output.ID].has("hangs") {
-		result = build.Result{Failure: &build.Failure{Undecided: true, Reason: build.ReasonCheckUnknown, Message: "timed out"}}
+		result = build.Result{Failure: &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: "timed out"}}
 	}
 	h.logf("Checked -> %s", describeResult(result))
 	h.send(Checked{Job: c.Job, Result: result})
@@ -403,10 +414,24 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	if inherits || !output.has("slow") && !output.has("hangs") {
 		built.Check = &build.Check{Version: "3.2.7"}
 	}
-	if failure := h.checkRoom(attempt, output.values, built); failure != nil {
+	if failure := h.checkRoom(attempt, len(output.values)); failure != nil {
 		return output, build.Result{Failure: failure}
 	}
 	return output, build.Result{Output: built}
+}
+
+// checkRoom refuses the last new objects that exceed h.room.
+func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
+	failure := &build.Failure{Reason: build.ReasonCapacityExceeded, Message: "no room", NoRoom: map[Key]*build.Failure{}}
+	for _, c := range slices.Backward(attempt.Changes) {
+		if h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room {
+			failure.NoRoom[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
+		}
+	}
+	if len(failure.NoRoom) == 0 {
+		return nil
+	}
+	return failure
 }
 
 // findFault returns the object that an error would name, and the error. why is empty if the output is valid.
@@ -446,7 +471,7 @@ func (o modelOutput) table() *routing.Table {
 	routes := plan.Map{Path: "routes.map"}
 	for _, id := range slices.Sorted(maps.Keys(o.values)) {
 		value := o.values[id]
-		if strings.HasPrefix(value, "dormant=") || slices.Contains(strings.Fields(o.template), "drops="+value) {
+		if strings.Contains(id, "/secret") || strings.Contains(id, "/config") || strings.HasPrefix(value, "dormant=") || slices.Contains(strings.Fields(o.template), "drops="+value) {
 			continue
 		}
 		backend := plan.Backend{Name: id}
@@ -473,20 +498,20 @@ func (h *harness) wantServed(objects ...string) {
 	}
 }
 
-func (h *harness) wantQuarantined(ids ...string) {
+func (h *harness) wantHeld(ids ...string) {
 	h.t.Helper()
 	var got []string
-	for _, e := range h.machine.Stored().Quarantined {
+	for _, e := range h.machine.Report().Held {
 		got = append(got, e.Key.Namespace+"/"+e.Key.Name)
 	}
 	if diff := cmp.Diff(ids, got, cmpopts.SortSlices(strings.Compare), cmpopts.EquateEmpty()); diff != "" {
-		h.t.Errorf("quarantined objects (-want +got):\n%s", diff)
+		h.t.Errorf("held objects (-want +got):\n%s", diff)
 	}
 }
 
 func (h *harness) wantBlocked(want bool) {
 	h.t.Helper()
-	if blocked := h.machine.Status().Blocked; (blocked != nil) != want {
+	if blocked := h.machine.Report().Blocked; (blocked != nil) != want {
 		h.t.Errorf("Blocked = %+v, want blocked: %t", blocked, want)
 	}
 }

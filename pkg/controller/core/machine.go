@@ -1,119 +1,126 @@
 package core
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// Machine holds the state of one leadership term. It is not safe for concurrent use.
-type Machine struct {
-	// now, in and effects belong to the current call of Step.
-	now     time.Time
-	in      Observed
-	effects []Effect
-
-	// stored is the previous leader's state. It is nil once restore has processed it.
-	stored *Stored
-	// proven and intended are never nil. Until the term has an output, both are the stored state.
-	proven, intended *deployment
-	// unproven are the deployments since the proven one, oldest first. The last one is intended, unless
-	// the pods have rejected it and the term has no other output.
-	unproven []*deployment
-	// served is what the fleet served before the term had an output. It is nil until it has been read.
-	served *build.Served
-	// counter is the source of job IDs, and sequence that of the outputs' sequence numbers.
-	counter, sequence uint64
-
-	// round is the evaluation of one snapshot of the inputs, or nil.
-	round  *round
-	canary canary
-
-	// retries schedules the next attempt of each quarantined object.
-	retries map[Key]*retry
-	// templateFailure is the failure of a newest template that is not the intended one.
-	templateFailure *setback
-	// blocked is set while the newest objects have no usable output.
-	blocked *setback
-	// podFailure is set while pods reject an output. See pods.go.
-	podFailure *setback
-
-	schedule schedule
+// Inputs are everything that an output is rendered from.
+type Inputs struct {
+	// Template is the hash of the template's revision. It is empty if that revision is lost.
+	Template string
+	// Objects is nil if they are lost. Those of a predecessor can be stubs.
+	Objects render.Snapshot
+	// Override is the last value of the override annotation that was used.
+	Override string
+	// PlanID identifies the output. It is empty if there is none.
+	PlanID string
 }
 
-// schedule says which effect may be next.
-type schedule struct {
-	// waiting means that a blocking effect has not been answered yet.
-	waiting bool
-	// inputsOutdated means that no round may start before the next Observed event.
-	inputsOutdated bool
-	// nothingToTry means that planRound has found no work, and that nothing has changed since. Planning compares
-	// all objects, so it is not repeated for every receipt.
-	nothingToTry bool
-	// retriesSkipped means that the last round postponed due retries for other changes.
-	retriesSkipped bool
-	record         recordState
-	// unrecordedSince is when work began on the oldest output that is not recorded, or zero if there is none.
-	unrecordedSince time.Time
+// Stored is the state that a leader stores for its successor.
+type Stored struct {
+	// Inputs are those of the intended output.
+	Inputs
+	// Proven is nil unless the intended output has no receipt yet.
+	Proven *Inputs
+	// Held is sorted by key. A successor gets only the fields Key, Reason and Hash.
+	Held []Held
+	// Canary is the last trial that a pod may still run or that has rejected the template, or nil.
+	Canary *fencing.Canary
+	// OtherRelease means that another release of the controller has rendered the intended output.
+	OtherRelease bool
 }
 
-type recordState int
-
-const (
-	// recordWhenIdle means that the stored inputs or the canary may have changed.
-	recordWhenIdle recordState = iota
-	// recordNow means that there is a new intended output.
-	recordNow
-	recorded
-	recordFailed
-)
-
-// deployment is a set of inputs with its output. It is never modified.
-type deployment struct {
-	// template is the hash of the template revision. It is empty if that is not known.
-	template string
-	objects  render.Snapshot
-	// versions has, for each watched resource, the resourceVersion up to which every object is either
-	// accepted or quarantined. It is nil if it is not known which objects the fleet serves. versioned
-	// are the objects that it was computed from.
-	versions    map[string]uint64
-	versioned   render.Snapshot
-	quarantined map[Key]Entry
-	// override is the last value of the override annotation that was used.
-	override string
-
-	// output is nil for the state that was restored from the previous leader. id is set even then.
+// version is a set of inputs with its output.
+type version struct {
+	Inputs
+	// output is nil if this term has not rendered the inputs.
 	output *build.Output
-	id     checkpoint.OutputID
-	// sequence is the sequence number of output. A receipt for it or a later number proves these inputs.
+	// sequence numbers output. A receipt for it or for a later number proves the inputs.
 	sequence uint64
 }
 
-// job is one output while it is being built.
-type job struct {
-	id      JobID
-	attempt build.Attempt
-	started time.Time
-	// output is set once the attempt has been rendered.
-	output *build.Output
+// Machine holds the state of one leadership term. It is not safe for concurrent use.
+type Machine struct {
+	// now and effects belong to the current call of Step. in is the last Observed event.
+	now     time.Time
+	effects []Effect
+	in      Observed
+
+	// proven and base are never nil. unproven are the versions that were recorded after proven, oldest first.
+	proven, base *version
+	unproven     []*version
+	// served is what the fleet served before the term had an output. It is nil until it has been read.
+	served       *build.Served
+	otherRelease bool
+	// installing means that nothing is served or recorded yet, so the base is not deployed until the queue is empty.
+	installing bool
+
+	// changes, deleted and unverified are the differences between the base and the cluster. deleted has the deletions
+	// that are in every batch, and when each was seen. unverified are the objects whose base revision is unavailable.
+	changes    map[Key]*change
+	deleted    map[Key]time.Time
+	unverified []Key
+	// template is set while the newest template is held because an attempt has failed.
+	template *hold
+
+	queue []batch
+	// mainTurns counts the main batches for which the queue has waited.
+	mainTurns int
+	// flight is the batch that is being tried, or nil. checked is the last output that passed `haproxy -c`.
+	flight  *flight
+	checked *build.Output
+
+	// rescues are the attempts that are left before the leader is blocked. cause is the failure that has led to them.
+	rescues []batch
+	cause   *build.Failure
+	blocked *hold
+
+	// rejected is true from a rejection by pods until the next merge. doubt is a rejection that is no verdict yet.
+	rejected bool
+	doubt    *hold
+	// canary is stored in the intent. canaryDetail is the message of its rejection, which is not.
+	canary       *fencing.Canary
+	canaryDetail string
+
+	// jobs and sequence are the sources of job IDs and of the outputs' sequence numbers.
+	jobs     JobID
+	sequence uint64
+	// awaiting means that a blocking effect has not been answered. observed is false while in is out of date.
+	awaiting, observed bool
+	record             recordState
+	// unrecordedSince is when work began on the oldest output that is not recorded, or zero.
+	unrecordedSince time.Time
 }
+
+// recordState says whether a Record effect is needed. Higher values are more urgent.
+type recordState int
+
+const (
+	recorded recordState = iota
+	recordFailed
+	recordWhenIdle
+	recordNow
+)
 
 // New returns a machine that continues from a predecessor's state. Pass the zero value if there is none.
 func New(stored Stored) *Machine {
-	restored := &deployment{
-		template: stored.Template, versions: stored.ResourceVersions, quarantined: map[Key]Entry{},
-		override: stored.Override, id: stored.Output,
+	m := &Machine{base: &version{Inputs: stored.Inputs}, changes: map[Key]*change{}, canary: stored.Canary, otherRelease: stored.OtherRelease}
+	m.proven = m.base
+	if stored.Proven != nil {
+		m.proven = &version{Inputs: *stored.Proven}
 	}
-	for _, e := range stored.Quarantined {
-		restored.quarantined[e.Key] = e
+	for _, h := range stored.Held {
+		// The error is not stored. Without a time of failure, the retry that finds it again is due at once.
+		failure := &build.Failure{Reason: h.Reason, Undecided: h.Reason == build.ReasonCheckUnfinished}
+		m.changes[h.Key] = &change{hold: &hold{failure: failure, woken: h.Hash == ""}, failed: h.Hash}
 	}
-	return &Machine{
-		stored: &stored, proven: restored, intended: restored, canary: restoreCanary(stored.Canary),
-		retries: map[Key]*retry{},
-	}
+	return m
 }
 
 // Step advances the machine by one event, and returns the effects to run, in order.
@@ -121,50 +128,50 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 	m.now = now
 	m.effects = nil
 	switch event.(type) {
-	case Recorded, PodsReported:
-	default:
-		m.schedule.nothingToTry = false
+	case Rendered, Compared, ServedRead, TrialStarted, Recorded:
+		m.awaiting = false
 	}
 	switch e := event.(type) {
 	case Observed:
 		m.onObserved(e)
 	case Rendered:
-		m.schedule.waiting = false
 		m.onBuilt(e.Job, e.Result)
 	case Checked:
 		m.onBuilt(e.Job, e.Result)
-	case TableRendered:
-		m.schedule.waiting = false
-		m.onTableRendered(e)
+	case Compared:
+		m.onCompared(e)
 	case ServedRead:
-		m.schedule.waiting = false
 		m.onServedRead(e)
 	case TrialStarted:
-		m.schedule.waiting = false
 		m.onTrialStarted(e)
 	case TrialEnded:
 		m.onTrialEnded(e.Result)
 	case Recorded:
-		m.schedule.waiting = false
 		m.onRecorded(e.Err)
 	case PodsReported:
 		m.onPodsReported(e.Pods)
 	}
-	if !m.schedule.waiting {
-		m.advance()
-	}
+	m.advance()
 	return m.effects
 }
 
-// advance emits the most urgent blocking effect, if there is one.
+// advance works until it has emitted a blocking effect, or until nothing is left to do.
 func (m *Machine) advance() {
-	m.restore()
-	if m.schedule.record != recordNow {
-		m.advanceCandidate()
-	}
-	pending := m.schedule.record == recordWhenIdle || m.schedule.record == recordNow
-	if pending && !m.schedule.waiting {
-		m.record()
+	for !m.awaiting {
+		if m.record == recordNow {
+			m.startRecord()
+			return
+		}
+		if m.flight == nil {
+			m.startNextBatch()
+		}
+		if m.flight == nil || m.flight.pending {
+			if m.record == recordWhenIdle {
+				m.startRecord()
+			}
+			return
+		}
+		m.runStep(m.flight)
 	}
 }
 
@@ -172,143 +179,154 @@ func (m *Machine) emit(effect Effect) { m.effects = append(m.effects, effect) }
 
 // await emits a blocking effect.
 func (m *Machine) await(effect Effect) {
-	m.schedule.waiting = true
+	m.awaiting = true
 	m.emit(effect)
 }
 
+// observeAgain starts no batch before the next Observed event.
+func (m *Machine) observeAgain(quiet time.Duration) {
+	m.observed = false
+	m.emit(Observe{Quiet: quiet})
+}
+
 func (m *Machine) onObserved(in Observed) {
-	changed := in.Newest.Template != m.in.Newest.Template || in.Policy != m.in.Policy
+	before := m.in
 	m.in = in
-	m.schedule.inputsOutdated = false
-	m.recordSoon()
-	if changed {
-		m.dropRound()
-		m.templateFailure = nil
-		m.blocked.retryNow()
-		m.blocked.outdate()
-		m.podFailure.outdate()
-		m.canary.setRevision(in.Newest.Template, in.Policy)
-	}
-	if r := m.round; r != nil {
-		r.overtaken = true
-		m.yieldToNewChanges(r)
-	}
-}
-
-// restore derives the accepted objects from the predecessor's state, as soon as objects are available.
-func (m *Machine) restore() {
-	source := m.in.Previous
+	m.observed = true
+	m.record = max(m.record, recordWhenIdle)
 	switch {
-	case m.stored == nil, source != nil && source.Pending:
-		return
-	case source.loaded():
-	case m.in.Newest.Template != "" && m.in.Newest.loaded():
-		source = &m.in.Newest
-	default:
-		return
+	case in.Newest.Template != before.Newest.Template, in.Policy != before.Policy:
+		m.onNewGeneration()
+	case in.Newest.state() != before.Newest.state(), in.Previous.state() != before.Previous.state():
+		m.blocked.expire()
+	case cmp.Or(m.template, m.blocked) == nil:
+	case in.Newest.hasEditsSince(&before.Newest), in.Previous.hasEditsSince(before.Previous):
+		m.template.wakeIfCheap()
+		m.blocked.wake()
 	}
-	restored := *m.intended
-	restored.objects = render.Snapshot{render.DocumentResource: {Objects: m.stored.HTTPResources}}
-	for resource, kind := range source.Objects {
-		accepted := restored.objects[resource]
-		for _, o := range kind.Objects {
-			version, numeric := resourceVersion(o)
-			e, quarantined := restored.quarantined[render.KeyOf(resource, o)]
-			if !quarantined && numeric && version <= restored.versions[resource] {
-				accepted.Objects = append(accepted.Objects, o)
-			} else if e.Accepted != nil {
-				accepted.Objects = append(accepted.Objects, e.Accepted)
-			}
-		}
-		restored.objects[resource] = accepted
+	if m.flight != nil {
+		m.flight.overtaken = true
 	}
-	m.proven = &restored
-	m.intended = &restored
-	m.stored = nil
+	m.syncChanges()
 }
 
-// source returns the newest objects for a template revision, or nil if they are not available.
+// onNewGeneration forgets all work and verdicts that depend on the previous template or policy.
+func (m *Machine) onNewGeneration() {
+	m.abandonFlight()
+	m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
+	m.mainTurns = 0
+	m.template = nil
+	m.blocked.expire()
+	if m.installing {
+		m.installing = false
+		m.base = &version{}
+		m.proven = m.base
+		m.served = nil
+		m.queue = nil
+		clear(m.changes)
+	}
+}
+
+// source returns the newest objects for a template revision, or nil if they have not been observed.
 func (m *Machine) source(template string) *Source {
 	for _, s := range []*Source{&m.in.Newest, m.in.Previous} {
-		if s.loaded() && s.Template == template {
+		if s != nil && s.Template == template {
 			return s
 		}
 	}
 	return nil
 }
 
-// isCold reports whether the term has no output of its own.
-func (m *Machine) isCold() bool { return m.intended.output == nil }
+// intended returns the output that the fleet should run, or nil if the term has none.
+func (m *Machine) intended() *build.Output {
+	if m.installing {
+		return nil
+	}
+	return m.base.output
+}
 
-// currentlyServed returns the baseline of the gate, or nil if it has yet to be read. The intended output
-// has itself passed the gate, so it can stand in for the proven one.
+// currentlyServed returns the baseline of the gate, or nil if it has yet to be read.
 func (m *Machine) currentlyServed() *build.Served {
-	if output := m.intended.output; output != nil {
+	if output := m.intended(); output != nil {
 		return &build.Served{Table: output.Table, Certificates: output.Ingresses.ServedCertificates}
 	}
 	return m.served
 }
 
-// newJob completes an attempt with what the machine knows about the fleet. validated are further
-// outputs whose check the attempt may inherit.
-func (m *Machine) newJob(attempt build.Attempt, validated ...*build.Output) *job {
-	attempt.Intended = m.intended.output
-	attempt.Served = m.currentlyServed()
-	attempt.Reserved = m.in.Reserved
-	attempt.Certificates = m.certificates()
-	attempt.Validated = append([]*build.Output{m.intended.output}, validated...)
-	m.counter++
-	return &job{id: JobID(m.counter), attempt: attempt, started: m.now}
-}
-
-func (m *Machine) certificates() (certificates ingress.ServedCertificates) {
-	if served := m.currentlyServed(); served != nil {
-		return served.Certificates
-	}
-	return certificates
-}
-
-// onBuilt handles the result of a render or of a check.
-func (m *Machine) onBuilt(id JobID, result build.Result) {
-	r := m.round
-	if r == nil || !r.candidate.job.is(id) {
+func (m *Machine) onServedRead(e ServedRead) {
+	if e.Err != nil {
+		if m.flight != nil {
+			m.postpone(m.flight, "cannot tell which routes are being served: "+e.Err.Error())
+		}
 		return
 	}
-	j := r.candidate.job
-	checked := j.output
-	j.output = result.Output
-	if j.isChecking() {
-		m.emit(Check{Job: j.id, Attempt: j.attempt, Output: j.output})
-		return
-	}
-	r.onCandidateBuilt(checked, result)
-}
-
-func (j *job) is(id JobID) bool { return j != nil && j.id == id }
-
-func (j *job) isChecking() bool { return j != nil && j.output != nil && j.output.Check == nil }
-
-// recordSoon asks for a Record effect when there is nothing more urgent to do.
-func (m *Machine) recordSoon() {
-	if m.schedule.record != recordNow {
-		m.schedule.record = recordWhenIdle
+	m.served = &e.Served
+	if m.base.Template == "" && e.Served.Table == nil {
+		m.abandonFlight()
+		m.installing = true
+		m.blocked = nil
+		m.base = &version{Inputs: Inputs{Template: m.in.Newest.Template, Objects: render.Snapshot{}}}
+		m.proven = m.base
+		m.syncChanges()
 	}
 }
 
-func (m *Machine) record() {
+// Template returns the hash of the base's template, or "" if it is lost.
+func (m *Machine) Template() string { return m.base.Template }
+
+// Templates returns the hashes of all templates that the machine may return to.
+func (m *Machine) Templates() []string {
+	templates := []string{m.proven.Template, m.base.Template}
+	for _, v := range m.unproven {
+		templates = append(templates, v.Template)
+	}
+	return templates
+}
+
+func (m *Machine) startRecord() {
 	m.settleCanary()
-	m.schedule.record = recorded
-	m.await(Record{Output: m.intended.output, Sequence: m.intended.sequence, Inputs: m.Stored(), Objects: m.intended.objects, HoldsPod: m.holdsPod()})
+	m.record = recorded
+	stored := Stored{Inputs: m.base.Inputs, Held: m.heldChanges(), Canary: m.canary}
+	if m.proven.PlanID != m.base.PlanID && m.proven.Objects != nil {
+		stored.Proven = new(m.proven.Inputs)
+	}
+	m.await(Record{Output: m.intended(), Sequence: m.base.sequence, Stored: stored, HoldsPod: m.flight.isOnPod()})
 }
 
 func (m *Machine) onRecorded(err error) {
-	s := &m.schedule
 	if err == nil {
-		s.unrecordedSince = time.Time{}
+		m.unrecordedSince = time.Time{}
 		return
 	}
-	s.unrecordedSince = earliest(s.unrecordedSince, m.now)
-	if s.record == recorded {
-		s.record = recordFailed
+	m.unrecordedSince = earliest(m.unrecordedSince, m.now)
+	m.record = max(m.record, recordFailed)
+}
+
+// NextWake returns the next time at which the machine needs an Observed event even if no input changes. ok is
+// false if there is none.
+func (m *Machine) NextWake() (next time.Time, ok bool) {
+	times := []time.Time{m.template.dueAt(), m.blocked.rescueAt(), m.doubt.reportAt(), m.renderAgainAt()}
+	for _, c := range m.changes {
+		times = append(times, c.hold.dueAt())
 	}
+	for _, b := range m.queue {
+		times = append(times, b.notBefore)
+	}
+	next = never
+	for _, at := range times {
+		if at.After(m.now) {
+			next = earliest(next, at)
+		}
+	}
+	return next, next.Before(never)
+}
+
+func (m *Machine) hasReached(at time.Time) bool { return !m.now.Before(at) }
+
+// earliest returns the earlier of two times. It ignores a if that is zero.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || b.Before(a) {
+		return b
+	}
+	return a
 }

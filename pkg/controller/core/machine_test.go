@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"maps"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ func forEachLeader(t *testing.T, test func(t *testing.T, handover func(*harness)
 	t.Run("new leader", func(t *testing.T) { test(t, (*harness).restart) })
 }
 
-func TestMachine_TemplateErrorQuarantinesNoObjects(t *testing.T) {
+func TestMachine_TemplateErrorHoldsNoObjects(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
 		h := newHarness(t, "a/route:x", "b/route:y", "a/ep:1")
 		h.settle()
@@ -31,15 +32,15 @@ func TestMachine_TemplateErrorQuarantinesNoObjects(t *testing.T) {
 		h.set("a/ep:2", "c/route:x")
 		h.wait(time.Minute)
 		h.wantServed("a/route:x", "b/route:y", "a/ep:2", "c/route:x")
-		h.wantQuarantined()
-		if status := h.machine.Status(); status.TemplateFailure == nil || status.Blocked != nil || h.servedTemplate != "v1" {
-			t.Errorf("Status() = %+v with template %q, want a template failure and v1", status, h.servedTemplate)
+		h.wantHeld()
+		if status := h.machine.Report(); status.TemplateFailure == nil || status.Blocked != nil || h.servedTemplate != "v1" {
+			t.Errorf("Report() = %+v with template %q, want a template failure and v1", status, h.servedTemplate)
 		}
 
 		h.template = "v3"
 		h.wait(fixDelay)
-		if status := h.machine.Status(); status.TemplateFailure != nil || status.Blocked != nil || h.servedTemplate != "v3" {
-			t.Errorf("after the fix, Status() = %+v with template %q, want no failure and v3", status, h.servedTemplate)
+		if status := h.machine.Report(); status.TemplateFailure != nil || status.Blocked != nil || h.servedTemplate != "v3" {
+			t.Errorf("after the fix, Report() = %+v with template %q, want no failure and v3", status, h.servedTemplate)
 		}
 	})
 }
@@ -70,14 +71,14 @@ func TestMachine_NewTemplateDoesNotInheritFailure(t *testing.T) {
 	h.wait(slowCheck)
 	h.template = "v2 rejects=slow"
 	h.settle()
-	if s := h.machine.Status(); s.Blocked == nil || s.BlockedIsOutdated {
-		t.Fatalf("Status() = %+v, want a current failure", s)
+	if s := h.machine.Report(); s.Blocked == nil || s.BlockedIsOutdated {
+		t.Fatalf("Report() = %+v, want a current failure", s)
 	}
 
 	h.template = "v3"
 	h.settle()
-	if s := h.machine.Status(); s.Blocked == nil || !s.BlockedIsOutdated {
-		t.Errorf("during the check of the repaired template, Status() = %+v, want an outdated failure", s)
+	if s := h.machine.Report(); s.Blocked == nil || !s.BlockedIsOutdated {
+		t.Errorf("during the check of the repaired template, Report() = %+v, want an outdated failure", s)
 	}
 }
 
@@ -96,30 +97,7 @@ func TestMachine_LateReceiptProvesFirstOutput(t *testing.T) {
 	h.wantServed("a/route:1", "b/route:2")
 }
 
-// A restore of etcd can lower resourceVersions. With the old ones, the next leader would take new edits as validated.
-func TestMachine_StoresLowerVersionsWithoutReceipt(t *testing.T) {
-	h := newHarness(t, "a/route:1", "b/route:1")
-	backup := h.objects["a/route"]
-	h.version = 1000
-	h.set("a/route:2")
-	h.settle()
-
-	h.version = 2
-	h.objects["a/route"] = backup
-	h.observe()
-	for h.served["a/route"] != "1" {
-		effect := h.blocking
-		h.blocking = nil
-		h.run(effect)
-	}
-	h.restart()
-	h.set("a/route:3", "b/route:unloadable")
-	h.wait(time.Minute)
-	h.wantServed("a/route:3")
-	h.wantQuarantined("b/route")
-}
-
-func TestMachine_QuarantinedObjectThatBecomesUnloadableIsRecordedOnce(t *testing.T) {
+func TestMachine_HeldObjectThatBecomesUnloadableIsRecordedOnce(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:1", "c/route:1")
 	h.settle()
 	h.set("a/route:bad", "b/route:bad")
@@ -138,7 +116,7 @@ func TestMachine_NewLeaderFindsUnloadableObjectBesideOtherFaults(t *testing.T) {
 		h := newHarness(t, "a/route:"+fault, "b/route:1", "c/route:unloadable")
 		h.wait(5 * time.Minute)
 		h.wantServed("b/route:1")
-		h.wantQuarantined("a/route", "c/route")
+		h.wantHeld("a/route", "c/route")
 	}
 }
 
@@ -169,31 +147,31 @@ func TestMachine_RetriesRejectedTemplate(t *testing.T) {
 	}
 }
 
-func TestMachine_QuarantinesChangedObjects(t *testing.T) {
+func TestMachine_HoldsChangedObjects(t *testing.T) {
 	tests := []struct {
-		name                string
-		changes             []string
-		served, quarantined []string
+		name         string
+		changes      []string
+		served, held []string
 	}{
 		{
 			name: "an invalid change keeps the accepted revision", changes: []string{"a/route:bad", "b/route:2"},
-			served: []string{"a/route:host=a", "b/route:2"}, quarantined: []string{"a/route"},
+			served: []string{"a/route:host=a", "b/route:2"}, held: []string{"a/route"},
 		},
 		{
 			name: "an invalid new object is omitted", changes: []string{"c/route:bad", "d/route:1"},
-			served: []string{"a/route:host=a", "b/route:1", "d/route:1"}, quarantined: []string{"c/route"},
+			served: []string{"a/route:host=a", "b/route:1", "d/route:1"}, held: []string{"c/route"},
 		},
 		{
 			name: "a change loses a conflict with an unchanged object", changes: []string{"b/route:host=a"},
-			served: []string{"a/route:host=a", "b/route:1"}, quarantined: []string{"b/route"},
+			served: []string{"a/route:host=a", "b/route:1"}, held: []string{"b/route"},
 		},
 		{
-			name: "the newer object loses a conflict even if the error names the older", changes: []string{"c/route:host=c", "d/route:host=c"},
-			served: []string{"a/route:host=a", "b/route:1", "c/route:host=c"}, quarantined: []string{"d/route"},
+			name: "of two new objects in conflict, the one that the error names is held", changes: []string{"c/route:host=c", "d/route:host=c"},
+			served: []string{"a/route:host=a", "b/route:1", "d/route:host=c"}, held: []string{"c/route"},
 		},
 		{
 			name: "an object may depend on a newer one", changes: []string{"c/route:needs=c/config", "d/route:bad", "c/config:1"},
-			served: []string{"a/route:host=a", "b/route:1", "c/route:needs=c/config", "c/config:1"}, quarantined: []string{"d/route"},
+			served: []string{"a/route:host=a", "b/route:1", "c/route:needs=c/config", "c/config:1"}, held: []string{"d/route"},
 		},
 	}
 	for _, tc := range tests {
@@ -204,7 +182,7 @@ func TestMachine_QuarantinesChangedObjects(t *testing.T) {
 			for range 3 {
 				h.settle()
 				h.wantServed(tc.served...)
-				h.wantQuarantined(tc.quarantined...)
+				h.wantHeld(tc.held...)
 				h.restart()
 			}
 		})
@@ -222,11 +200,11 @@ func TestMachine_NeverServesDeletedObject(t *testing.T) {
 		handover(h)
 		h.settle()
 		h.wantServed()
-		h.wantQuarantined("b/route")
+		h.wantHeld("b/route")
 	})
 }
 
-func TestMachine_RetriesQuarantinedObject(t *testing.T) {
+func TestMachine_RetriesHeldObject(t *testing.T) {
 	tests := map[string]struct {
 		fix    func(*harness)
 		within time.Duration
@@ -237,14 +215,16 @@ func TestMachine_RetriesQuarantinedObject(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			forEachLeader(t, func(t *testing.T, handover func(*harness)) {
-				h := newHarness(t, "a/route:host=a", "b/route:host=a")
+				h := newHarness(t, "a/route:host=a")
+				h.settle()
+				h.set("b/route:host=a")
 				h.wait(time.Hour)
-				h.wantQuarantined("b/route")
+				h.wantHeld("b/route")
 				handover(h)
 				h.settle()
 				tc.fix(h)
 				h.wait(tc.within)
-				h.wantQuarantined()
+				h.wantHeld()
 			})
 		})
 	}
@@ -256,44 +236,40 @@ func TestMachine_RetriesQuarantinedObject(t *testing.T) {
 		h.wait(fixDelay)
 		h.wantServed("a/route:modern")
 	})
-	t.Run("not while nothing changes", func(t *testing.T) {
+	t.Run("rarely while nothing changes", func(t *testing.T) {
 		h := newHarness(t, "a/route:bad")
 		h.settle()
 		before := h.attempts
-		if h.wait(time.Hour); h.attempts != before {
-			t.Errorf("made %d attempts in an idle hour, want none", h.attempts-before)
+		if h.wait(time.Hour); h.attempts > before+20 {
+			t.Errorf("made %d attempts in an idle hour, want at most 20", h.attempts-before)
 		}
 	})
 }
 
 func TestMachine_DeletionBreaksOnlyItsOwnNamespace(t *testing.T) {
-	h := newHarness(t, "a/config:1", "a/route:needs=a/config", "a/other:1", "b/route:1", "b/old:1")
+	h := newHarness(t, "a/secret:1", "a/route:needs=a/secret", "a/other:1", "b/route:1", "b/old:1")
 	h.settle()
-	delete(h.objects, "a/config")
+	delete(h.objects, "a/secret")
 	delete(h.objects, "b/old")
 	h.set("b/route:2")
 	for range 2 {
 		h.settle()
 		h.wantServed("a/other:1", "b/route:2")
-		h.wantQuarantined("a/route")
+		h.wantHeld("a/route")
 		h.restart()
 	}
-	h.set("a/config:2")
+	h.set("a/secret:2")
 	h.wait(fixDelay)
-	h.wantQuarantined()
+	h.wantHeld()
 }
 
 func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
-	initial := []string{"shared/config:1", "a/route:x needs=shared/config", "a/ep:1", "a/old:1", "b/route:1"}
+	initial := []string{"shared/secret:1", "a/route:x needs=shared/secret", "a/ep:1", "a/old:1", "b/route:1"}
 	tests := map[string]func(*harness){
 		"new HAProxy":           func(h *harness) { h.haproxy = "rejects=x"; h.set("a/ep:2") },
-		"deleted shared object": func(h *harness) { delete(h.objects, "shared/config") },
-		"deleted shared object and an unrelated deletion in the broken namespace": func(h *harness) {
-			delete(h.objects, "shared/config")
-			delete(h.objects, "a/old")
-		},
+		"deleted shared object": func(h *harness) { delete(h.objects, "shared/secret") },
 		"deleted shared object and an unrelated invalid object in the broken namespace": func(h *harness) {
-			delete(h.objects, "shared/config")
+			delete(h.objects, "shared/secret")
 			h.set("a/new:bad")
 		},
 	}
@@ -321,7 +297,7 @@ func TestMachine_BlocksIfUnchangedObjectsFail(t *testing.T) {
 	}
 }
 
-func TestMachine_OverrideLetsNewTemplateQuarantine(t *testing.T) {
+func TestMachine_OverrideLetsNewTemplateLeaveObjectsOut(t *testing.T) {
 	h := newHarness(t, "a/route:x", "b/route:y")
 	h.settle()
 	h.template = "v2 rejects=x"
@@ -329,7 +305,7 @@ func TestMachine_OverrideLetsNewTemplateQuarantine(t *testing.T) {
 	h.override()
 	h.settle()
 	h.wantServed("b/route:y")
-	h.wantQuarantined("a/route")
+	h.wantHeld("a/route")
 }
 
 func TestMachine_WithoutRecordKeepsServedRoutes(t *testing.T) {
@@ -340,14 +316,14 @@ func TestMachine_WithoutRecordKeepsServedRoutes(t *testing.T) {
 	h.restart()
 	h.settle()
 	h.wantServed("a/route:1", "b/route:1")
-	if blocked := h.machine.Status().Blocked; blocked == nil || !strings.Contains(blocked.Message, "Route a/route is invalid") {
+	if blocked := h.machine.Report().Blocked; blocked == nil || !strings.Contains(blocked.Message, "Ingress a/route is invalid") {
 		t.Errorf("Blocked = %+v, want a message that names a/route", blocked)
 	}
 
 	h.set("a/route:2")
 	h.wait(fixDelay)
 	h.wantServed("a/route:2", "b/route:1")
-	h.wantQuarantined("c/route")
+	h.wantHeld("c/route")
 }
 
 func TestMachine_FirstInstallationWithRequiredObject(t *testing.T) {
@@ -371,7 +347,7 @@ func TestMachine_SearchIsBounded(t *testing.T) {
 		"no hints":    func(Key) []Key { return nil },
 		"every object is named": func(Key) (all []Key) {
 			for i := range 300 {
-				all = append(all, Key{Resource: "Route", Namespace: fmt.Sprintf("ok%03d", i), Name: "route"})
+				all = append(all, Key{Resource: "Ingress", Namespace: fmt.Sprintf("ok%03d", i), Name: "route"})
 			}
 			return all
 		},
@@ -387,7 +363,7 @@ func TestMachine_SearchIsBounded(t *testing.T) {
 					h.set(invalid...) // they keep changing
 				}
 				h.wantServed(valid...)
-				if limit := MaxAttempts(300+bad, bad); h.attempts > limit {
+				if limit := 2*(bad+bits.Len(320)) + 2; h.attempts > limit {
 					t.Errorf("the search took %d attempts, want at most %d", h.attempts, limit)
 				}
 			})
@@ -416,9 +392,9 @@ func TestMachine_RandomFaultsSpareOtherNamespaces(t *testing.T) {
 		h.settle()
 		for i := range 80 {
 			namespace := pick("a", "b")
-			switch id := namespace + "/" + pick("route", "other", "config", "ep"); random.IntN(8) {
+			switch id := namespace + "/" + pick("route", "other", "config", "secret", "ep"); random.IntN(8) {
 			case 0, 1:
-				h.set(id + ":" + pick("1", "2", "bad", "unloadable", "host=h", "needs="+namespace+"/config"))
+				h.set(id + ":" + pick("1", "2", "bad", "unloadable", "host=h", "needs="+namespace+pick("/config", "/secret")))
 			case 2:
 				delete(h.objects, id)
 			case 3:
@@ -446,14 +422,14 @@ func TestMachine_RandomFaultsSpareOtherNamespaces(t *testing.T) {
 			want = append(want, id+":x")
 		}
 		h.set(want...)
-		h.wait(2 * fixDelay)
+		h.wait(2 * time.Minute)
 		if h.wantServed(want...); t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
 }
 
-func TestMachine_BlockedLeaderTriesFixedQuarantinedObject(t *testing.T) {
+func TestMachine_BlockedLeaderTriesFixedHeldObject(t *testing.T) {
 	h := newHarness(t, "a/config:1", "a/route:needs=a/config")
 	h.settle()
 	h.set("a/route:bad")
@@ -467,13 +443,13 @@ func TestMachine_BlockedLeaderTriesFixedQuarantinedObject(t *testing.T) {
 	h.wantServed("a/route:fixed")
 }
 
-func TestMachine_RetriesTemplateWhenQuarantineChanges(t *testing.T) {
+func TestMachine_RetriesTemplateWhenHeldObjectChanges(t *testing.T) {
 	for name, change := range map[string]func(h *harness){
 		"an object whose accepted revision it rejects is released": func(h *harness) {
 			h.template = "v2 rejects=old"
 			h.set("a/route:new")
 		},
-		"a quarantined object is recreated and still invalid": func(h *harness) {
+		"a held object is recreated and still invalid": func(h *harness) {
 			h.template = "v2"
 			delete(h.objects, "b/route")
 			h.set("b/route:bad")
@@ -494,18 +470,17 @@ func TestMachine_RetriesTemplateWhenQuarantineChanges(t *testing.T) {
 }
 
 func TestMachine_RecreatedDependencyUnblocksNewLeaderDespiteInvalidObject(t *testing.T) {
-	h := newHarness(t, "edge/shared:x", "a/route:needs=edge/shared")
-	h.hint = func(Key) []Key { return nil }
+	h := newHarness(t, "edge/secret:x", "a/route:needs=edge/secret")
 	h.settle()
-	delete(h.objects, "edge/shared")
+	delete(h.objects, "edge/secret")
 	h.restart()
 	h.settle()
 	h.wantBlocked(true)
-	h.set("edge/shared:x", "b/route:bad")
+	h.set("edge/secret:x", "b/route:bad")
 	h.wait(time.Minute)
 	h.wantBlocked(false)
-	h.wantServed("edge/shared:x", "a/route:needs=edge/shared")
-	h.wantQuarantined("b/route")
+	h.wantServed("edge/secret:x", "a/route:needs=edge/secret")
+	h.wantHeld("b/route")
 }
 
 func TestMachine_RetriesCorrectedObjectWhoseAcceptedRevisionFails(t *testing.T) {
@@ -518,26 +493,26 @@ func TestMachine_RetriesCorrectedObjectWhoseAcceptedRevisionFails(t *testing.T) 
 	h.restart()
 	h.wait(time.Minute)
 	h.wantServed("a/route:fixed", "b/route:y")
-	h.wantQuarantined("c/route")
+	h.wantHeld("c/route")
 }
 
 func TestMachine_OverrideLiftsOneRefusalOnce(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
-		h := newHarness(t, "shared/config:1", "a/route:needs=shared/config")
+		h := newHarness(t, "shared/secret:1", "a/route:needs=shared/secret")
 		h.settle()
-		delete(h.objects, "shared/config")
+		delete(h.objects, "shared/secret")
 		h.settle()
 		h.override()
 		h.settle()
 		h.wantServed()
 
 		// The annotation stays, and the same mistake is made again.
-		h.set("shared/config:1")
+		h.set("shared/secret:1")
 		h.wait(10 * time.Minute)
 		handover(h)
-		delete(h.objects, "shared/config")
+		delete(h.objects, "shared/secret")
 		h.wait(time.Minute)
-		h.wantServed("shared/config:1", "a/route:needs=shared/config")
+		h.wantServed("shared/secret:1", "a/route:needs=shared/secret")
 	})
 }
 
@@ -547,7 +522,7 @@ func TestMachine_FindsBaseFromErrorsIfTemplateNeedsChangedObjects(t *testing.T) 
 	h.template = "v1 needs=edge/one needs=edge/two"
 	h.settle()
 	h.wantServed("edge/one:1", "edge/two:1")
-	h.wantQuarantined("a/route")
+	h.wantHeld("a/route")
 }
 
 func TestMachine_ObjectsThatHangDoNotHoldOtherNamespaces(t *testing.T) {
@@ -570,7 +545,7 @@ func TestMachine_NewLeaderFindsUnloadableObjectBesideOneThatHangs(t *testing.T) 
 }
 
 // After a canary has passed, the next round must choose the same inputs again. Otherwise it would start another canary.
-func TestMachine_UnknownTemplateThatNeedsQuarantinedObjectEndsItsCanary(t *testing.T) {
+func TestMachine_UnknownTemplateThatNeedsHeldObjectEndsItsCanary(t *testing.T) {
 	h := newHarness(t, "a/route:1", "b/route:bad")
 	h.settle()
 	h.set("b/route:fixed")
@@ -619,13 +594,11 @@ func TestMachine_WaitsForAnswerToNewerOutput(t *testing.T) {
 			m := h.machine
 			proven := m.proven
 			for range 1 + tc.newer {
-				output := *m.intended.output
-				output.ID.PlanID += "x"
-				m.intend(*m.intended, &job{output: &output})
+				h.intendAnother()
 			}
 			rejected := m.unproven[0].sequence + uint64(tc.newer) - 1
 			m.onPodsReported([]fleet.PodResult{{Ready: true, Answered: rejected, Rejected: rejected, Version: proven.output.Check.Version}})
-			if returned := m.intended.id == proven.id; returned != tc.wantReturn {
+			if returned := m.base.PlanID == proven.PlanID; returned != tc.wantReturn {
 				t.Errorf("returned to the proven output = %t, want %t", returned, tc.wantReturn)
 			}
 		})
@@ -638,7 +611,7 @@ func TestMachine_RetryIsNotAWaitingChange(t *testing.T) {
 	h.wait(time.Minute)
 	h.set("b/route:hangs")
 	h.wait(10 * time.Second)
-	if h.machine.round == nil || !h.machine.WaitingSince().IsZero() {
+	if h.machine.flight == nil || !h.machine.WaitingSince().IsZero() {
 		t.Errorf("a change waits since %s, want only a running retry", h.machine.WaitingSince())
 	}
 	h.set("a/route:2")
@@ -656,7 +629,7 @@ func TestMachine_SearchOnPodKeepsNewObjectThatOthersNeed(t *testing.T) {
 	h.wait(5 * time.Minute)
 	h.set("b/route:2")
 	h.wait(5 * time.Minute)
-	h.wantServed("b/route:2", "z/route:needs=z/settings", "z/settings:2")
+	h.wantServed("a/route:1", "b/route:2", "z/route:needs=z/settings", "z/settings:2")
 }
 
 // The pods can load neither template with the object, so the canary's failure does not show what is at fault.
@@ -668,7 +641,7 @@ func TestMachine_CanaryWithoutLoadableBaselineIsRepeated(t *testing.T) {
 	h.template = "v2"
 	h.restart()
 	h.wait(time.Minute)
-	if h.machine.Status().TemplateFailure == nil {
+	if h.machine.Report().Blocked == nil {
 		t.Error("the failed canary is not reported")
 	}
 	h.set("b/route:fixed")
@@ -702,41 +675,7 @@ func TestMachine_NewLeaderSeparatesHangingObjectFromInvalidBaseline(t *testing.T
 	h.restart()
 	h.set("c/route:1", "d/holder:hangs")
 	h.wait(10 * time.Minute)
-	h.wantServed("b/route:1", "c/route:1")
-}
-
-func TestMachine_NewLeaderRetriesAnObjectThatWasReleasedWithAnUnloadableOne(t *testing.T) {
-	h := newHarness(t, "a/r:needs=c/new", "b/r:unloadable needs=c/new", "c/r:v1")
-	h.wait(time.Minute)
-	h.set("c/new:v1")
-	for h.record.Quarantined == nil || h.record.Quarantined[0].Reason != ReasonLoadFailed {
-		if !h.step() {
-			t.Fatal("the rejection was not stored")
-		}
-	}
-	h.restart()
-	h.wait(time.Minute)
-	h.wantServed("a/r:needs=c/new", "c/new:v1", "c/r:v1")
-}
-
-// A typo breaks every object, so its search would delay the repair by a few checks for each of them.
-func TestMachine_OverrideForThePreviousTemplateStartsNoSearchForTheNewOne(t *testing.T) {
-	h := newHarness(t, append(routes("a/r", 100, "v1"), "b/r:legacy")...)
-	h.settle()
-	h.hint = func(Key) []Key { return nil }
-	h.haproxy = "rejects=legacy"
-	h.template = "rejects=v1"
-	h.restart()
-	h.settle()
-	h.wantBlocked(true)
-
-	before := h.attempts
-	h.override()
-	h.wait(time.Minute)
-	h.wantQuarantined("b/r")
-	if got := h.attempts - before; got > 50 {
-		t.Errorf("the repair took %d attempts, want at most 50", got)
-	}
+	h.wantServed("a/old:dormant=d/holder", "b/route:1", "c/route:1", "d/holder:dormant=b/route")
 }
 
 // Two changed objects cannot be loaded, so leaving out one is not enough. Leaving out all changed objects fails too,
@@ -752,36 +691,10 @@ func TestMachine_NewLeaderFindsTwoUnloadableObjectsBesideNeededOnes(t *testing.T
 			h.restart()
 			h.set(faulty+"/r1:unloadable", faulty+"/r2:unloadable", needed+"/one:2", needed+"/two:2", "b/route:2")
 			h.wait(time.Minute)
-			h.wantServed("b/route:2", route, needed+"/one:2", needed+"/two:2")
-			h.wantQuarantined(faulty+"/r1", faulty+"/r2")
+			h.wantServed(faulty+"/r1:1", faulty+"/r2:1", "b/route:2", route, needed+"/one:2", needed+"/two:2")
+			h.wantHeld(faulty+"/r1", faulty+"/r2")
 		})
 	}
-}
-
-// Deleting shared/settings breaks c/route, so the gate refuses every configuration that the search tries. The valid
-// change of b/route must not be blamed for those refusals.
-func TestMachine_OverrideDuringSearchOnPodRemovesNoValidObject(t *testing.T) {
-	h := newHarness(t, "a/route:1", "b/route:1", "c/route:needs=shared/settings", "d/route:1", "shared/settings:1")
-	h.settle()
-	h.restart()
-	h.set("a/route:unloadable", "b/route:2")
-	for !h.machine.podFailure.needsSearch() {
-		if !h.step() {
-			t.Fatal("the pod has not rejected the output")
-		}
-	}
-	h.machine.dropRound()
-	delete(h.objects, "shared/settings")
-	h.observe()
-	h.wait(time.Minute)
-	h.override()
-	h.wait(time.Minute)
-	h.wantServed("a/route:1", "b/route:1", "c/route:needs=shared/settings", "d/route:1", "shared/settings:1")
-	h.wantBlocked(true) // see docs/reference/limits.md
-
-	h.set("a/route:fixed")
-	h.wait(2 * time.Minute)
-	h.wantServed("a/route:fixed", "b/route:2", "d/route:1")
 }
 
 func TestMachine_NewLeaderFindsUnloadableObjectThatAnotherNeeds(t *testing.T) {
@@ -790,8 +703,42 @@ func TestMachine_NewLeaderFindsUnloadableObjectThatAnotherNeeds(t *testing.T) {
 	h.restart()
 	h.set("z/owner:unloadable", "b/ep:2")
 	h.wait(time.Minute)
-	h.override()
-	h.wait(time.Minute)
-	h.wantServed("b/route:1", "b/ep:2")
-	h.wantQuarantined("z/owner", "z/route")
+	h.wantServed("b/route:1", "b/ep:2", "z/owner:1", "z/route:dormant=z/owner")
+	h.wantHeld("z/owner")
+}
+
+func TestMachine_RefusesThousandsOfObjectsInFewAttempts(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	h.room = 2
+	h.settle()
+	before := h.attempts
+	h.set(routes("x", 3000, "1")...)
+	h.settle()
+	delete(h.objects, "a/route")
+	h.wait(time.Second)
+	h.wantServed("b/route:1", "x000/route:1")
+	if got := h.attempts - before; got > 5 {
+		t.Errorf("made %d attempts, want at most 5", got)
+	}
+}
+
+// Only a held revision may close an Ingress, and both kinds reserve hosts.
+func TestMachine_RendersWaitingAndHeldRevisionsApart(t *testing.T) {
+	h := newHarness(t, "a/route:1", "b/route:1")
+	h.settle()
+	want := func(waiting, held int) {
+		t.Helper()
+		if got := h.record.Objects["Ingress"]; len(got.Waiting) != waiting || len(got.Held) != held {
+			t.Errorf("the output has %d waiting and %d held revisions, want %d and %d", len(got.Waiting), len(got.Held), waiting, held)
+		}
+	}
+	h.set("a/new:bad", "b/route:2")
+	for h.served["b/route"] != "2" && h.step() {
+	}
+	want(1, 0)
+	h.settle()
+	want(0, 1)
+	delete(h.objects, "a/new")
+	h.settle()
+	want(0, 0)
 }

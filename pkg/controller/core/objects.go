@@ -4,25 +4,68 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"maps"
-	"strconv"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// ContentHash returns the SHA-256 of an object without its resourceVersion, in hex.
+// ContentHash identifies the content of a revision, which includes its UID. o may be a stub, or nil for a deletion.
 func ContentHash(o *Object) string {
+	switch {
+	case o == nil:
+		return "deleted"
+	case IsStub(o):
+		return string(o.Object[stubField].(stubHash))
+	}
+	hash := sha256.New()
+	_ = json.NewEncoder(hash).Encode(Content(o)) // the content was decoded from JSON
+	return hex.EncodeToString(hash.Sum(nil)[:16])
+}
+
+// Content returns the fields of an object, except those that change without an edit: the resourceVersion, the last
+// writer and the status of an Ingress. The result shares memory with o.
+func Content(o *Object) map[string]any {
 	content := maps.Clone(o.Object)
 	if metadata, ok := content["metadata"].(map[string]any); ok {
 		metadata = maps.Clone(metadata)
 		delete(metadata, "resourceVersion")
+		delete(metadata, "fieldManager")
 		content["metadata"] = metadata
 	}
-	hash := sha256.New()
-	_ = json.NewEncoder(hash).Encode(content) // the content was decoded from JSON
-	return hex.EncodeToString(hash.Sum(nil))
+	if o.GetKind() == "Ingress" {
+		delete(content, "status")
+	}
+	return content
+}
+
+// stubField holds the stubHash of a stub. No decoded object can have a value of that type.
+const stubField = "hash"
+
+type stubHash string
+
+// NewStub returns a stand-in for a revision of which only the ContentHash is known. Stubs are never rendered.
+func NewStub(key Key, kind string, uid types.UID, hash string) *Object {
+	o := &Object{Object: map[string]any{"kind": kind, stubField: stubHash(hash)}}
+	o.SetNamespace(key.Namespace)
+	o.SetName(key.Name)
+	o.SetUID(uid)
+	return o
+}
+
+// IsStub reports whether o, which may be nil, is a result of NewStub.
+func IsStub(o *Object) bool {
+	if o == nil {
+		return false
+	}
+	_, ok := o.Object[stubField].(stubHash)
+	return ok
 }
 
 // find returns the object with the given key, or nil.
@@ -35,45 +78,41 @@ func find(s render.Snapshot, key Key) *Object {
 	return nil
 }
 
-// isEndpoints reports whether an object, which may be nil, is the source of listed servers.
-func isEndpoints(o *Object) bool { return o != nil && build.IsEndpointChange(render.Change{New: o}) }
-
-// resourceVersion returns an object's resourceVersion as a number. ok is false for HTTP
-// resources and for API servers whose versions are not numbers.
-func resourceVersion(o *Object) (version uint64, ok bool) {
-	version, err := strconv.ParseUint(o.GetResourceVersion(), 10, 64)
-	return version, err == nil
+// isGone reports whether the old object of a change has been deleted. Another one may have taken its name.
+func isGone(c render.Change) bool {
+	return c.Old != nil && (c.New == nil || c.New.GetUID() != c.Old.GetUID())
 }
 
-// highestVersions returns the highest resourceVersion of each watched resource. known is the result for older. Objects
-// that have not changed since then are read only if the highest version has fallen.
-func highestVersions(s, older render.Snapshot, known map[string]uint64) map[string]uint64 {
-	highest := map[string]uint64{}
-	for resource, kind := range s {
-		before, isKnown := known[resource]
-		removed, added := sliceutil.Diff(older[resource].Objects, kind.Objects)
-		if isKnown && len(kind.Objects) > 0 && len(removed)+len(added) == 0 {
-			highest[resource] = before
-			continue
-		}
-		version, ok := highestVersion(added)
-		if !isKnown || !ok || version < before {
-			version, ok = highestVersion(kind.Objects)
-		}
-		if ok {
-			highest[resource] = version
-		}
-	}
-	return highest
+// mayOutliveDeletion reports whether the deletion of an object may be held. Deleting an Ingress or a Secret revokes
+// access, and a stub has no content to keep.
+func mayOutliveDeletion(o *Object) bool {
+	return !IsStub(o) && !slices.Contains([]string{"Ingress", "Secret"}, o.GetKind())
 }
 
-// highestVersion returns false if no object has a numeric resourceVersion.
-func highestVersion(objects []*Object) (highest uint64, found bool) {
-	for _, o := range objects {
-		if version, ok := resourceVersion(o); ok {
-			highest = max(highest, version)
-			found = true
-		}
+// isEdit reports whether a change is more than an update of listed endpoints, which happen too often to cause retries.
+func isEdit(c render.Change) bool { return !build.IsEndpointChange(c) }
+
+func sortedKeys[V any](m map[Key]V) []Key { return slices.SortedFunc(maps.Keys(m), Key.Compare) }
+
+func namespacesOf(keys []Key) sets.Set[string] {
+	namespaces := sets.New[string]()
+	for _, key := range keys {
+		namespaces.Insert(key.Namespace)
 	}
-	return highest, found
+	return namespaces
+}
+
+// maxListedObjects bounds the objects that a message names.
+const maxListedObjects = 3
+
+func listKeys(keys []Key) string {
+	var names []string
+	for _, key := range keys[:min(len(keys), maxListedObjects)] {
+		names = append(names, key.String())
+	}
+	listed := strings.Join(names, ", ")
+	if more := len(keys) - len(names); more > 0 {
+		listed += fmt.Sprintf(" and %d more", more)
+	}
+	return listed
 }

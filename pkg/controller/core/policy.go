@@ -39,16 +39,14 @@ func PolicyOf(template *v1alpha1.HAProxyTemplateConfig) Policy {
 	}
 }
 
-// AllowsFallback reports whether an earlier template may be rendered while the newest one is not usable.
-func (p Policy) AllowsFallback() bool { return !p.Strict }
+// holdsTemplate reports whether an earlier template may be rendered while the newest one is not usable.
+func (p Policy) holdsTemplate() bool { return !p.Strict }
 
 // runsCanary reports whether a new template goes to one pod first.
 func (p Policy) runsCanary() bool { return !p.Strict }
 
-// maxRemovedPercent returns the share of the routing table that a new template may remove, if it is limited.
-func (p Policy) maxRemovedPercent() (percent int, limited bool) {
-	return p.MaxRemovedPercent, !p.Strict
-}
+// limitsRemovals reports whether MaxRemovedPercent applies.
+func (p Policy) limitsRemovals() bool { return !p.Strict }
 
 // PublishesWhileBlocked reports whether an acknowledged output gets its checkpoint while rendering fails. A
 // successor will need it, but ADR-0033 publishes nothing then.

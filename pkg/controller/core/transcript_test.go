@@ -67,13 +67,19 @@ func (h *harness) execute(command string, out *strings.Builder) {
 		delete(h.objects, argument)
 	case "template":
 		h.template = argument
+	case "room":
+		h.room, _ = strconv.Atoi(argument)
+	case "haproxy":
+		h.haproxy = argument
+	case "errors-name-nothing":
+		h.hint = func(Key) []Key { return nil }
 	case "strict":
 		h.policy.Strict = true
 	case "override":
 		h.override()
 	case "new-leader":
 		h.restart()
-	case "lose-record":
+	case "lose-stored-inputs":
 		h.record = Stored{}
 	case "pod-version":
 		h.podVersion = argument
@@ -97,10 +103,13 @@ func (h *harness) execute(command string, out *strings.Builder) {
 }
 
 func (h *harness) describeStatus(out *strings.Builder) {
-	s := h.machine.Status()
+	s := h.machine.Report()
 	fmt.Fprintf(out, "      served: %s\n", modelOutput{h.servedTemplate, h.served}.describe(true))
-	for _, e := range s.Quarantined {
-		fmt.Fprintf(out, "      quarantined: %s (%s)\n", e.Key, e.Reason)
+	for _, e := range s.Held {
+		fmt.Fprintf(out, "      held: %s (%s)\n", e.Key, e.Reason)
+	}
+	for _, name := range s.Waiting {
+		fmt.Fprintf(out, "      waiting: %s\n", name)
 	}
 	for i, failure := range []*build.Failure{s.TemplateFailure, s.Blocked, s.Degraded} {
 		if failure != nil {

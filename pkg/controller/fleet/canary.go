@@ -17,13 +17,8 @@ import (
 // be tried.
 const canaryStateTimeout = 3 * time.Second
 
-var (
-	// ErrNoCanaryPod means that no pod can test an output now. The caller should try again later.
-	ErrNoCanaryPod = errors.New("no proxy pod is available for a canary")
-	// ErrNothingServed means that no Ready pod has a configuration and that the term has no output to deploy. A canary
-	// would have nothing to compare with, and no traffic to protect.
-	ErrNothingServed = errors.New("no proxy pod serves traffic")
-)
+// ErrNoCanaryPod means that no pod can test an output now. The caller should try again later.
+var ErrNoCanaryPod = errors.New("no proxy pod is available for a canary")
 
 // Canary is the trial of an output on one pod.
 type Canary struct {
@@ -49,29 +44,37 @@ type canaryRun struct {
 
 // ChooseCanaryPod returns the pod for the next canary. It prefers pods that are Ready, run the deployed
 // output, and have had no inconclusive canary, in that order. Among those it takes the newest, which
-// has the newest image during an upgrade. The error is ErrNoCanaryPod or ErrNothingServed.
+// has the newest image during an upgrade. The error is ErrNoCanaryPod.
 //
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
 func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
 	pods, deployed := f.canaryCandidates()
-	if deployed {
-		if len(pods) == 0 {
-			return Pod{}, ErrNoCanaryPod
-		}
-		return pods[0], nil
-	}
-	result := ErrNothingServed
 	for _, pod := range pods {
-		switch state, err := f.stateForCanary(ctx, pod); {
-		case ConflictFromError(err).Reason == api.ReasonWrongTemplate:
-		case err != nil:
-			result = ErrNoCanaryPod // the pod may be serving
-		case state.Phase != api.PhaseBootstrap:
+		if deployed {
+			return pod, nil
+		}
+		if state, err := f.stateForCanary(ctx, pod); err == nil && state.Phase != api.PhaseBootstrap {
 			return pod, nil
 		}
 	}
-	return Pod{}, result
+	return Pod{}, ErrNoCanaryPod
+}
+
+// ServesNothing reports whether it is certain that no Ready pod has a configuration of this template. A canary then has
+// nothing to compare with, and no traffic to protect.
+func (f *Fleet) ServesNothing(ctx context.Context) bool {
+	pods, _ := f.deps.Pods()
+	return !slices.ContainsFunc(pods, func(pod Pod) bool {
+		if pod.Terminating || pod.Status.NotReady {
+			return false
+		}
+		state, err := f.stateForCanary(ctx, pod)
+		if err != nil {
+			return ConflictFromError(err).Reason != api.ReasonWrongTemplate
+		}
+		return state.Phase != api.PhaseBootstrap
+	})
 }
 
 // canaryCandidates returns the pods to consider, best first.

@@ -216,7 +216,7 @@ func TestRefusalRank_IsUniqueAndOnlyForPodReasons(t *testing.T) {
 		}
 		seen[reason] = true
 	}
-	if refusalRank(&selection.Refusal{Reason: checkpoint.ReasonGateRefused}) >= 0 {
+	if refusalRank(&selection.Refusal{Reason: checkpoint.ReasonCheckFailed}) >= 0 {
 		t.Errorf("a reason that is not about pods has a rank")
 	}
 }

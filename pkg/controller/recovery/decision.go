@@ -163,11 +163,11 @@ func (r *Recovery) checkWithHAProxy(ctx context.Context, choice *selection.Choic
 	case haproxycheck.Valid:
 		return verdict.Version, nil
 	case haproxycheck.Refused:
-		return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonGateRefused, Checksum: target.Checksum(),
+		return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, fleet.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
 			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
 	}
-	return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonGateUnknown, Checksum: target.Checksum(),
+	return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonCheckUnfinished, Checksum: target.Checksum(),
 		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, fleet.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }

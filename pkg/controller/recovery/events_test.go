@@ -42,9 +42,9 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 		},
 		{
 			name: "a refusal whose own message is too long",
-			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonGateRefused, Checksum: "0123456789abcdef", Message: long},
+			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: "0123456789abcdef", Message: long},
 				renderError{reason: "x"}, nil),
-			start: "Checkpoint 0123456789abcdef: GateRefused: ä€",
+			start: "Checkpoint 0123456789abcdef: CheckFailed: ä€",
 		},
 		{
 			name:  "a refusal without a checkpoint",

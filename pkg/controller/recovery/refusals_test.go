@@ -56,15 +56,15 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
 			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
 			setup:    func(env *testEnv) { env.add("b", fleettest.BootstrapState()).Hang = true }},
-		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonGateRefused, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
+		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonCheckFailed, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
 				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
 			}},
-		{name: "when the HAProxy check cannot run", want: checkpoint.ReasonGateUnknown, unknown: true, mentions: "not found",
+		{name: "when the HAProxy check cannot run", want: checkpoint.ReasonCheckUnfinished, unknown: true, mentions: "not found",
 			setup: func(env *testEnv) {
 				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "haproxy: not found"}
 			}},
-		{name: "when the check is canceled", want: checkpoint.ReasonGateUnknown, quiet: true,
+		{name: "when the check is canceled", want: checkpoint.ReasonCheckUnfinished, quiet: true,
 			setup: func(env *testEnv) { env.checkErr = context.Canceled }},
 		{name: "when a later intent is recorded before the apply", want: checkpoint.ReasonIntentSuperseded, later: 1,
 			setup: func(env *testEnv) { env.duringCheck = func() { env.with(func() { env.intent = intentFor(two) }) } }},
@@ -226,11 +226,11 @@ func TestRecovery_EmitsEventForEachRenderErrorReason(t *testing.T) {
 		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
-			running.SetRenderError("GateRefused", "unknown keyword")
+			running.SetRenderError("CheckFailed", "unknown keyword")
 			env.advanceTime(time.Minute)
-			running.SetRenderError("GateRefused", "unknown keyword")
+			running.SetRenderError("CheckFailed", "unknown keyword")
 			env.advanceTime(time.Minute)
-			if got := env.recordedEvents(); len(got) != 2 || !strings.Contains(got[1], "GateRefused: unknown keyword") {
+			if got := env.recordedEvents(); len(got) != 2 || !strings.Contains(got[1], "CheckFailed: unknown keyword") {
 				t.Errorf("events = %q, want one for each render error", got)
 			}
 		})

@@ -96,7 +96,7 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 		result.Checksum = refusal.Checksum
 		result.Message = fleet.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 		switch refusal.Reason {
-		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonGateUnknown:
+		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonCheckUnfinished:
 			result.Answer = fencing.RehearsalUnknown
 		}
 	}

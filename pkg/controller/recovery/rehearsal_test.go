@@ -136,14 +136,14 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 		env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval)
-			env.wantRehearsals(t, "when HAProxy rejects the checkpoint", "False GateRefused "+one.Checksum()+" []")
+			env.wantRehearsals(t, "when HAProxy rejects the checkpoint", "False CheckFailed "+one.Checksum()+" []")
 			if diff := cmp.Diff([]haproxycheck.Priority{haproxycheck.Rehearsal}, env.priorities); diff != "" {
 				t.Errorf("priorities of checks (-want +got):\n%s", diff)
 			}
 			// A preempted check does not change the result.
 			env.with(func() { env.checkErr = context.Canceled })
 			env.advanceTime(2 * fleet.DefaultDriftInterval)
-			env.wantRehearsals(t, "with preempted checks", "False GateRefused "+one.Checksum()+" []")
+			env.wantRehearsals(t, "with preempted checks", "False CheckFailed "+one.Checksum()+" []")
 		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
@@ -21,8 +22,7 @@ import (
 type Inherited struct {
 	// Intent is the predecessor's intent. If it is not authentic, it has no input references and no canary.
 	Intent fencing.Intent
-	// State lacks the parts that are missing or damaged. If such a part belongs to the quarantine
-	// list, State.ResourceVersions is nil.
+	// State lacks the parts that are missing or damaged. If a piece is among them, its Objects are nil.
 	State State
 	// Problems describes everything that was left out.
 	Problems []string
@@ -39,7 +39,7 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	if err != nil && !apierrors.IsForbidden(err) && intent.HMAC != "" {
 		return Inherited{}, err
 	}
-	l := &loader{store: s, intact: sets.New[string]()}
+	l := &loader{store: s, intact: map[string][]byte{}}
 	intent, err = intent.Authenticate(keys)
 	if err != nil {
 		l.problems = append(l.problems, fmt.Sprintf("ignoring the stored inputs and the canary: %v; check who can write Leases and Secret %s in namespace %s",
@@ -58,7 +58,7 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	if keys.Previous == nil {
 		s.signedWith = keys.Current
 	}
-	s.update(func() { s.stored = l.intact })
+	s.update(func() { s.stored = sets.KeySet(l.intact) })
 	close(s.loaded)
 	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
 }
@@ -66,14 +66,14 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 // loader collects the results of one Load.
 type loader struct {
 	store *Store
-	// intact has the references of the parts that were read.
-	intact   sets.Set[string]
+	// intact has the parts that were read, by reference.
+	intact   map[string][]byte
 	problems []string
 	err      error
 }
 
 func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
-	state := State{HTTPResources: map[string]string{}, Override: refs.Override}
+	state := State{Inputs: Inputs{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
 		state.Spec = &spec
@@ -83,16 +83,20 @@ func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
 			state.HTTPResources[url] = string(body)
 		}
 	}
-	if entries, ok := l.quarantined(ctx, refs.Quarantine); ok {
-		state.Quarantined = entries
-		state.ResourceVersions = refs.ResourceVersions
+	if refs.Index != "" {
+		state.Objects, state.Held = l.objects(ctx, refs.Index)
+	}
+	if refs.Proven != nil {
+		if proven := l.state(ctx, *refs.Proven); proven.Spec != nil && proven.Objects != nil {
+			state.Proven = &proven.Inputs
+		}
 	}
 	return state
 }
 
 func (l *loader) read(ctx context.Context, what, reference string) (content []byte, ok bool) {
-	if l.err != nil {
-		return nil, false
+	if content, ok = l.intact[reference]; ok || l.err != nil {
+		return content, ok
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -102,7 +106,7 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 		content, err = verifiedContent(secret, reference)
 	}
 	if err == nil {
-		l.intact.Insert(reference)
+		l.intact[reference] = content
 	}
 	if errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
@@ -126,37 +130,34 @@ func (l *loader) unmarshal(what string, content []byte, into any) bool {
 	return true
 }
 
-// quarantined reads the quarantine list with its revisions. It fails if any part is missing, because an entry without
-// its revision would remove the routes of that revision.
-func (l *loader) quarantined(ctx context.Context, reference string) (entries []core.Entry, ok bool) {
-	var list quarantineList
-	if reference != "" && !l.decode(ctx, "the quarantine list", reference, &list) {
-		return nil, false
+// objects reads an index with its pieces. It returns nil if any is missing, because its objects would look new.
+func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, held []core.Held) {
+	const what = "the objects"
+	var references []string
+	if !l.decode(ctx, what, index, &references) {
+		return nil, nil
 	}
-	byNamespace := map[string]revisions{}
-	for _, namespace := range slices.Sorted(maps.Keys(list.Revisions)) {
-		var stored revisions
-		if !l.decode(ctx, describeRevisions(namespace), list.Revisions[namespace], &stored) {
-			return nil, false
+	objects := render.Snapshot{}
+	for _, reference := range references {
+		var entries []entry
+		if !l.decode(ctx, what, reference, &entries) {
+			return nil, nil
 		}
-		byNamespace[namespace] = stored
-	}
-	for _, stored := range list.Entries {
-		e := core.Entry{
-			Key: core.Key{Resource: stored.Resource, Namespace: stored.Namespace, Name: stored.Name},
-			UID: stored.UID, Hash: stored.Hash, Reason: stored.Reason, Unserved: stored.Unserved, RetryDue: stored.RetryDue,
-		}
-		if raw := byNamespace[e.Key.Namespace][revisionKey(e.Key)]; raw != nil {
-			e.Accepted = &core.Object{}
-			if !l.unmarshal(describeRevisions(e.Key.Namespace), raw, &e.Accepted.Object) {
-				return nil, false
+		for _, e := range entries {
+			if e.Held != "" {
+				held = append(held, core.Held{Change: render.Change{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
 			}
+			o := &core.Object{}
+			switch {
+			case e.Hash == "":
+				continue
+			case e.Object == "":
+				o = core.NewStub(e.key(), e.Kind, e.UID, e.Hash)
+			case !l.unmarshal(what, []byte(e.Object), &o.Object):
+				return nil, nil
+			}
+			objects[e.Resource] = render.Kind{Objects: append(objects[e.Resource].Objects, o)}
 		}
-		entries = append(entries, e)
 	}
-	return entries, true
-}
-
-func describeRevisions(namespace string) string {
-	return fmt.Sprintf("the last accepted revisions in namespace %q", namespace)
+	return objects, held
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,93 +23,75 @@ type part struct {
 	content   []byte
 }
 
+func newPart(what string, content []byte) part {
+	return part{what: what, reference: digest(content), content: content}
+}
+
 // parts is the encoded form of a State. It is immutable.
 type parts struct {
-	// all lists every part. The other fields hold references to them.
-	all           []part
-	template      string
-	httpResources map[string]string
-	// quarantine has the revisions of each namespace and then the list. It is empty if the list is.
-	quarantine []string
+	encoding
+	all []part
+	// refs is what the intent records if all parts are stored. indexes has the content of each index.
+	refs    fencing.Inputs
+	indexes map[string][]string
 	// problems describes the content that exceeds a limit and is left out.
 	problems []string
 }
 
-func encodeParts(state State) *parts {
-	p := &parts{httpResources: map[string]string{}}
-	p.template = p.add("the template", encode(state.Spec))
-	for i, url := range slices.Sorted(maps.Keys(state.HTTPResources)) {
-		if i == maxHTTPResources {
-			p.problems = append(p.problems, fmt.Sprintf("cannot store more than %d HTTP resources", maxHTTPResources))
-			break
-		}
-		p.httpResources[url] = p.add("an HTTP resource", []byte(state.HTTPResources[url]))
-	}
-	if len(state.Quarantined) > 0 {
-		p.addQuarantined(state.Quarantined)
+// encodeParts reuses what it can of previous, which may be nil.
+func encodeParts(state State, previous *parts) *parts {
+	known := &cmp.Or(previous, &parts{}).encoding
+	p := &parts{encoding: encoding{entries: make(map[revisionKey]*entry, len(known.entries))}, indexes: map[string][]string{}}
+	p.refs = p.addInputs(state.Inputs, state.Held, known)
+	if state.Proven != nil {
+		p.refs.Proven = new(p.addInputs(*state.Proven, state.Held, known))
+		p.refs.Proven.PlanID = state.Proven.PlanID
 	}
 	return p
 }
 
-func (p *parts) add(what string, content []byte) (reference string) {
-	reference = digest(content)
-	if !p.has(reference) {
-		p.all = append(p.all, part{what: what, reference: reference, content: content})
-	}
-	return reference
-}
-
-func (p *parts) has(reference string) bool {
-	return slices.ContainsFunc(p.all, func(other part) bool { return other.reference == reference })
-}
-
-func (p *parts) addQuarantined(entries []core.Entry) {
-	list := quarantineList{Revisions: map[string]string{}}
-	for _, e := range entries {
-		list.Entries = append(list.Entries, storedEntry{
-			Resource: e.Key.Resource, Namespace: e.Key.Namespace, Name: e.Key.Name,
-			UID: e.UID, Hash: e.Hash, Reason: e.Reason, Unserved: e.Unserved, RetryDue: e.RetryDue,
-		})
-	}
-	byNamespace, overBudget := groupRevisions(entries)
-	if len(overBudget) > 0 {
-		p.problems = append(p.problems, fmt.Sprintf("cannot store the last accepted revision of %d quarantined objects, such as %s: a namespace is limited to %d KiB",
-			len(overBudget), overBudget[0], namespaceBudget>>10))
-	}
-	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		reference := p.add(describeRevisions(namespace), encode(byNamespace[namespace]))
-		list.Revisions[namespace] = reference
-		p.quarantine = append(p.quarantine, reference)
-	}
-	p.quarantine = append(p.quarantine, p.add("the quarantine list", encode(list)))
-}
-
-// references returns what the intent may record about state, given the parts that are stored.
-func (p *parts) references(state State, stored sets.Set[string]) fencing.Inputs {
-	refs := fencing.Inputs{Override: state.Override}
-	if stored.Has(p.template) {
-		refs.Template = p.template
-	}
-	for url, reference := range p.httpResources {
-		if !stored.Has(reference) {
-			continue
+func (p *parts) addInputs(in Inputs, held []core.Held, known *encoding) fencing.Inputs {
+	refs := fencing.Inputs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
+	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
+		if i == maxHTTPResources {
+			p.problems = append(p.problems, fmt.Sprintf("cannot store more than %d HTTP resources", maxHTTPResources))
+			break
 		}
-		if refs.HTTPResources == nil {
-			refs.HTTPResources = map[string]string{}
+		refs.HTTPResources[url] = p.add(newPart("an HTTP resource", []byte(in.HTTPResources[url])))
+	}
+	index := []string{}
+	for _, piece := range p.piecesOf(in.Objects, held, known) {
+		index = append(index, p.add(piece.part))
+		if len(piece.unstored) > 0 {
+			p.problems = append(p.problems, fmt.Sprintf("cannot store the proven revision of %d objects with a held change, such as %s: their namespace does not fit into %d KiB",
+				len(piece.unstored), piece.unstored[0], maxPieceBytes>>10))
 		}
-		refs.HTTPResources[url] = reference
 	}
-	// Reference the quarantine list only with all of its revisions. Without a list, the next leader
-	// deploys nothing that would remove a served route. An incomplete list would make it drop the
-	// routes of quarantined objects.
-	listStored := stored.HasAll(p.quarantine...)
-	if listStored && len(p.quarantine) > 0 {
-		refs.Quarantine = p.quarantine[len(p.quarantine)-1]
+	refs.Index = p.add(newPart("the objects", encode(index)))
+	p.indexes[refs.Index] = index
+	return refs
+}
+
+func (p *parts) add(next part) (reference string) {
+	if !slices.ContainsFunc(p.all, func(other part) bool { return other.reference == next.reference }) {
+		p.all = append(p.all, next)
 	}
-	// ResourceVersions tells the next leader which objects were already validated. It is misleading
-	// without the template and the quarantine list.
-	if listStored && refs.Template != "" {
-		refs.ResourceVersions = state.ResourceVersions
+	return next.reference
+}
+
+// references returns refs without the parts that are not stored.
+func (p *parts) references(refs fencing.Inputs, stored sets.Set[string]) fencing.Inputs {
+	if !stored.Has(refs.Template) {
+		refs.Template = ""
+	}
+	refs.HTTPResources = maps.Clone(refs.HTTPResources)
+	maps.DeleteFunc(refs.HTTPResources, func(_, reference string) bool { return !stored.Has(reference) })
+	// Without one of its pieces, an index would make served objects look new.
+	if !stored.Has(refs.Index) || !stored.HasAll(p.indexes[refs.Index]...) {
+		refs.Index = ""
+	}
+	if refs.Proven != nil {
+		refs.Proven = new(p.references(*refs.Proven, stored))
 	}
 	return refs
 }

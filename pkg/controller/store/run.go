@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,7 +92,7 @@ func (s *Store) update(change func()) {
 	defer s.mu.Unlock()
 	change()
 	if s.desired != nil && !s.currentResult().equal(s.last) {
-		raise(s.changed)
+		s.changed.Raise()
 	}
 }
 
@@ -113,21 +114,30 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	// 1. List the Secrets. If that fails, keep the existing references and verify them later.
-	listed, listErr := s.list(ctx)
+	// 1. List the Secrets, if that is due. If it fails, keep the existing references and verify them later.
+	var listErr error
+	verifies := time.Since(s.listedAt) >= verifyInterval
+	if verifies {
+		listErr = s.list(ctx)
+		verifies = listErr == nil
+	}
 
 	// 2. Write the parts that are new, missing or damaged.
 	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
 	written := sets.New[string]()
 	failures := map[string]error{}
+	var forbidden error
 	for _, p := range desired.all {
-		secret := listed[secretName(s.template, p.reference)]
-		if known.Has(p.reference) && (listErr != nil || secret != nil && isIntact(secret, p.reference)) {
+		secret := s.listed[secretName(s.template, p.reference)]
+		if known.Has(p.reference) && (!verifies || secret != nil && isIntact(secret, p.reference)) {
 			continue
 		}
-		err := checkTerm()
+		err := cmp.Or(forbidden, checkTerm())
 		if err == nil {
 			err = s.write(ctx, secret, p)
+		}
+		if apierrors.IsForbidden(err) {
+			forbidden = err // a full quota would refuse the other parts too
 		}
 		if err != nil {
 			failures[p.reference] = err
@@ -145,27 +155,31 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	}
 
 	// 3. Delete the Secrets that are no longer needed.
-	return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failures))...), s.collect(ctx, listed))
+	return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failures))...), s.collect(ctx))
 }
 
-// list returns the template's Secrets by name.
-func (s *Store) list(ctx context.Context) (map[string]*corev1.Secret, error) {
+// list updates s.listed.
+func (s *Store) list(ctx context.Context) error {
 	list, err := s.secrets.List(ctx, metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor + "=" + string(s.template.UID)})
 	if err != nil {
-		return nil, fmt.Errorf("listing Secrets: %w", err)
+		return fmt.Errorf("listing Secrets: %w", err)
 	}
-	listed := map[string]*corev1.Secret{}
+	clear(s.listed)
+	s.listedAt = time.Now()
 	for i := range list.Items {
-		listed[list.Items[i].Name] = &list.Items[i]
+		s.listed[list.Items[i].Name] = &list.Items[i]
 	}
-	return listed, nil
+	return nil
 }
 
 // write makes sure that a part's Secret exists and is intact, and that a delayed deletion cannot
 // remove it. secret is its last known state, or nil.
 func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err error) {
 	for range maxWriteAttempts {
-		err = s.createOrClaim(ctx, secret, p)
+		secret, err = s.createOrClaim(ctx, secret, p)
+		if err == nil {
+			s.listed[secret.Name] = secret
+		}
 		if !apierrors.IsAlreadyExists(err) && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
 			return err
 		}
@@ -180,33 +194,31 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 	return err
 }
 
-func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p part) error {
+func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p part) (*corev1.Secret, error) {
 	if existing != nil && isIntact(existing, p.reference) {
 		// The new claim changes the resourceVersion, so a pending deletion fails its precondition.
 		claimed := existing.DeepCopy()
 		metav1.SetMetaDataLabel(&claimed.ObjectMeta, v1alpha1.LabelInputsFor, string(s.template.UID))
 		metav1.SetMetaDataAnnotation(&claimed.ObjectMeta, v1alpha1.AnnotationAuxiliaryClaim, string(uuid.NewUUID()))
-		_, err := s.secrets.Update(ctx, claimed, metav1.UpdateOptions{})
-		return err
+		return s.secrets.Update(ctx, claimed, metav1.UpdateOptions{})
 	}
 	secret, err := newSecret(s.template, p.content)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if existing != nil {
 		if err := s.secrets.Delete(ctx, existing.Name, unchanged(existing)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	_, err = s.secrets.Create(ctx, secret, metav1.CreateOptions{})
-	return err
+	return s.secrets.Create(ctx, secret, metav1.CreateOptions{})
 }
 
 // collect deletes the listed Secrets that are not needed. Following ADR-0031, it checks the term
 // after the list. If any leader has claimed a Secret since the list, the deletion fails its
 // precondition.
-func (s *Store) collect(ctx context.Context, listed map[string]*corev1.Secret) error {
-	unneeded := s.release(listed)
+func (s *Store) collect(ctx context.Context) error {
+	unneeded := s.release()
 	if len(unneeded) == 0 {
 		return nil
 	}
@@ -214,17 +226,18 @@ func (s *Store) collect(ctx context.Context, listed map[string]*corev1.Secret) e
 		return err
 	}
 	for _, name := range unneeded {
-		err := s.secrets.Delete(ctx, name, unchanged(listed[name]))
+		err := s.secrets.Delete(ctx, name, unchanged(s.listed[name]))
 		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 			return fmt.Errorf("deleting Secret %s: %w", name, err)
 		}
+		delete(s.listed, name)
 	}
 	return nil
 }
 
 // release returns the names of the listed Secrets that are neither desired nor pinned. They no
 // longer count as stored, so Save references none of them until it has been claimed again.
-func (s *Store) release(listed map[string]*corev1.Secret) []string {
+func (s *Store) release() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pinned == nil {
@@ -235,7 +248,7 @@ func (s *Store) release(listed map[string]*corev1.Secret) []string {
 		needed.Insert(p.reference)
 	}
 	s.stored = s.stored.Intersection(needed)
-	names := sets.KeySet(listed)
+	names := sets.KeySet(s.listed)
 	for reference := range needed {
 		names.Delete(secretName(s.template, reference))
 	}

@@ -33,16 +33,21 @@ func secretName(template *v1alpha1.HAProxyTemplateConfig, reference string) stri
 // compressors holds gzip writers for reuse, because each allocates almost a megabyte.
 var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
-// newSecret returns the Secret that stores content. It fails if the content is too large.
-func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev1.Secret, error) {
+func compress(content []byte) []byte {
 	var compressed bytes.Buffer
 	w := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(w)
 	w.Reset(&compressed)
 	_, _ = w.Write(content) // writing to a buffer cannot fail
 	_ = w.Close()
-	if compressed.Len() > corev1.MaxSecretSize || len(content) > maxContentBytes {
-		return nil, fmt.Errorf("%d bytes (%d compressed) do not fit into a Secret", len(content), compressed.Len())
+	return compressed.Bytes()
+}
+
+// newSecret returns the Secret that stores content. It fails if the content is too large.
+func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev1.Secret, error) {
+	compressed := compress(content)
+	if len(compressed) > corev1.MaxSecretSize || len(content) > maxContentBytes {
+		return nil, fmt.Errorf("%d bytes (%d compressed) do not fit into a Secret", len(content), len(compressed))
 	}
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{
@@ -55,7 +60,7 @@ func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev
 		},
 		Type:      corev1.SecretTypeOpaque,
 		Immutable: new(true),
-		Data:      map[string][]byte{contentKey: compressed.Bytes()},
+		Data:      map[string][]byte{contentKey: compressed},
 	}, nil
 }
 

@@ -2,21 +2,27 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // saveWait bounds how long Save waits for new content to be stored.
 const saveWait = 2 * time.Second
+
+var errNoResponse = errors.New("the API server has not responded yet")
 
 // Term is the leadership term that a Store belongs to. An election.Term implements it.
 type Term interface {
@@ -37,10 +43,14 @@ type Store struct {
 	term     Term
 
 	// loaded is closed when Load has succeeded. wake starts a pass of Run.
-	loaded, wake, changed chan struct{}
+	loaded        chan struct{}
+	wake, changed wakeup.Signal
 	// signedWith is the key that the stored intent is known to be signed with. Once loaded is
 	// closed, only Run uses it.
 	signedWith []byte
+	// listed are the template's Secrets by name, as of listedAt and this store's later writes. Only Run uses them.
+	listed   map[string]*corev1.Secret
+	listedAt time.Time
 
 	mu  sync.Mutex
 	key []byte
@@ -78,8 +88,8 @@ func (r result) equal(other result) bool {
 // New returns a store for the Secrets of template.
 func New(secrets corev1client.SecretInterface, template *v1alpha1.HAProxyTemplateConfig, term Term) *Store {
 	return &Store{
-		secrets: secrets, template: template, term: term, stored: sets.New[string](),
-		loaded: make(chan struct{}), wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		secrets: secrets, template: template, term: term, stored: sets.New[string](), listed: map[string]*corev1.Secret{},
+		loaded: make(chan struct{}), wake: wakeup.New(), changed: wakeup.New(),
 	}
 }
 
@@ -122,20 +132,20 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.Inputs, pro
 	case <-s.changed: // the result includes that change
 	default:
 	}
-	return s.desired.references(state, s.last.stored), s.last.problems
+	return s.desired.references(s.desired.refs, s.last.stored), s.last.problems
 }
 
 // setDesired returns the channel that Save must wait for, or nil.
 func (s *Store) setDesired(state State) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.desired != nil && s.state.sameContent(state) {
+	if s.desired != nil && s.state.equal(state) {
 		return nil
 	}
 	s.state = state
-	s.desired = encodeParts(state)
+	s.desired = encodeParts(state, s.desired)
 	s.attempted = make(chan struct{})
-	raise(s.wake)
+	s.wake.Raise()
 	complete := s.key != nil && len(s.currentResult().stored) == len(s.desired.all)
 	if complete || s.slow {
 		return nil
@@ -146,14 +156,14 @@ func (s *Store) setDesired(state State) <-chan struct{} {
 // currentResult requires s.mu and a desired state.
 func (s *Store) currentResult() result {
 	r := result{stored: sets.New[string](), problems: slices.Clone(s.desired.problems), key: s.key}
+	reported := sets.New[string]()
 	for _, p := range s.desired.all {
-		switch err := s.failures[p.reference]; {
+		switch {
 		case s.stored.Has(p.reference):
 			r.stored.Insert(p.reference)
-		case err != nil:
-			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: %v", p.what, err))
-		default:
-			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: the API server has not responded yet", p.what))
+		case !reported.Has(p.what):
+			reported.Insert(p.what)
+			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: %v", p.what, cmp.Or(s.failures[p.reference], errNoResponse)))
 		}
 	}
 	if s.keyErr != nil {
@@ -168,14 +178,7 @@ func (s *Store) Recorded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pinned == nil || !s.last.stored.IsSuperset(s.pinned) {
-		raise(s.wake)
+		s.wake.Raise()
 	}
 	s.pinned = s.last.stored
-}
-
-func raise(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
 }

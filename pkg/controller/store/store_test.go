@@ -2,9 +2,12 @@ package store
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -82,7 +86,7 @@ func (f *fixture) restore(s *Store, refs fencing.Inputs) Inherited {
 }
 
 func version(n int) State {
-	return State{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}
+	return State{Inputs: Inputs{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}}
 }
 
 // A deletion arrives after the Secret is used again, by the same leader or by its successor.
@@ -174,19 +178,64 @@ func TestStore_OverrideNeedsNoRequest(t *testing.T) {
 	})
 }
 
-func TestStore_SuccessorLearnsThatRetryIsDue(t *testing.T) {
+func object(kind, namespace, name, value string) *core.Object {
+	return &core.Object{Object: map[string]any{"kind": kind, "metadata": map[string]any{"namespace": namespace, "name": name}, "value": value, "port": int64(80)}}
+}
+
+func withObjects(objects ...*core.Object) State {
+	state := version(1)
+	state.Objects = render.Snapshot{"all": {Objects: objects}}
+	return state
+}
+
+func TestStore_KeepsOnlyHashesOfSecretsEndpointsAndExcess(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
+		noise := make([]byte, maxPieceBytes)
+		_, _ = rand.Read(noise)
+		held := object("Secret", "a", "held", "1")
+		objects := []*core.Object{
+			held, object("Ingress", "a", "small", "2"), object("Ingress", "b", "small", "3"),
+			object("Secret", "a", "hashed", "4"), object("EndpointSlice", "b", "hashed", "5"), object("Ingress", "a", "hashed-large", hex.EncodeToString(noise)),
+		}
+		state := withObjects(objects...)
+		state.Held = []core.Held{{Change: render.Change{Key: render.KeyOf("all", held), Old: held}, Reason: "Invalid", Hash: "newest"}}
 		s, _ := f.start("leader", fencing.Intent{})
-		state := version(1)
-		for _, due := range []bool{false, true, false} {
-			key := core.Key{Resource: "ingresses", Namespace: "shop", Name: "web"}
-			state.Quarantined = []core.Entry{{Key: key, Reason: core.ReasonLoadFailed, Unserved: true, RetryDue: due}}
-			refs, _ := s.Save(t.Context(), state)
+		refs, _ := s.Save(t.Context(), state)
+		got := f.restore(s, refs).State
+		differences := got.Objects.Diff(state.Objects)
+		for _, d := range differences {
+			if !strings.HasPrefix(d.Key.Name, "hashed") || !core.IsStub(d.New) || core.ContentHash(d.New) != core.ContentHash(d.Old) {
+				t.Errorf("%s was restored as %.200v", d.Key, d.New)
+			}
+		}
+		if len(differences) != 3 || len(got.Held) != 1 || got.Held[0].Hash != "newest" {
+			t.Errorf("got %d stubs and the held changes %+v, want 3 and 1", len(differences), got.Held)
+		}
+	})
+}
+
+func TestStore_ChangeWritesOnlyItsPieceAndTheIndex(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		var objects []*core.Object
+		for i := range 500 {
+			objects = append(objects, object("Ingress", fmt.Sprint("n", i), "web", "1"))
+		}
+		s, _ := f.start("leader", fencing.Intent{})
+		for _, state := range []State{withObjects(objects[1:]...), withObjects(objects...)} {
+			f.server.ResetRequests()
+			s.Save(t.Context(), state)
 			s.Recorded()
 			synctest.Wait()
-			if got := f.restore(s, refs).State.Quarantined; !slices.Equal(got, state.Quarantined) {
-				t.Errorf("Load() found %+v, want %+v", got, state.Quarantined)
-			}
+		}
+		var verbs []string
+		for _, r := range f.server.Requests() {
+			verbs = append(verbs, r.Verb)
+		}
+		if want := []string{"create", "create", "delete", "delete"}; !slices.Equal(verbs, want) {
+			t.Errorf("requests = %q, want %q", verbs, want)
+		}
+		if got, want := len(f.server.Objects("secrets")), buckets+3; got != want {
+			t.Errorf("got %d Secrets, want %d: the pieces, the index, the template and the key", got, want)
 		}
 	})
 }

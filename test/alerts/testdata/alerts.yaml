@@ -517,9 +517,9 @@ tests:
 - name: inputs are rejected persistently, or only briefly
   interval: 1m
   input_series:
-  - series: holdfast_controller_quarantined_inputs{namespace="edge",pod="c-0",resource="ingresses"}
+  - series: holdfast_controller_held_changes{namespace="edge",pod="c-0",resource="ingresses"}
     values: _ 2x30
-  - series: holdfast_controller_quarantined_inputs{namespace="edge",pod="c-0",resource="secrets"}
+  - series: holdfast_controller_held_changes{namespace="edge",pod="c-0",resource="secrets"}
     values: _ 1x10 stale
   alert_rule_test:
   - {eval_time: 15m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
@@ -529,7 +529,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
         summary: '2 ingresses are quarantined by the fleet in edge'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event InputQuarantined on each one has the cause.'
+        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event ChangeHeld on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
 - name: one fleet is nearly full and omits endpoints, and another has room
   interval: 1m

@@ -35,7 +35,7 @@ func TestRetainedConfigurationChecksCurrentHAProxy(t *testing.T) {
 	s.scale(controllerDeployment, 2)
 	s.scale(proxyDeployment, 1)
 	added := s.awaitNewProxy(nil)
-	s.awaitRepeatedRefusal(added, "GateRefused", output.Checksum(), "nbproc")
+	s.awaitRepeatedRefusal(added, "CheckFailed", output.Checksum(), "nbproc")
 
 	began := time.Now()
 	s.source.repair()

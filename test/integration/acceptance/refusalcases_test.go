@@ -24,7 +24,7 @@ type refusalCase struct {
 }
 
 var refusalCases = []refusalCase{
-	{reason: "GateRefused", provoke: func(r *refusalScenario) ([]string, func()) {
+	{reason: "CheckFailed", provoke: func(r *refusalScenario) ([]string, func()) {
 		return []string{"nbproc", r.checkpointRef()}, nil
 	}},
 	{reason: "NoIntent", provoke: func(r *refusalScenario) ([]string, func()) {

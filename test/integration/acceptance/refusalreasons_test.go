@@ -51,7 +51,7 @@ func TestRecovery_ReportsEveryRefusalReason(t *testing.T) {
 	for _, row := range refusalCases {
 		r.provoke(row)
 	}
-	r.provokeGateUnknown()
+	r.provokeCheckUnfinished()
 	r.checkFailedStarts()
 	recordTiming(t, "all refusal reasons", time.Since(began))
 }
@@ -86,16 +86,16 @@ func (r *refusalScenario) awaitRefusal(reason string, names ...string) {
 	r.t.Logf("event: %s", text)
 }
 
-// provokeGateUnknown makes every controller's temporary directory read-only, so that none can run
+// provokeCheckUnfinished makes every controller's temporary directory read-only, so that none can run
 // HAProxy's configuration check. It then kills the leader, so that the next leader has no cached
 // check result.
-func (r *refusalScenario) provokeGateUnknown() {
+func (r *refusalScenario) provokeCheckUnfinished() {
 	r.t.Helper()
 	leader := r.awaitLeader(nil)
 	r.chmodTmp(0o555)
 	// The restarted container keeps the same directory.
 	r.signal(leader, "holdfast-controller", syscall.SIGKILL)
-	r.awaitRefusal("GateUnknown", r.checkpointRef(), "permission denied")
+	r.awaitRefusal("CheckUnfinished", r.checkpointRef(), "permission denied")
 	r.chmodTmp(0o777)
 	r.wantUntouchedBootstrap(r.waiting)
 }

@@ -55,7 +55,7 @@ var renderFailures = []renderFailure{
 			s.setInput("filler", "60000")
 			return func() { s.setInput("filler", "1") }
 		}},
-	{kind: "gate refusal", reason: "GateRefused", names: []string{"no-such-directive"},
+	{kind: "gate refusal", reason: "CheckFailed", names: []string{"no-such-directive"},
 		inject: func(s *scenario) func() {
 			return s.editConfig(func(text string) string {
 				return strings.Replace(text, "    maxconn 500\n", "    maxconn 500\n    no-such-directive\n", 1)
@@ -156,8 +156,8 @@ func (s *scenario) awaitReported(failure renderFailure) {
 func (s *scenario) awaitQuarantined(failure renderFailure) {
 	s.t.Helper()
 	kind, name, _ := strings.Cut(failure.quarantined, "/")
-	text := s.awaitEventOn("involvedObject.kind="+kind+",involvedObject.name="+name, "InputQuarantined", failure.names...)
-	s.t.Logf("%s: event InputQuarantined on %s: %s", failure.kind, failure.quarantined, text)
+	text := s.awaitEventOn("involvedObject.kind="+kind+",involvedObject.name="+name, "ChangeHeld", failure.names...)
+	s.t.Logf("%s: event ChangeHeld on %s: %s", failure.kind, failure.quarantined, text)
 	s.await(failure.kind+" is reported", func(ctx context.Context) error {
 		health, err := s.leaderRenderError(ctx, 0)
 		if err == nil && health != "" {

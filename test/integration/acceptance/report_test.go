@@ -33,7 +33,7 @@ func (s *scenario) wantLastKnownGood(ctx context.Context, want ...string) error 
 		return err
 	}
 	var got []string
-	for _, held := range report.HeldBack {
+	for _, held := range report.Held {
 		if held.EarlierRevision {
 			got = append(got, held.Input)
 		}

@@ -60,13 +60,13 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 	typo := requestRules("timeout sever 5s")
 
 	// 1. The first installation is rejected. With --wait, Helm would time out on the proxies instead.
-	fails("a first installation with a typo", "GateRefused", typo)
+	fails("a first installation with a typo", "CheckFailed", typo)
 	succeeds("the first valid template, without proxies", "--wait", noProxies)
 	succeeds("adding a proxy", "--wait")
 	servesNow("shop says hello")
 
 	// 2. A rejected upgrade changes nothing for clients, and can be rolled back.
-	fails("a typo", "GateRefused", "--wait", typo)
+	fails("a typo", "CheckFailed", "--wait", typo)
 	servesNow("shop says hello")
 	helm(t, "rollback", "holdfast", "--namespace", system, "--wait")
 	kube(t, "-n", edge, "wait", template, "--for=condition=Ready", "--timeout=0")
@@ -85,10 +85,10 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 	// 4. Only the verdict of the new controller counts. A flag stands in for a new release.
 	const newController = "--set=controller.extraArgs={--allow-unsafe-directives}"
 	newLibrary := requestRules(respondWith("third") + " !{ src -f /dev/null }")
-	fails("a new library with the old controller", "GateRefused", "--wait", newLibrary)
+	fails("a new library with the old controller", "CheckFailed", "--wait", newLibrary)
 	succeeds("a new library with the new controller", "--wait", newLibrary, newController)
 	servesNow("third")
-	fails("a controller that rejects the Ready template", "GateRefused", newLibrary)
+	fails("a controller that rejects the Ready template", "CheckFailed", newLibrary)
 
 	// 5. A fleet that is scaled to zero gets both verdicts too.
 	succeeds("removing the proxy", "--wait", noProxies)
@@ -99,7 +99,7 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 		}
 		return err
 	})
-	fails("a typo without proxies", "GateRefused", "--wait", noProxies, typo)
+	fails("a typo without proxies", "CheckFailed", "--wait", noProxies, typo)
 	succeeds("a valid change without proxies", "--wait", noProxies, requestRules(respondWith("fourth")))
 
 	helm(t, "uninstall", "holdfast", "--namespace", system)

@@ -47,7 +47,7 @@ frontend port_{{ . }}
 
 	began := time.Now()
 	s.put(ingresses, greedy.manifest())
-	s.awaitOnlyTenantQuarantined()
+	s.awaitOnlyTenantHeld()
 	s.reportWithin(30*time.Second, time.Since(began), "until the Ingress was quarantined")
 	s.awaitLiveEndpoints()
 	s.rollOut(shop)
@@ -261,7 +261,7 @@ func dormantIngressesActivated(s *scenario) (repair func()) {
 	s.serve(s.newSite(bystander, "later"))
 
 	s.remove(ingresses, bystander, "owner")
-	s.awaitOnlyTenantQuarantined()
+	s.awaitOnlyTenantHeld()
 	s.rollOut(shop)
 	s.remove(ingresses, bystander, old.name)
 	s.awaitNotServed(old)

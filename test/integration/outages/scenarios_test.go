@@ -253,7 +253,7 @@ func oversizedObjectsBetweenLeaders(s *scenario) (repair func()) {
 		}
 	})
 	s.rollOut(shop)
-	s.awaitOnlyTenantQuarantined()
+	s.awaitOnlyTenantHeld()
 	return func() {
 		for _, name := range names {
 			s.remove(ingresses, tenant, name)
@@ -261,7 +261,7 @@ func oversizedObjectsBetweenLeaders(s *scenario) (repair func()) {
 	}
 }
 
-func (s *scenario) awaitOnlyTenantQuarantined() {
+func (s *scenario) awaitOnlyTenantHeld() {
 	s.t.Helper()
 	if message := s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, tenant); strings.Contains(message, bystander) {
 		s.t.Errorf("a bystander is blamed: %s", message)
@@ -310,7 +310,7 @@ func requiredConfigMapDeleted(s *scenario) (repair func()) {
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 
 	s.remove(configMaps, tenant, "settings")
-	s.awaitOnlyTenantQuarantined()
+	s.awaitOnlyTenantHeld()
 	s.rollOut(shop)
 	s.serve(s.newSite(bystander, "new"))
 	return func() {
@@ -380,7 +380,7 @@ func badObjectsKeepChanging(s *scenario) (repair func()) {
 	s.keepServing(valid)
 	s.rollOut(valid)
 	s.serve(s.newSite(bystander, "new"))
-	s.awaitOnlyTenantQuarantined()
+	s.awaitOnlyTenantHeld()
 	return func() {
 		stop()
 		for i := range count {
@@ -446,7 +446,7 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 			replace(&stored[i])
 		}
 	})
-	s.awaitCondition(v1alpha1.ConditionLastKnownGoodStored, metav1.ConditionFalse, "Secret")
+	s.awaitCondition(v1alpha1.ConditionInputsStored, metav1.ConditionFalse, "Secret")
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse)
 	s.awaitGauge(renderBlocked)
 	return func() {

@@ -38,19 +38,19 @@ const moveLimit = 15 * time.Second
 // normalConditions are the template's conditions when nothing is wrong. All except Validated may
 // also be absent.
 var normalConditions = map[string]metav1.ConditionStatus{
-	v1alpha1.ConditionValidated:           metav1.ConditionTrue,
-	v1alpha1.ConditionInputsAccepted:      metav1.ConditionTrue,
-	v1alpha1.ConditionHTTPResources:       metav1.ConditionTrue,
-	v1alpha1.ConditionRetained:            metav1.ConditionTrue,
-	v1alpha1.ConditionLastKnownGoodStored: metav1.ConditionTrue,
-	v1alpha1.ConditionStalled:             metav1.ConditionFalse,
+	v1alpha1.ConditionValidated:      metav1.ConditionTrue,
+	v1alpha1.ConditionInputsAccepted: metav1.ConditionTrue,
+	v1alpha1.ConditionHTTPResources:  metav1.ConditionTrue,
+	v1alpha1.ConditionRetained:       metav1.ConditionTrue,
+	v1alpha1.ConditionInputsStored:   metav1.ConditionTrue,
+	v1alpha1.ConditionStalled:        metav1.ConditionFalse,
 }
 
 // Gauges that the alerts read.
 const (
 	usingLastKnownGood = "holdfast_controller_using_last_known_good"
 	renderBlocked      = "holdfast_controller_render_blocked"
-	rejectedInputs     = "holdfast_controller_quarantined_inputs"
+	rejectedInputs     = "holdfast_controller_held_changes"
 	checkpointActive   = "haptic_retained_config_active"
 	recoveryReady      = "holdfast_recovery_ready"
 )

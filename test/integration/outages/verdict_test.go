@@ -100,10 +100,10 @@ func (s *scenario) awaitVerdict(want verdict) (shown string) {
 func (s *scenario) awaitLastKnownGood(contains ...string) {
 	s.t.Helper()
 	s.awaitView(contains[0]+" is held back", func(status *views.DeploymentIntentStatus) error {
-		if !slices.ContainsFunc(status.HeldBack, func(held views.HeldInput) bool {
+		if !slices.ContainsFunc(status.Held, func(held views.HeldChange) bool {
 			return held.EarlierRevision && containsAll(held.Input+" "+held.Reason, contains...)
 		}) {
-			return fmt.Errorf("heldBack is %+v, want an earlier revision with %q", status.HeldBack, contains)
+			return fmt.Errorf("held is %+v, want an earlier revision with %q", status.Held, contains)
 		}
 		return nil
 	})
@@ -119,8 +119,8 @@ func (c *cluster) checkReady(ctx context.Context, template *v1alpha1.HAProxyTemp
 		return fmt.Errorf("the template is not Ready: %s: %s", ready.Reason, ready.Message)
 	}
 	return c.checkView(ctx, func(status *views.DeploymentIntentStatus) error {
-		if len(status.HeldBack) > 0 {
-			return fmt.Errorf("inputs are held back: %+v", status.HeldBack)
+		if len(status.Held) > 0 {
+			return fmt.Errorf("inputs are held back: %+v", status.Held)
 		}
 		return fleetReady.check(status)
 	})

@@ -48,9 +48,9 @@ const ConditionLeaderElected = "LeaderElected"
 // the template's namespace.
 const ConditionConflictFree = "ConflictFree"
 
-// ConditionLastKnownGoodStored is False if part of the last known good inputs could not be
+// ConditionInputsStored is False if part of the last known good inputs could not be
 // stored, or could not be restored by a new leader.
-const ConditionLastKnownGoodStored = "LastKnownGoodStored"
+const ConditionInputsStored = "InputsStored"
 
 // HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration
 // from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if

@@ -88,18 +88,26 @@ type DeploymentIntentStatus struct {
 	// absent if no leader has reported it, as with HAPTIC.
 	// +optional
 	Routing *Routing `json:"routing,omitempty"`
-	// heldBack lists up to 50 inputs whose newest revision is not in use.
+	// held lists up to 50 inputs whose newest revision is not in use.
 	// +optional
 	// +listType=atomic
-	HeldBack []HeldInput `json:"heldBack,omitempty"`
-	// omittedHeldBack is the number of further inputs that heldBack does not list.
+	Held []HeldChange `json:"held,omitempty"`
+	// omittedHeld is the number of further inputs that held does not list.
 	// +optional
-	OmittedHeldBack int32 `json:"omittedHeldBack,omitempty"`
+	OmittedHeld int32 `json:"omittedHeld,omitempty"`
+	// waiting names up to 50 changes that have neither taken effect nor been held, deletions first. It
+	// is set only while Rendering is False and the leader knows which inputs are served.
+	// +optional
+	// +listType=atomic
+	Waiting []string `json:"waiting,omitempty"`
+	// omittedWaiting is the number of further changes that waiting does not list.
+	// +optional
+	OmittedWaiting int32 `json:"omittedWaiting,omitempty"`
 	// warnings lists the problems that no condition reports, most severe first.
 	// +optional
 	// +listType=atomic
 	Warnings []Warning `json:"warnings,omitempty"`
-	// startFrom is where a new proxy would get its output now: FreshRender, LastKnownGood,
+	// startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs,
 	// LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.
 	// +optional
 	StartFrom string `json:"startFrom,omitempty"`
@@ -214,8 +222,8 @@ type Routing struct {
 	BackendsWithoutEndpoints int32 `json:"backendsWithoutEndpoints"`
 }
 
-// HeldInput is an input whose newest revision is not in use.
-type HeldInput struct {
+// HeldChange is an input whose newest revision is not in use.
+type HeldChange struct {
 	// input is "template", or the name of a watched resource followed by the name of an object.
 	Input string `json:"input"`
 	// reason is a machine-readable code for the cause. The input's events have the details.

@@ -98,8 +98,8 @@ func (in Envelope) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in HeldInput) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.HeldInput"
+func (in HeldChange) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.HeldChange"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

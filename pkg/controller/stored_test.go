@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -62,7 +63,7 @@ func (s *scenario) repairTemplate() {
 	pass(time.Second)
 }
 
-func TestLastKnownGood_TypoAndRestartsRemoveNoRoute(t *testing.T) {
+func TestStoredInputs_TypoAndRestartsRemoveNoRoute(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -72,8 +73,8 @@ func TestLastKnownGood_TypoAndRestartsRemoveNoRoute(t *testing.T) {
 				s.restart()
 				s.restart()
 				s.expectHistory("a1 b1")
-				s.expectQuarantined()
-				s.expectCondition(v1alpha1.ConditionValidated, "False GateRefused", "sever")
+				s.expectHeld()
+				s.expectCondition(v1alpha1.ConditionValidated, "False CheckFailed", "sever")
 				fresh := s.addPod()
 				pass(30 * time.Second)
 				if diff := cmp.Diff([]string{"a1 b1"}, fresh.history()); diff != "" {
@@ -85,7 +86,7 @@ func TestLastKnownGood_TypoAndRestartsRemoveNoRoute(t *testing.T) {
 }
 
 // See kubernetes #109414.
-func TestLastKnownGood_EndpointsStayLiveDuringTemplateError(t *testing.T) {
+func TestStoredInputs_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 	for name, config := range map[string]string{"syntax error": "{{ end }}", "render error": `{{ fail "broken" }}`, "typo": configHead + typo} {
 		t.Run(name, func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -105,7 +106,7 @@ func TestLastKnownGood_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 	}
 }
 
-func TestLastKnownGood_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
+func TestStoredInputs_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.breakTemplate()
@@ -128,21 +129,21 @@ func TestLastKnownGood_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_FallbackIsReported(t *testing.T) {
+func TestStoredInputs_FallbackIsReported(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		gauge := func() float64 {
-			return testutil.ToFloat64(s.leader.metrics.UsingLastKnownGood.WithLabelValues(fallbackTemplate))
+			return testutil.ToFloat64(s.leader.metrics.Held.WithLabelValues(core.TemplateName))
 		}
 		s.startSites()
-		s.expectFallbacks()
+		s.expectEarlierRevisions()
 		since := time.Now()
 		s.breakTemplate()
-		if got := s.warnings(eventFallback); len(got) != 1 {
+		if got := s.warnings(eventChangesHeld); len(got) != 1 {
 			t.Errorf("events = %q, want one", got)
 		}
 		for range 2 {
-			s.expectFallbacks("template (GateRefused)")
-			if got := s.report().HeldBack[0].Since; got.Sub(since).Abs() > minVerdictInterval {
+			s.expectEarlierRevisions("template (CheckFailed)")
+			if got := s.report().Held[0].Since; got.Sub(since).Abs() > minVerdictInterval {
 				t.Errorf("the template is held back since %s, want %s", got, since)
 			}
 			if problem := s.leader.problem(componentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
@@ -151,14 +152,14 @@ func TestLastKnownGood_FallbackIsReported(t *testing.T) {
 			s.restart()
 		}
 		s.repairTemplate()
-		s.expectFallbacks()
-		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.intent().Inputs.Fallbacks) > 0 {
-			t.Errorf("after the repair: /healthz = %q, gauge = %v, fallbacks = %v", problem, gauge(), s.intent().Inputs.Fallbacks)
+		s.expectEarlierRevisions()
+		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.report().Held) > 0 {
+			t.Errorf("after the repair: /healthz = %q, gauge = %v, fallbacks = %v", problem, gauge(), s.report().Held)
 		}
 	})
 }
 
-func TestLastKnownGood_LeasesQuoteNoInput(t *testing.T) {
+func TestStoredInputs_LeasesQuoteNoInput(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "private", "b1")
 		s.startSites()
@@ -166,7 +167,7 @@ func TestLastKnownGood_LeasesQuoteNoInput(t *testing.T) {
 		pass(time.Second)
 		s.breakTemplate()
 		s.restart(func() { s.web.serve("/a", "") })
-		if got := s.intent().Inputs.Fallbacks; len(got) != 3 {
+		if got := s.report().Held; len(got) != 3 {
 			t.Errorf("fallbacks = %v, want the template, an HTTP resource and an object", got)
 		}
 		leases := fmt.Sprint(s.server.Objects("leases"))
@@ -178,7 +179,7 @@ func TestLastKnownGood_LeasesQuoteNoInput(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_LostSecretRemovesNoRoute(t *testing.T) {
+func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint("damaged=", damaged), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -206,7 +207,7 @@ func TestLastKnownGood_LostSecretRemovesNoRoute(t *testing.T) {
 				}
 
 				s.restart(lose)
-				s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False "+reasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
+				s.expectCondition(v1alpha1.ConditionInputsStored, "False "+reasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
 				s.expectHistory("a1 b1")
 				s.repairTemplate()
 				pass(time.Minute)
@@ -215,13 +216,13 @@ func TestLastKnownGood_LostSecretRemovesNoRoute(t *testing.T) {
 				s.setSite("a/site", "a2")
 				pass(10 * time.Second)
 				s.expectTags("a2 b1")
-				s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "True")
+				s.expectCondition(v1alpha1.ConditionInputsStored, "True")
 			})
 		})
 	}
 }
 
-func TestLastKnownGood_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
+func TestStoredInputs_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
@@ -232,20 +233,20 @@ func TestLastKnownGood_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
 		}})
 		s.repairTemplate()
 		s.expectServed("maxconn 10")
-		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False "+reasonInputsNotStored, "cannot store the template", "exceeded quota")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+reasonInputsNotStored, "cannot store the template", "exceeded quota")
 		if reference, events := s.intent().Inputs.Template, s.warnings(reasonInputsNotStored); reference != "" || len(events) != 1 {
 			t.Errorf("reference = %q, events = %q; want no reference and one event", reference, events)
 		}
 		s.server.Hooks(fakeapi.Hooks{})
 		pass(time.Minute)
-		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "True")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "True")
 		if s.intent().Inputs.Template == "" {
 			t.Error("the template is not referenced after the quota was raised")
 		}
 	})
 }
 
-func TestLastKnownGood_EndpointChangeWritesNoSecret(t *testing.T) {
+func TestStoredInputs_EndpointChangeWritesNoSecret(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "x", "y")
 		s.startSites()
@@ -266,7 +267,7 @@ func TestLastKnownGood_EndpointChangeWritesNoSecret(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_CollectsUnreferencedSecrets(t *testing.T) {
+func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.setSite("a/site", "faulty")
@@ -282,7 +283,7 @@ func TestLastKnownGood_CollectsUnreferencedSecrets(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_BudgetIsPerNamespace(t *testing.T) {
+func TestStoredInputs_BudgetIsPerNamespace(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"one", "two"} {
 			s.put("ConfigMap", "large/"+name, map[string]any{"data": map[string]any{"v": name, "padding": strings.Repeat("x", 300<<10)}})
@@ -294,7 +295,7 @@ func TestLastKnownGood_BudgetIsPerNamespace(t *testing.T) {
 		}
 		pass(time.Second)
 		s.expectHistory("one two small1")
-		s.expectCondition(v1alpha1.ConditionLastKnownGoodStored, "False", "sites large/two", "512 KiB")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False", "sites large/two", "512 KiB")
 		if !s.stores(`"v":"one"`) || s.stores(`"v":"two"`) || !s.stores(`"v":"small1"`) {
 			t.Error("want all revisions stored except large/two")
 		}
@@ -303,7 +304,7 @@ func TestLastKnownGood_BudgetIsPerNamespace(t *testing.T) {
 	})
 }
 
-func TestLastKnownGood_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
+func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.setSite("a/site", "faulty")
@@ -319,12 +320,12 @@ func TestLastKnownGood_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 		s.overrideRefusal()
 		pass(10 * time.Second)
 		s.expectHistory("a1 b1", "b1")
-		s.expectQuarantined("sites a/site")
+		s.expectHeld("sites a/site")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }
 
-func TestLastKnownGood_StandbyKeepsAcceptedRevision(t *testing.T) {
+func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.start("standby")

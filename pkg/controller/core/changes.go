@@ -1,0 +1,163 @@
+package core
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+)
+
+// change is a difference between the base and the cluster. Old is the revision that is used until it is merged.
+type change struct {
+	render.Change
+	since time.Time
+	// hold is nil while the change waits.
+	hold *hold
+	// failed is the ContentHash of the revision that has failed. It is empty if the newest revision is untried.
+	failed string
+}
+
+func (c *change) isUntried() bool { return c.failed == "" }
+
+// edit notes that a held change deserves another attempt.
+func (c *change) edit() {
+	c.failed = ""
+	c.hold.wake()
+}
+
+// update replaces the revisions of a change.
+func (c *change) update(next render.Change) {
+	if next != c.Change && !c.isUntried() && ContentHash(next.New) != c.failed {
+		c.edit()
+	}
+	c.Change = next
+}
+
+// cluster returns the objects to compare the base with, or nil if they are not known yet. They are those that the
+// base's template watches, unless only the newest template can be loaded.
+func (m *Machine) cluster() *Source {
+	own := m.source(cmp.Or(m.base.Template, m.in.Newest.Template))
+	switch {
+	case own == nil, own.Pending:
+		return nil
+	case own.Failure != nil && m.in.Newest.loaded():
+		return &m.in.Newest
+	}
+	return own
+}
+
+// syncChanges compares the base with the cluster. It must be called when either has changed.
+func (m *Machine) syncChanges() {
+	cluster := m.cluster()
+	if cluster == nil || cluster.Objects == nil {
+		return
+	}
+	if m.base.output == nil {
+		m.base.adopt(cluster.Objects)
+	}
+	changes := map[Key]*change{}
+	deleted := map[Key]time.Time{}
+	m.unverified = nil
+	for _, d := range cluster.Objects.Diff(m.base.Objects) {
+		if isGone(d) && !mayOutliveDeletion(d.Old) {
+			deleted[d.Key] = earliest(m.deleted[d.Key], m.now)
+			d.Old = nil
+		}
+		switch {
+		case IsStub(d.Old):
+			m.unverified = append(m.unverified, d.Key)
+		case cmp.Or(d.Old, d.New) != nil:
+			changes[d.Key] = cmp.Or(m.changes[d.Key], &change{since: m.now})
+			changes[d.Key].update(d)
+		}
+	}
+	m.changes = changes
+	m.deleted = deleted
+
+	for i := range m.queue {
+		m.queue[i].keys = slices.DeleteFunc(slices.Clone(m.queue[i].keys), func(key Key) bool { return changes[key] == nil })
+	}
+	m.queue = slices.DeleteFunc(m.queue, func(b batch) bool { return b.size() == 0 })
+}
+
+// adopt replaces the revisions that were restored from a predecessor by the cluster's, if their content is equal.
+func (v *version) adopt(cluster render.Snapshot) {
+	equal := map[Key]*Object{}
+	for _, d := range cluster.Diff(v.Objects) {
+		if d.Old != nil && ContentHash(d.Old) == ContentHash(d.New) {
+			equal[d.Key] = d.New
+		}
+	}
+	v.Objects = v.Objects.With(equal)
+	for resource, kind := range v.Objects {
+		v.Objects[resource] = render.Kind{Objects: kind.Objects}
+	}
+}
+
+// keysWhere returns the sorted keys of the changes that match.
+func (m *Machine) keysWhere(matches func(*change) bool) (keys []Key) {
+	for key, c := range m.changes {
+		if matches(c) {
+			keys = append(keys, key)
+		}
+	}
+	slices.SortFunc(keys, Key.Compare)
+	return keys
+}
+
+// isBaseChecked reports whether the candidate of an empty batch has passed in this term.
+func (m *Machine) isBaseChecked() bool { return m.base.output != nil && len(m.deleted) == 0 }
+
+// isOutputCurrent reports whether an empty batch would give the intended output again.
+func (m *Machine) isOutputCurrent() bool {
+	switch output := m.intended(); {
+	case output == nil, len(m.deleted) > 0, m.hasReached(m.renderAgainAt()):
+		return false
+	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.in.Reserved):
+		return false
+	}
+	// Waiting and held revisions reserve hosts and close paths.
+	rendered := sets.New[*Object]()
+	for resource, kind := range m.base.Objects {
+		rendered.Insert(kind.Held...)
+		if slices.ContainsFunc(kind.Waiting, func(o *Object) bool { return m.changes[render.KeyOf(resource, o)] == nil }) {
+			return false
+		}
+	}
+	held := sets.New[*Object]()
+	for _, c := range m.changes {
+		if c.hold != nil {
+			held.Insert(c.New)
+		}
+	}
+	return rendered.Equal(held.Delete(nil))
+}
+
+// renderAgainAt returns the time at which a certificate of the base becomes valid or expires.
+func (m *Machine) renderAgainAt() time.Time {
+	if m.base.output == nil {
+		return never
+	}
+	return earliest(m.base.output.Ingresses.RenderAgainAt, never)
+}
+
+// Superseded returns the revisions that may be rendered although the cluster no longer has them. The Secrets that
+// they name must stay watched.
+func (m *Machine) Superseded() (revisions []*Object) {
+	if m.base.output == nil {
+		for _, resource := range slices.Sorted(maps.Keys(m.base.Objects)) {
+			revisions = append(revisions, m.base.Objects[resource].Objects...)
+		}
+	}
+	for _, d := range m.base.Objects.Diff(m.proven.Objects) {
+		revisions = append(revisions, d.Old)
+	}
+	for _, key := range sortedKeys(m.changes) {
+		revisions = append(revisions, m.changes[key].Old)
+	}
+	return slices.DeleteFunc(revisions, func(o *Object) bool { return o == nil || IsStub(o) })
+}

@@ -1,0 +1,109 @@
+package core
+
+import (
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// These delays bound the work that a lasting failure causes.
+var (
+	quickBackoff  = backoff.Exponential{Initial: time.Second, Max: 5 * time.Second}
+	mediumBackoff = backoff.Exponential{Initial: 5 * time.Second, Max: time.Minute}
+	slowBackoff   = backoff.Exponential{Initial: 5 * time.Second, Max: 5 * time.Minute}
+)
+
+// reportDoubtAfter is how long a pod's rejection may lack a verdict before it is reported.
+const reportDoubtAfter = 30 * time.Second
+
+// never is the time of something that is not scheduled.
+var never = time.Unix(1<<40, 0)
+
+// hold is a failure, with the schedule of its retry. Its methods accept nil, which means that nothing has failed.
+type hold struct {
+	failure *build.Failure
+	// failures counts the consecutive failures, and at is the time of the last one.
+	failures int
+	at       time.Time
+	// woken means that something has changed since the last attempt began, and may have fixed the failure.
+	woken bool
+}
+
+// after returns the hold that follows another failure.
+func (h *hold) after(failure *build.Failure, now time.Time) *hold {
+	if h == nil {
+		h = &hold{}
+	}
+	return &hold{failure: failure, failures: h.failures + 1, at: now, woken: h.woken}
+}
+
+// isCostly reports whether finding a failure takes a timeout or a failed reload. Such a failure can also be the fault
+// of the machine that HAProxy runs on.
+func isCostly(f *build.Failure) bool { return f.Undecided || f.Reason == ReasonLoadFailed }
+
+// isCheap reports whether something has failed, and a retry harms nobody.
+func (h *hold) isCheap() bool { return h != nil && !isCostly(h.failure) }
+
+func (h *hold) hasReason(reason string) bool { return h != nil && h.failure.Reason == reason }
+
+func (h *hold) wake() {
+	if h != nil {
+		h.woken = true
+	}
+}
+
+func (h *hold) wakeIfCheap() {
+	if h.isCheap() {
+		h.woken = true
+	}
+}
+
+// begin notes the start of a retry.
+func (h *hold) begin() {
+	if h != nil {
+		h.woken = false
+	}
+}
+
+// expire makes the retry due, because the failure was found under other conditions.
+func (h *hold) expire() {
+	if h != nil {
+		*h = hold{failure: h.failure}
+	}
+}
+
+// dueAt returns the time at which a held change is tried again.
+func (h *hold) dueAt() time.Time {
+	pace := slowBackoff
+	switch {
+	case h == nil:
+		return never
+	case h.woken && h.isCheap():
+		pace = quickBackoff
+	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, which wake nothing
+		pace = mediumBackoff
+	case h.hasReason(ReasonLoadFailed):
+		return never
+	}
+	return h.at.Add(pace.Delay(h.failures))
+}
+
+// rescueAt returns the time at which a blocked leader tries again.
+func (h *hold) rescueAt() time.Time {
+	switch {
+	case h == nil:
+		return never
+	case h.woken:
+		return h.at.Add(quickBackoff.Delay(h.failures))
+	}
+	return h.at.Add(mediumBackoff.Delay(h.failures))
+}
+
+// reportAt returns the time at which Machine.doubt is reported.
+func (h *hold) reportAt() time.Time {
+	if h == nil {
+		return never
+	}
+	return h.at.Add(reportDoubtAfter)
+}

@@ -1,0 +1,175 @@
+package core
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// batchKind says what follows if a batch fails.
+type batchKind int
+
+const (
+	// ordinary is split or held.
+	ordinary batchKind = iota
+	// rescue leaves out the objects that errors name, and is followed by the next rescue. See rescue.go.
+	rescue
+	// removal deletes the predecessor of a recreated object that is held. If that fails, the predecessor stays.
+	removal
+)
+
+// batch is a set of changes that are tried together.
+type batch struct {
+	kind batchKind
+	keys []Key
+	// template is the revision to render. It is empty for that of the base.
+	template string
+	// onPod means that the batch goes to one pod first.
+	onPod bool
+	// waits counts how often the batch was postponed, and notBefore is the end of the last delay.
+	waits     int
+	notBefore time.Time
+}
+
+func (b batch) hasTemplate() bool { return b.template != "" }
+
+// size counts the changes, including that of the template.
+func (b batch) size() int {
+	if b.hasTemplate() {
+		return len(b.keys) + 1
+	}
+	return len(b.keys)
+}
+
+// owner returns the namespace whose turn the batch uses.
+func (b batch) owner() string {
+	if b.hasTemplate() {
+		return ""
+	}
+	return b.keys[0].Namespace
+}
+
+// startNextBatch sets m.flight, unless there is nothing to try now.
+func (m *Machine) startNextBatch() {
+	if !m.observed || m.cluster() == nil {
+		return
+	}
+	if m.needsRescue() {
+		m.startRescue()
+		return
+	}
+
+	// During an installation, only the first batch is completed, so that steady changes cannot delay the deployment.
+	var main []Key
+	hasMain := len(m.queue) == 0
+	if !m.installing || hasMain {
+		main = m.sortChanges()
+		hasMain = len(main) > 0 || !m.isOutputCurrent()
+	}
+	next := slices.IndexFunc(m.queue, func(b batch) bool { return m.hasReached(b.notBefore) })
+	switch {
+	case hasMain && (next < 0 || m.mainTurns < m.allowedMainTurns(main)):
+		m.mainTurns++
+		if len(main) == 0 {
+			m.start(batch{kind: rescue})
+			return
+		}
+		m.start(batch{keys: main})
+	case next >= 0:
+		m.mainTurns = 0
+		b := m.queue[next]
+		m.queue = slices.Delete(m.queue, next, next+1)
+		m.enqueue(b.owner())
+		m.start(b)
+	default:
+		m.mainTurns = 0
+	}
+}
+
+// allowedMainTurns returns for how many main batches the queue has to wait. Deletions are in every batch, so a main
+// batch that may replace a deleted object gets a second turn.
+func (m *Machine) allowedMainTurns(main []Key) int {
+	if len(m.namespacesWithDeletions().Intersection(namespacesOf(main))) > 0 {
+		return 2
+	}
+	return 1
+}
+
+func (m *Machine) namespacesWithDeletions() sets.Set[string] {
+	return namespacesOf(sortedKeys(m.deleted))
+}
+
+// enqueue ends the turn of a namespace: its batches move to the end of the queue, where they follow the given ones.
+func (m *Machine) enqueue(owner string, first ...batch) {
+	others, own := partition(m.queue, func(b batch) bool { return b.owner() == owner })
+	m.queue = slices.Concat(others, first, own)
+}
+
+// sortChanges returns the keys of the main batch. It queues the other new changes, and the retries that are due.
+func (m *Machine) sortChanges() (main []Key) {
+	queued := sets.New[Key]()
+	for _, b := range m.queue {
+		if !b.hasTemplate() {
+			queued.Insert(b.keys...)
+		}
+	}
+	busy := namespacesOf(queued.UnsortedList())
+	deleting := m.namespacesWithDeletions()
+	byNamespace := map[string][]Key{}
+	var noRoom []Key
+	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
+		if m.changes[key].hold.hasReason(build.ReasonCapacityExceeded) {
+			noRoom = append(noRoom, key)
+		} else {
+			byNamespace[key.Namespace] = append(byNamespace[key.Namespace], key)
+		}
+	}
+
+	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
+		fresh, held := partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
+		switch {
+		case deleting.Has(namespace), len(held) == 0 && !busy.Has(namespace):
+			main = append(main, fresh...)
+		case len(fresh) > 0 && !busy.Has(namespace):
+			m.queue = append(m.queue, batch{keys: fresh})
+		}
+		if !busy.Has(namespace) {
+			m.queueRetries(held)
+		}
+	}
+	m.queueRetries(noRoom)
+	m.queueTemplate()
+	return main
+}
+
+// queueRetries queues the held changes that are due. The cheap ones go together, because they may need each other.
+func (m *Machine) queueRetries(held []Key) {
+	if m.intended() == nil {
+		return // the term's first output must not wait for retries
+	}
+	isDue := func(key Key) bool { return m.hasReached(m.changes[key].hold.dueAt()) }
+	costly, cheap := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
+	if slices.ContainsFunc(cheap, isDue) {
+		m.queue = append(m.queue, batch{keys: cheap})
+	}
+	for _, key := range costly {
+		if isDue(key) {
+			m.queue = append(m.queue, batch{keys: []Key{key}})
+		}
+	}
+}
+
+// queueTemplate queues a new template if it is due, with the held changes that it may need.
+func (m *Machine) queueTemplate() {
+	switch newest := &m.in.Newest; {
+	case newest.Template == m.base.Template, !newest.loaded(), m.intended() == nil, m.canaryFailure() != nil:
+	case slices.ContainsFunc(m.queue, batch.hasTemplate):
+	case m.template == nil, m.hasReached(m.template.dueAt()):
+		held := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.hasReason(build.ReasonCapacityExceeded) })
+		m.queue = append(m.queue, batch{template: newest.Template, keys: held})
+	}
+}

@@ -1,0 +1,192 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// TemplateName names the template among the changes.
+const TemplateName = "template"
+
+// Held describes the held change of an object or an HTTP resource.
+type Held struct {
+	// Old is the revision in use, or nil if the input is left out. New is nil if a deletion is held.
+	render.Change
+	// Hash is the ContentHash of the revision that has failed. It is empty if a newer one waits for its retry.
+	Hash string
+	// Message is empty if only a predecessor has tried the change.
+	Reason, Message string
+}
+
+// CanaryPhase is the state of the newest template's canary.
+type CanaryPhase int
+
+const (
+	// CanaryNone means that the template needs no canary, or has no valid output yet.
+	CanaryNone CanaryPhase = iota
+	// CanaryWaiting means that the template has a valid output, and waits for a pod.
+	CanaryWaiting
+	// CanaryRunning means that a pod is testing the template.
+	CanaryRunning
+	// CanaryRejected means that the template must not be used.
+	CanaryRejected
+)
+
+// Report is the machine's state, from which all conditions, events and metrics are derived.
+type Report struct {
+	// Output is the intended output. It is nil until the term has one.
+	Output *build.Output
+	// NewestAccepted means that Output is from the newest template.
+	NewestAccepted bool
+	// Held is sorted by key. It includes the Secrets whose served certificate is kept.
+	Held []Held
+	// Waiting names the changes that are neither merged nor held, deletions first. It is empty if the base is lost.
+	Waiting []string
+
+	// TemplateFailure is the error of the newest template. TemplateHeld means that the base's is used instead.
+	TemplateFailure *build.Failure
+	TemplateHeld    bool
+	// Blocked is set while no candidate passes. BlockedIsOutdated means that the template or the availability of its
+	// inputs has changed since.
+	Blocked           *build.Failure
+	BlockedIsOutdated bool
+	// Degraded is set while the output lacks something that no input's owner can fix: a change gets no verdict, or the
+	// template cannot render some endpoints.
+	Degraded *build.Failure
+	// Evaluating means that a batch is in flight. Searching is then the failure that has led to it, or nil.
+	Evaluating bool
+	Searching  *build.Failure
+
+	CanaryPhase CanaryPhase
+	// Canary is the last canary of a template, or nil.
+	Canary *fencing.Canary
+}
+
+// Report returns the current state.
+func (m *Machine) Report() Report {
+	r := Report{Output: m.intended(), Evaluating: m.flight != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+	if m.base.Template == m.in.Newest.Template {
+		r.NewestAccepted = r.Output != nil
+	} else {
+		r.CanaryPhase = m.canaryPhase()
+		r.TemplateFailure = cmp.Or(m.in.Newest.Failure, m.canaryFailure())
+		if m.template != nil && r.CanaryPhase == CanaryNone {
+			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.template.failure)
+		}
+		r.TemplateHeld = r.TemplateFailure != nil && m.mayRenderBase()
+	}
+	if r.Evaluating {
+		r.Searching = m.cause
+	}
+	if m.blocked != nil {
+		r.Blocked = new(*m.blocked.failure)
+		r.BlockedIsOutdated = m.blocked.failures == 0
+		if len(m.deleted) > 0 {
+			r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
+		}
+	}
+	if m.hasReached(m.doubt.reportAt()) {
+		r.Degraded = m.doubt.failure
+	}
+	for _, h := range r.Held {
+		r.Degraded = cmp.Or(r.Degraded, h.degradation())
+	}
+	r.Held = append(r.Held, m.keptCertificates()...)
+	slices.SortFunc(r.Held, func(a, b Held) int { return a.Key.Compare(b.Key) })
+	return r
+}
+
+// degradation returns nil if the owner of the input can fix it.
+func (h Held) degradation() *build.Failure {
+	message := cmp.Or(h.Message, h.Reason)
+	switch {
+	case h.Reason == build.ReasonCheckUnfinished:
+		return &build.Failure{Undecided: true, Reason: h.Reason, Message: message + " (for " + h.Key.String() + ")"}
+	case h.New != nil && build.IsEndpointChange(h.Change):
+		return &build.Failure{Reason: h.Reason, Message: "the template cannot render " + h.Key.String() + ": " + message}
+	}
+	return nil
+}
+
+func (m *Machine) canaryPhase() CanaryPhase {
+	waits := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
+	switch f := m.flight; {
+	case m.canaryFailure() != nil:
+		return CanaryRejected
+	case f.isOnPod() && m.canaryOf(f.template) != nil:
+		return CanaryRunning
+	case slices.ContainsFunc(m.queue, waits), f != nil && waits(f.batch):
+		return CanaryWaiting
+	}
+	return CanaryNone
+}
+
+func (m *Machine) heldChanges() (held []Held) {
+	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
+		c := m.changes[key]
+		h := Held{Change: c.Change, Hash: c.failed, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message}
+		h.Key = key
+		held = append(held, h)
+	}
+	return held
+}
+
+func (m *Machine) waitingChanges() (names []string) {
+	if m.base.Objects == nil {
+		return nil
+	}
+	for _, key := range sortedKeys(m.deleted) {
+		names = append(names, key.String()+" (deleted)")
+	}
+	for _, key := range slices.Concat(m.unverified, m.keysWhere((*change).isUntried)) {
+		switch c := m.changes[key]; {
+		case c == nil, c.Old == nil:
+			names = append(names, key.String())
+		case c.New == nil:
+			names = append(names, key.String()+" (deleted)")
+		case m.blocked == nil, ContentHash(c.Old) != ContentHash(c.New): // a blocked leader collects updates of the status
+			names = append(names, key.String())
+		}
+	}
+	return names
+}
+
+// keptCertificates returns the Secrets whose new content the output does not use. For their owners, they are held.
+func (m *Machine) keptCertificates() (held []Held) {
+	if m.base.output == nil {
+		return nil
+	}
+	for secret, message := range m.base.output.Ingresses.KeptCertificates {
+		for _, key := range build.KeysOf([]render.ObjectRef{secret}, m.base.Objects) {
+			if c := m.changes[key]; c != nil && c.hold != nil {
+				continue
+			}
+			if o := find(m.base.Objects, key); o != nil {
+				kept := render.Change{Key: key, Old: o, New: o}
+				held = append(held, Held{Change: kept, Hash: ContentHash(o), Reason: string(ingress.ReasonCertificateInvalid), Message: message})
+			}
+		}
+	}
+	return held
+}
+
+// WaitingSince returns when the machine saw the oldest change of an object that is neither recorded nor held. It is
+// zero if there is none.
+func (m *Machine) WaitingSince() time.Time {
+	since := m.unrecordedSince
+	for _, c := range m.changes {
+		if c.hold == nil {
+			since = earliest(since, c.since)
+		}
+	}
+	for _, at := range m.deleted {
+		since = earliest(since, at)
+	}
+	return since
+}

@@ -1,0 +1,64 @@
+package core
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// split divides a failed batch of several changes. named are the objects that the error names. They are only a
+// hint, which another tenant can influence, so they decide the order but no verdict.
+func (m *Machine) split(b batch, named []Key) []batch {
+	if b.hasTemplate() {
+		return []batch{{template: b.template}} // its other changes are held already
+	}
+	var first, second []Key
+	if namespaces := sets.List(namespacesOf(b.keys)); len(namespaces) > 1 {
+		_, later := halve(namespaces, namespacesOf(named).Has)
+		isLater := sets.New(later...).Has
+		first, second = partition(b.keys, func(key Key) bool { return isLater(key.Namespace) })
+	} else {
+		first, second = halve(slices.SortedFunc(slices.Values(b.keys), m.compareChanges), sets.New(named...).Has)
+	}
+	return []batch{{keys: first, onPod: b.onPod}, {keys: second, onPod: b.onPod}}
+}
+
+// halve divides at least two elements into two parts that are not empty. If it can, it puts the named ones second.
+func halve[T any](all []T, isNamed func(T) bool) (first, second []T) {
+	first, second = partition(all, isNamed)
+	if len(first) == 0 || len(second) == 0 {
+		return all[:len(all)/2], all[len(all)/2:]
+	}
+	return first, second
+}
+
+// partition keeps the order of the elements.
+func partition[T any](all []T, matches func(T) bool) (others, matching []T) {
+	for _, element := range all {
+		if matches(element) {
+			matching = append(matching, element)
+		} else {
+			others = append(others, element)
+		}
+	}
+	return others, matching
+}
+
+// compareChanges orders the changes of a namespace so that an Ingress never lacks a Service or a Secret that exists
+// before or after the whole batch, and so that the newer of two conflicting objects is held.
+func (m *Machine) compareChanges(a, b Key) int {
+	rank := func(key Key) (stage int, created int64) {
+		o := m.changes[key].New
+		switch {
+		case o == nil:
+			return 2, 0
+		case o.GetKind() == "Ingress":
+			stage = 1
+		}
+		return stage, o.GetCreationTimestamp().Unix()
+	}
+	aStage, aCreated := rank(a)
+	bStage, bCreated := rank(b)
+	return cmp.Or(cmp.Compare(aStage, bStage), cmp.Compare(aCreated, bCreated), a.Compare(b))
+}

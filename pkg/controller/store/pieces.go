@@ -1,0 +1,189 @@
+package store
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+)
+
+const (
+	// buckets is the number of pieces among which namespaces are divided. It bounds the Secrets and the index.
+	buckets = 32
+	// maxPieceBytes bounds the compressed size of a piece, and maxPieceJSONBytes the work to compress it.
+	maxPieceBytes     = 512 << 10
+	maxPieceJSONBytes = 16 << 20
+)
+
+// entry is the stored form of one input. A piece is a sorted list of them.
+type entry struct {
+	Resource  string `json:"resource"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	// Kind, UID and Hash describe the revision in use, if there is one. Object is its content, if that is stored.
+	Kind   string    `json:"kind,omitempty"`
+	UID    types.UID `json:"uid,omitempty"`
+	Hash   string    `json:"hash,omitempty"`
+	Object rawJSON   `json:"object,omitempty"`
+	// Held and HeldHash are the Reason and the Hash of a core.Held.
+	Held     string `json:"held,omitempty"`
+	HeldHash string `json:"heldHash,omitempty"`
+}
+
+func (e *entry) key() core.Key {
+	return core.Key{Resource: e.Resource, Namespace: e.Namespace, Name: e.Name}
+}
+
+// rawJSON is like json.RawMessage, but comparable.
+type rawJSON string
+
+func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
+
+func (r *rawJSON) UnmarshalJSON(raw []byte) error {
+	*r = rawJSON(raw)
+	return nil
+}
+
+// piece is the encoded form of one bucket. It is immutable.
+type piece struct {
+	entries []*entry
+	part
+	// unstored are the inputs with a held change whose revision in use did not fit.
+	unstored []core.Key
+}
+
+// revisionKey identifies a revision under one of the names by which the template watches it.
+type revisionKey struct {
+	resource string
+	object   *core.Object
+}
+
+// encoding remembers the results of encoding one State, so that the next one encodes only what has changed.
+type encoding struct {
+	entries map[revisionKey]*entry
+	pieces  []*piece
+}
+
+// piecesOf encodes objects and their held changes. HTTP resources are stored separately, if they may be retained.
+func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous *encoding) (pieces []*piece) {
+	var byBucket [buckets][]*entry
+	add := func(e *entry) {
+		at := crc32.ChecksumIEEE([]byte(e.Namespace)) % buckets
+		byBucket[at] = append(byBucket[at], e)
+	}
+	remaining := make(map[core.Key]core.Held, len(held))
+	for _, h := range held {
+		remaining[h.Key] = h
+	}
+	for resource, kind := range objects {
+		if resource == render.DocumentResource {
+			continue
+		}
+		for _, o := range kind.Objects {
+			e := c.entryOf(revisionKey{resource, o}, previous)
+			if h, isHeld := remaining[e.key()]; isHeld {
+				delete(remaining, h.Key)
+				e = withHold(*e, h)
+				if e.Object == "" && h.Old == o { // Old is nil once a Secret has been deleted
+					e.Object = rawJSON(encode(core.Content(o)))
+				}
+			}
+			add(e)
+		}
+	}
+	for key, h := range remaining {
+		add(withHold(entry{Resource: key.Resource, Namespace: key.Namespace, Name: key.Name}, h))
+	}
+	for _, entries := range byBucket {
+		if len(entries) > 0 {
+			pieces = append(pieces, c.pieceOf(entries, previous))
+		}
+	}
+	return pieces
+}
+
+func withHold(e entry, h core.Held) *entry {
+	e.Held = h.Reason
+	e.HeldHash = h.Hash
+	return &e
+}
+
+func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
+	e := cmp.Or(c.entries[key], previous.entries[key])
+	if o := key.object; e == nil {
+		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID(), Hash: core.ContentHash(o)}
+		if e.Kind != "Secret" && !core.IsStub(o) && !build.IsEndpointChange(render.Change{New: o}) {
+			e.Object = rawJSON(encode(core.Content(o)))
+		}
+	}
+	c.entries[key] = e
+	return e
+}
+
+func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
+	slices.SortFunc(entries, func(a, b *entry) int { return a.key().Compare(b.key()) })
+	known := slices.Concat(c.pieces, previous.pieces)
+	at := slices.IndexFunc(known, func(p *piece) bool {
+		return slices.EqualFunc(p.entries, entries, func(a, b *entry) bool { return a == b || *a == *b })
+	})
+	var p *piece
+	if at >= 0 {
+		p = known[at]
+	} else {
+		p = newPiece(entries)
+	}
+	c.pieces = append(c.pieces, p)
+	return p
+}
+
+// newPiece encodes a bucket. While that is too large, the namespace with the most content loses half of it.
+func newPiece(entries []*entry) *piece {
+	p := &piece{entries: entries}
+	stored := make([]entry, len(entries))
+	for i, e := range entries {
+		stored[i] = *e
+	}
+	for {
+		p.part = newPart("the objects", encode(stored))
+		if fits(p.content) || !p.shrink(stored) {
+			return p
+		}
+	}
+}
+
+func fits(content []byte) bool {
+	return len(content) <= maxPieceBytes || len(content) <= maxPieceJSONBytes && len(compress(content)) <= maxPieceBytes
+}
+
+// shrink removes the content of the largest objects of the largest namespace. Those with a held change go last,
+// because the cluster no longer has them. It returns false if only hashes are left.
+func (p *piece) shrink(stored []entry) bool {
+	bytes := map[string]int{}
+	largest := ""
+	for _, e := range stored {
+		bytes[e.Namespace] += len(e.Object)
+		if bytes[e.Namespace] > bytes[largest] {
+			largest = e.Namespace
+		}
+	}
+	var own []*entry
+	for i := range stored {
+		if stored[i].Namespace == largest && stored[i].Object != "" {
+			own = append(own, &stored[i])
+		}
+	}
+	slices.SortStableFunc(own, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
+	for freed := 0; 2*freed < bytes[largest]; own = own[1:] {
+		freed += len(own[0].Object)
+		own[0].Object = ""
+		if own[0].Held != "" {
+			p.unstored = append(p.unstored, own[0].key())
+		}
+	}
+	return bytes[largest] > 0
+}
