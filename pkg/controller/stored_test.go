@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -106,7 +108,7 @@ func TestStoredInputs_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 	}
 }
 
-func TestStoredInputs_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
+func TestStoredInputs_TemplateIsRepairedDuringEndpointChurn(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.breakTemplate()
@@ -129,7 +131,7 @@ func TestStoredInputs_RepairEndsFallbackDuringEndpointChurn(t *testing.T) {
 	})
 }
 
-func TestStoredInputs_FallbackIsReported(t *testing.T) {
+func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		gauge := func() float64 {
 			return testutil.ToFloat64(s.leader.metrics.Held.WithLabelValues(core.TemplateName))
@@ -222,7 +224,7 @@ func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
 	}
 }
 
-func TestStoredInputs_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
+func TestStoredInputs_FullQuotaStopsNoDeployment(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
@@ -237,6 +239,15 @@ func TestStoredInputs_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
 		if reference, events := s.intent().Inputs.Template, s.warnings(reasonInputsNotStored); reference != "" || len(events) != 1 {
 			t.Errorf("reference = %q, events = %q; want no reference and one event", reference, events)
 		}
+		s.setSite("a/site", "faulty")
+		s.setSite("c/site", "c1")
+		pass(time.Second)
+		s.expectTags("a1 b1 c1")
+		s.restart(func() { s.setSite("a/site", "a2") })
+		s.remove("ConfigMap", "b/site")
+		pass(time.Second)
+		s.expectTags("a2 c1")
+
 		s.server.Hooks(fakeapi.Hooks{})
 		pass(time.Minute)
 		s.expectCondition(v1alpha1.ConditionInputsStored, "True")
@@ -246,19 +257,14 @@ func TestStoredInputs_UnstorablePartDoesNotBlockDeployment(t *testing.T) {
 	})
 }
 
-func TestStoredInputs_EndpointChangeWritesNoSecret(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(true, "x", "y")
-		s.startSites()
-		s.setSite("a/site", "faulty")
-		pass(time.Second)
-		s.breakTemplate()
+func TestStoredInputs_StreamedEndpointsAndRetriesWriteNoSecret(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.restart()
+		s.setTag("blog", "faulty")
+		pass(time.Minute)
 		s.server.ResetRequests()
-		for i := range 40 {
-			s.setEndpoint(fmt.Sprint("10.0.1.", i))
-			pass(2 * time.Second)
-		}
-		s.expectServed("10.0.1.39")
+		s.passWithChurn(80 * time.Second)
+		s.rollOut("shop", promptly)
 		for _, r := range s.server.Requests() {
 			if r.Writes() && r.Resource == "secrets" {
 				t.Errorf("unexpected request: %s", text(r))
@@ -277,27 +283,30 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		}
 		s.remove("ConfigMap", "a/site")
 		s.repairTemplate()
-		if got := len(s.inputSecrets()); got != 1 || !s.stores("maxconn 10") {
-			t.Errorf("got %d input Secrets, want only the newest template", got)
+		pass(storeInterval)
+		if got := len(s.inputSecrets()); got != 4 || !s.stores("maxconn 10") || s.stores(`"a1"`) {
+			t.Errorf("got %d input Secrets, want only the newest template, the index and the pieces of two namespaces", got)
 		}
 	})
 }
 
 func TestStoredInputs_BudgetIsPerNamespace(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		for _, name := range []string{"one", "two"} {
-			s.put("ConfigMap", "large/"+name, map[string]any{"data": map[string]any{"v": name, "padding": strings.Repeat("x", 300<<10)}})
+		for _, name := range []string{"one", "three"} {
+			noise := make([]byte, len(name)*80<<10)
+			_, _ = rand.Read(noise)
+			s.put("ConfigMap", "large/"+name, map[string]any{"data": map[string]any{"v": name, "padding": hex.EncodeToString(noise)}})
 		}
 		s.setSite("small/site", "small1")
 		s.restart()
-		for _, key := range []string{"large/one", "large/two", "small/site"} {
+		for _, key := range []string{"large/one", "large/three", "small/site"} {
 			s.setSite(key, "faulty")
 		}
 		pass(time.Second)
-		s.expectHistory("one two small1")
-		s.expectCondition(v1alpha1.ConditionInputsStored, "False", "sites large/two", "512 KiB")
-		if !s.stores(`"v":"one"`) || s.stores(`"v":"two"`) || !s.stores(`"v":"small1"`) {
-			t.Error("want all revisions stored except large/two")
+		s.expectHistory("one three small1")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False", "sites large/three", "512 KiB")
+		if !s.stores(`"v":"one"`) || s.stores(`"v":"three"`) || !s.stores(`"v":"small1"`) {
+			t.Error("want all revisions stored except large/three")
 		}
 		s.restart()
 		s.expectServed("'one'", "'small1'")
@@ -345,5 +354,44 @@ func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
 		if !recorded.Load() {
 			t.Error("the standby did not take over")
 		}
+	})
+}
+
+func TestStoredInputs_DeletionOfRequiredObjectBetweenLeadersIsHeld(t *testing.T) {
+	runScenario(t, func(_ *testing.T, s *scenario) {
+		s.spec.HAProxyConfig.Template += `{{ $_ := required "no site" (resource "sites" "a" "site") }}`
+		s.startSites()
+		s.restart(func() { s.remove("ConfigMap", "a/site") })
+		for _, address := range []string{"10.0.0.2", "10.0.0.3"} {
+			s.setEndpoint(address)
+			pass(time.Second)
+			s.expectServed(address, "'a1'")
+			s.expectHeld("sites a/site")
+			s.restart()
+		}
+	})
+}
+
+func TestStoredInputs_SecretIsStoredOnlyWhileItsChangeIsHeld(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.spec.WatchedResources["sites"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"*"}}
+		set := func(value string) { s.put("Secret", "a/site", map[string]any{"data": map[string]any{"v": value}}) }
+		expect := func(stored, served bool) {
+			t.Helper()
+			pass(time.Second)
+			if s.stores("private") != stored || s.pod.serves("private") != served || s.stores("faulty") {
+				t.Errorf("stored = %t, served = %t; want %t and %t, and never the held revision", s.stores("private"), s.pod.serves("private"), stored, served)
+			}
+		}
+		set("private")
+		s.restart()
+		expect(false, true)
+		set("faulty")
+		expect(true, true)
+		s.restart()
+		expect(true, true)
+		s.remove("Secret", "a/site")
+		set("faulty")
+		expect(false, false)
 	})
 }

@@ -205,6 +205,7 @@ func (m *Machine) candidate(f *flight, cluster render.Snapshot) render.Snapshot 
 	tried := sets.New(f.keys...).Difference(held)
 	for key, c := range m.changes {
 		switch {
+		case m.base.Objects == nil: // any object may be served
 		case c.Old == nil && render.IsCritical(c.New):
 		case !tried.Has(key):
 			undone[key] = c.Old
