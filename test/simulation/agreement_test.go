@@ -12,7 +12,7 @@ import (
 func (s *schedule) wantRecovery(want bool) bool {
 	ok := s.testRehearsal()
 	if got := s.counter.RehearsedYes == 1; ok && got != want {
-		s.violate(invariantRehearsal, "recovered = %t, want %t; the rehearsal is %+v", got, want, s.leases.rehearsal)
+		s.violate(invariantRehearsal, "recovered = %t, want %t; the rehearsal is %+v", got, want, s.leases.report.Rehearsal)
 		return false
 	}
 	s.heal()
@@ -56,6 +56,7 @@ func TestRecovery_LaggingPodBlocks(t *testing.T) {
 
 func TestRecovery_PodAheadOfRestoredStoreBlocks(t *testing.T) {
 	runConverged(t, false, func(s *schedule) bool {
+s.repair()
 		// The backup has a broken template without a fallback, so that no render follows the restore.
 		before := s.inputs
 		s.replaceControllers()
@@ -70,7 +71,7 @@ func TestRecovery_PodAheadOfRestoredStoreBlocks(t *testing.T) {
 			added = s.addPod()
 		})
 		s.deliver(takeoverLimit, never)
-		if r := s.leases.rehearsal; added.runningPlan() != "" || r == nil || r.Answer != fencing.RehearsalFalse {
+		if r := s.leases.report.Rehearsal; added.runningPlan() != "" || r == nil || r.Answer != fencing.RehearsalFalse {
 			s.violate(invariantTerms, "pod %s runs plan %q and the rehearsal is %+v, want a refusal", added.name, added.runningPlan(), r)
 		}
 		return len(s.currentViolations()) == 0

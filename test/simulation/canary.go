@@ -148,19 +148,6 @@ func (s *schedule) newestIsRejected() bool {
 	return record.IsRejected() && s.output(record.PlanID).template == s.inputs
 }
 
-// editRejectedTemplate edits a harmless template whose canary failed because of an injected fault,
-// as the template's author would. The rejection stays in effect until the template changes.
-func (s *schedule) editRejectedTemplate() {
-	if s.inputs.state != inputsHarmful && s.newestIsRejected() && s.rejectionsEdited < maxRejectionsEdited {
-		s.rejectionsEdited++
-		s.note("the harmless template was rejected")
-		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: s.inputs.state})
-	}
-}
-
-// maxRejectionsEdited keeps editRejectedTemplate from hiding a canary that always fails.
-const maxRejectionsEdited = 3
-
 // testCanary crashes the leader or the agent at a random step of a canary.
 func (s *schedule) testCanary() bool {
 	rng := s.livenessRNG
@@ -183,7 +170,7 @@ func (s *schedule) runCanary(state string, disturb func()) bool {
 		return len(s.currentViolations()) == 0
 	}
 	s.note("canary")
-	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: state})
+	s.editTemplate(state)
 	disturb()
 	if !s.rest() {
 		return false

@@ -50,30 +50,12 @@ func (s *schedule) canaryIsWaiting() bool {
 	return slices.ContainsFunc(s.network.snapshot(), (*item).isCanary)
 }
 
-func TestCanary_EndpointsReachOtherPodsMeanwhile(t *testing.T) {
-	runConverged(t, false, func(s *schedule) bool {
-		s.addConfiguredPod()
-		s.held = (*item).isCanary
-		s.must(s.setInputState(inputsHarmful))
-		s.settleUntil(s.canaryIsWaiting)
-		pods := s.proxies()
-		other := pods[slices.IndexFunc(pods, func(a *agent) bool { return a.name != s.leases.intent().Canary.PodName })]
-		s.must(s.changeEndpoint(""))
-		s.deliver(time.Second, never)
-		if o := s.output(other.runningPlan()); o.endpoint != s.endpoint || o.template.state != inputsGood || !s.canaryIsWaiting() {
-			t.Errorf("during the canary, another pod has %v, want endpoint %d and the last known good template", o, s.endpoint)
-		}
-		s.held = nil
-		return s.rest()
-	})
-}
-
 func TestCanary_PodIsResetAfterRevert(t *testing.T) {
 	runConverged(t, false, func(s *schedule) bool {
 		before := s.inputs
 		epoch := s.leases.intent().Epoch
 		s.held = (*item).isCanary
-		s.setInputs(inputs{version: (before.version + 1) % s.profile.versions, state: inputsGood})
+		s.editTemplate(inputsGood)
 		s.settleUntil(s.canaryIsWaiting)
 		s.setInputs(before)
 		s.deliver(time.Second, never)
@@ -89,7 +71,7 @@ func TestCanary_PodIsResetAfterRevert(t *testing.T) {
 func TestCanary_ResultDoesNotApplyToNextRevision(t *testing.T) {
 	runSeed(t, 0, false, func(s *schedule) bool {
 		s.held = (*item).isCanary
-		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		s.editTemplate(inputsGood)
 		s.settleUntil(s.canaryIsWaiting)
 		s.must(s.setInputState(inputsHarmful))
 		s.deliver(time.Second, never)
@@ -106,11 +88,11 @@ func TestRecovery_IgnoresCanaryPod(t *testing.T) {
 	runConverged(t, false, func(s *schedule) bool {
 		s.addConfiguredPod()
 		plan := s.leases.intent().PlanID
-		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		s.editTemplate(inputsGood)
 		s.settleUntil(func() bool { return s.counter.Canaries > 0 && s.podNotRunning(plan) != "" })
 		added := s.replaceControllers()
 		if !s.settle(takeoverLimit, func() bool { return added.runningPlan() == plan }) {
-			s.violate(invariantCanary, "the canary pod blocks recovery: %+v", s.leases.rehearsal)
+			s.violate(invariantCanary, "the canary pod blocks recovery: %+v", s.leases.report.Rehearsal)
 		}
 		return len(s.currentViolations()) == 0
 	})

@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"path"
@@ -28,6 +29,8 @@ const (
 	renewalOtherName = "other name"
 	renewalExpired   = "expired"
 	renewalMalformed = "malformed"
+	// renewalRecreated deletes the Secret and creates a malformed one, which must not inherit the served certificate.
+	renewalRecreated = "recreated"
 
 	siteNamespace = "n1"
 	secretName    = "tls"
@@ -93,11 +96,14 @@ func (s *schedule) renewals() []string {
 	if !s.profile.certificates {
 		return nil
 	}
-	return []string{renewalValid, renewalValid, renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed, deleted}
+	return []string{renewalValid, renewalValid, renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed, renewalRecreated, deleted}
 }
 
 // renew creates, updates or deletes the Secret.
 func (s *schedule) renew(content string) error {
+	if content == renewalRecreated {
+		return errors.Join(s.renew(deleted), s.renew(renewalMalformed))
+	}
 	existed := s.objects.exists(secretKey)
 	if content == deleted && !existed {
 		return nil

@@ -55,7 +55,6 @@ const (
 	invariantRefused    = "invariant 10 (no refused output is recorded or applied)"
 	invariantSearch     = "invariant 11 (a refused input delays others by bounded checks)"
 	invariantCanary     = "invariant 12 (a new template passes a canary first)"
-	invariantIsolation  = "invariant 13 (no namespace delays another)"
 	invariantLiveness   = "liveness"
 	invariantLatch      = "latch (no publication while blocked)"
 	invariantRetention  = "retention"
@@ -70,14 +69,12 @@ func newCheckers(w *world) []checker {
 	w.drains = &drainChecker{w: w, acked: map[string]map[string]bool{}, refused: map[string]map[string]bool{}}
 	pointers := newPointerChecker(w)
 	w.counter = &coverageCounter{leases: leases, pointers: pointers}
-	w.serving = &servingChecker{w: w, pods: map[string]served{}}
-	w.losses = newLossChecker(w)
+	w.losses = &lossChecker{w: w, pods: map[string]loaded{}}
 	w.stored = &storedInputsChecker{w: w, secrets: map[string]inputSecret{}, tampered: map[string]bool{}}
 	w.verdicts = newVerdictChecker(w)
 	return []checker{
 		w.verdicts,
 		leases,
-		w.serving,
 		w.losses,
 		w.stored,
 		&fleetChecker{w: w, leases: leases},

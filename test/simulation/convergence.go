@@ -44,6 +44,9 @@ func (s *schedule) convergenceProblem() string {
 	}
 	problem := s.deploymentProblem()
 	if problem != "" && s.mayBeBlocked() {
+		if !s.reportsBlocked() {
+			return "the leader does not report that it is blocked, but " + problem
+		}
 		// Do not check the claim: an idle leader notices that its claim is gone only when it next
 		// has work to do.
 		return s.unservedWhileBlocked()
@@ -64,7 +67,7 @@ func (s *schedule) deploymentProblem() string {
 		return problem
 	}
 	if !s.stored.isStored() {
-		return fmt.Sprintf("the last known good inputs are not stored: %+v", intent.Inputs)
+		return fmt.Sprintf("the proven inputs are not stored: %+v", intent.Inputs)
 	}
 	if newest := s.pointers.newest(); newest.Checksum != intent.Checksum {
 		return fmt.Sprintf("the newest checkpoint is %s, but the intent is %s", newest.Checksum, intent.Checksum)
@@ -74,7 +77,7 @@ func (s *schedule) deploymentProblem() string {
 	}
 	// Nothing would prevent a recovery, so the leader's rehearsal (a dry run of recovery) must
 	// report True.
-	if r := s.leases.rehearsal; (r == nil || r.Answer != fencing.RehearsalTrue) && !s.strictAndDamaged() {
+	if r := s.leases.report.Rehearsal; (r == nil || r.Answer != fencing.RehearsalTrue) && !s.strictAndDamaged() {
 		return fmt.Sprintf("the last rehearsal result is %+v, want True", r)
 	}
 	return ""

@@ -59,31 +59,27 @@
 //  8. A leader change or controller restart alone never changes what is served. No pod goes back
 //     to an older revision of the template, of an object or of the endpoints.
 //  9. Every route, TLS name or last server that a pod loses is explained. The explanations are a
-//     valid edit or a deletion; a deletion in the route's own namespace that broke it; a change that
-//     is invalid or whose check times out, if no leader knows the served revision; a new template
-//     that removes no more than the gate allows; and an override that has not been used before. An
-//     object counts as changed until the intent's resourceVersions cover it. While a new leader
-//     searches for an object that pods reject, one pod may also lack other changed objects. The
+//     valid edit or a deletion; the deletion of a Secret in the route's own namespace; an invalid
+//     change of an object whose proven content a new leader does not have; a new template that
+//     removes no more than the gate allows; and an override that has not been used before. The
 //     checker reads the files that the pod receives, and shares no code with the gate.
 //  10. An output that HAProxy's configuration check rejects is never recorded as the intent or sent
 //     to a pod.
-//  11. The search for an invalid input ends. One tenant's invalid object delays the others by a
-//     bounded number of configuration checks, however often other inputs change. Listed servers wait too.
+//  11. The search for an invalid input ends. After a single fault in one namespace, the changes of
+//     another arrive within 30 s, plus three timeouts if a check hangs.
 //  12. A new template becomes the intent only after a pod has passed its canary, except in strict
 //     mode or if no Ready pod has a configuration. A canary goes only to the pod that the intent
 //     names for it, and a claim preserves that record. A rejected template is not tried again without
-//     the override. Rules 2 and 8 do not apply to the canary's own output, and recovery may ignore a
-//     pod that runs it.
-//  13. No namespace delays a change in another by more than 30 s. This is checked after the faults
-//     have stopped. The exception is an object whose configuration check hangs: all other changes
-//     wait for the timeouts that it takes to find that object.
+//     the override. Rule 2 does not apply to the canary's own output. Its pod may go back to the
+//     intent, and recovery may ignore that pod.
 //
-// These rules are reported by name:
+// Rule 13 is about the Ingress library, which the simulation does not use. These rules are reported by name:
 //
 //   - streams: endpoint changes reach every pod, also while rendering is blocked or only the recovery
 //     controller runs. Package streams simulates the faults of that path.
-//   - stored inputs: the Secrets with the last known good inputs exist before an intent references
-//     them and for as long as it does, and a claim preserves the references.
+//   - stored inputs: the Secrets with the proven inputs exist before an intent references
+//     them and for as long as it does, and a claim preserves the references. Once a leader has reported
+//     the deletion of a Secret, no new output has its certificate.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
 //   - retention: a promotion never drops the checkpoint that the intent names, or the checkpoint
 //     that was newest before.
@@ -91,11 +87,12 @@
 //     strict mode has blocked publication. The Retained condition does not stay True for an intent
 //     that is not recoverable, in any mode and whichever term recorded it.
 //   - liveness: within ten virtual minutes after the last fault, a controller leads, every pod
-//     runs the intent, and the newest checkpoint and the stored inputs are intact. The intent has
-//     the newest revision of every input that is valid. Rendering may be blocked only in the cases
-//     that package core documents. Then every bootstrap pod is recovered or an Event
-//     explains why not, and a repair of the inputs ends the outage. Outside strict mode, a
-//     crash at any moment while only endpoints change still lets a new pod start.
+//     runs the intent, and the newest checkpoint and the stored inputs are intact. Every change is
+//     merged, unless it fails on top of the intended inputs and is reported as held. The leader may be
+//     blocked only if an input in the cluster is faulty, and the intended inputs are lost, no longer
+//     valid, or forbidden by strict mode. It must then report that, and every bootstrap pod is
+//     recovered or an Event explains why not. A repair of the inputs ends the outage without a
+//     restart. If the gate charges deletions to the repaired template, the simulation uses the override.
 //   - rehearsal: the leader's prediction of whether recovery would work is correct. One schedule
 //     in three tests it by breaking rendering, replacing all controllers and adding a pod. That
 //     pod must be recovered if, and only if, the prediction was True. An unreachable pod makes

@@ -80,6 +80,7 @@ func faults() []fault {
 		{name: "restore", weight: 5, subjects: (*schedule).backedUp, inject: (*schedule).restore},
 		{name: "collect garbage", weight: 4, subjects: always, inject: func(s *schedule, _ string) error { s.server.CollectGarbage(); return nil }},
 		{name: "lose inputs", weight: 3, inputWeight: 2, subjects: (*schedule).inputSecretFaults, inject: (*schedule).loseInputSecret},
+		{name: "toggle quota", weight: 2, subjects: always, inject: (*schedule).toggleQuota},
 		{name: "switch mode", weight: 1, inputWeight: 1, subjects: always, inject: (*schedule).switchMode},
 	}
 	for _, f := range []fault{

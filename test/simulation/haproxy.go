@@ -2,8 +2,6 @@ package simulation
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -73,9 +71,6 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	}
 	if hangs {
 		w.note("   check of %v timed out", o)
-		w.mu.Lock()
-		w.timedOut = slices.AppendSeq(w.timedOut, maps.Values(o.tenants))
-		w.mu.Unlock()
 		return haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
 	}
 	w.mu.Lock()
@@ -100,13 +95,6 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 		verdict.Line = line
 	}
 	return verdict, nil
-}
-
-// hasTimedOut reports whether a check of an output with this revision has timed out.
-func (w *world) hasTimedOut(r revision) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Contains(w.timedOut, r)
 }
 
 // hangChecks makes the given number of upcoming checks time out, whatever they contain.

@@ -9,6 +9,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // inputs determine the current content of the template.
@@ -62,12 +63,12 @@ func (i inputs) selector() string {
 	return "and " + active
 }
 
-// tenantsTemplate renders a comment for each tenant, a backend for each selected tenant, and a
+// tenantsTemplate renders a comment for each ConfigMap, a backend for each selected tenant, and a
 // backend for the endpoints. Its arguments are the selector, the text for the loop over the
 // selected tenants, and the text for a large backend. parseOutput reads the result.
-const tenantsTemplate = `{{ range resources "tenants" }}{{ if ne .data.route "none" -}}
+const tenantsTemplate = `{{ range resources "tenants" -}}
 # tenant {{ .metadata.namespace }}/{{ .metadata.name }} {{ .data.serial }} {{ .data.route }}
-{{ end }}{{ end -}}
+{{ end -}}
 frontend web
   use_backend %%[req.hdr(host),map_str({{ mapPath "routes.map" }})]
 {{ range resources "tenants" }}{{ if %s }}
@@ -134,12 +135,16 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	}
 	spec.Maps = map[string]v1alpha1.Template{"hosts.map": template("host v%d\n", i.version%3)}
 	spec.Files = map[string]v1alpha1.Template{"error.http": template("HTTP/1.0 503 v%d\n", i.version%2)}
+	secretRule := ""
+	if p.certificates {
+		secretRule = `{{ if and (eq .data.route "keyed") (not (resource "secrets" "n1" "tls")) }}{{ fail "no Secret" }}{{ end }}`
+	}
 	if p.tenants {
 		spec.WatchedResources = map[string]v1alpha1.WatchedResource{
 			"tenants":   {APIVersion: "v1", Resources: resourceTenants, Namespaces: []string{"*"}},
 			"endpoints": {APIVersion: "discovery.k8s.io/v1", Resources: resourceEndpoints, Namespaces: []string{"*"}},
 		}
-		spec.HAProxyConfig.Template += fmt.Sprintf(tenantsTemplate, i.selector(), i.routeError(), i.largeBackendError())
+		spec.HAProxyConfig.Template += fmt.Sprintf(tenantsTemplate, i.selector(), secretRule+i.routeError(), i.largeBackendError())
 		spec.Maps[routesMap] = template(routesTemplate, i.selector())
 	}
 	if p.streamed && !strict {
@@ -188,6 +193,11 @@ func (w *world) setInputs(next inputs) {
 	w.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) { t.Spec = next.spec(w.profile, w.strict) })
 }
 
+// editTemplate makes a new revision of the template.
+func (w *world) editTemplate(state string) {
+	w.setInputs(inputs{version: (w.inputs.version + 1) % w.profile.versions, state: state})
+}
+
 // switchMode toggles spec.recovery.strict.
 func (s *schedule) switchMode(string) error {
 	s.strict = !s.strict
@@ -199,19 +209,21 @@ func (s *schedule) switchMode(string) error {
 func (w *world) updateTemplate(change func(*v1alpha1.HAProxyTemplateConfig)) {
 	w.inputsChanged()
 	client := w.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace)
+	var stored *v1alpha1.HAProxyTemplateConfig
 	// A controller may be updating the status concurrently.
-	w.must(retry.RetryOnConflict(retry.DefaultRetry, func() error {
-		stored, err := client.Get(w.t.Context(), templateName, metav1.GetOptions{})
+	w.must(retry.RetryOnConflict(retry.DefaultRetry, func() (err error) {
+		stored, err = client.Get(w.t.Context(), templateName, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			stored = &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: templateName, Namespace: namespace}}
 			change(stored)
-			_, err = client.Create(w.t.Context(), stored, metav1.CreateOptions{})
+			stored, err = client.Create(w.t.Context(), stored, metav1.CreateOptions{})
 			return err
 		} else if err != nil {
 			return err
 		}
 		change(stored)
-		_, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{})
+		stored, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{})
 		return err
 	}))
+	_, w.templateHash = store.RenderSpec(&stored.Spec)
 }

@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -13,10 +14,6 @@ const (
 	inputRounds = 2
 	// restTime is how long the leader must be idle before it is assumed to have reached a decision.
 	restTime = 3 * time.Second
-	// slowCheck is the duration of a configuration check in testSearch. maxSearchDelay allows for
-	// two checks for each of the five changed objects, and a deferred reload.
-	slowCheck      = 2 * time.Second
-	maxSearchDelay = 10*slowCheck + 4*time.Second
 )
 
 // testInputs tests how a converged system handles invalid inputs. It returns false if any invariant
@@ -41,12 +38,12 @@ func (s *schedule) testInputs() bool {
 		return s.rest()
 	}
 	tests := []func() bool{
-		s.testRestart, s.testRestart, s.testQuarantinedRestart, s.testBrokenTemplate, s.testSearch, s.testConflict,
-		s.testStaleFollower, s.testQuota, s.testSharedDeletion, s.testLocalDeletion, s.testRecreation, s.testCanary,
-		s.testIsolation, s.testIsolation, s.testIsolation, s.testWrongClass, s.testLargeTypo, s.testOverriddenTemplate, s.testSpentOverride,
+		s.testRestart, s.testRestart, s.testHeldRestart, s.testBrokenTemplate,
+		s.testStaleFollower, s.testUnwritableStore, s.testHeldDeletion, s.testHeldDeletion, s.testRecreation, s.testCanary,
+		s.testIsolation, s.testIsolation, s.testIsolation, s.testWrongClass, s.testLargeTypo, s.testOverriddenTemplate,
 	}
 	if s.profile.certificates && rng.IntN(2) == 0 {
-		return s.testRenewals()
+		tests = []func() bool{s.testRenewals, s.testRenewals, s.testRevocationWhileBlocked, s.testSpentOverride}
 	}
 	return tests[rng.IntN(len(tests))]()
 }
@@ -118,25 +115,24 @@ func (s *schedule) repair() bool {
 	if s.inputs.state != inputsGood {
 		s.setInputs(inputs{version: s.livenessRNG.IntN(s.profile.versions), state: inputsGood})
 	}
-	return s.converge(func() string { return cmp.Or(s.convergenceProblem(), s.unprovenTenant()) })
+	return s.converge(s.convergenceProblem)
 }
 
 // testRestart replaces all controllers and adds a pod. Nothing that is served may change, whichever
 // inputs are invalid (invariant 8).
 func (s *schedule) testRestart() bool {
-	s.settle(takeoverLimit, func() bool { return s.unprovenTenant() == "" }) // A search on a pod may be in its backoff.
 	if s.deploymentProblem() != "" {
 		return true // The leader is blocked, so an earlier change may be pending.
 	}
 	s.note("restart")
-	s.serving.frozen = s.leases.intent().PlanID
-	defer func() { s.serving.frozen = "" }()
+	s.losses.frozen = s.leases.intent().PlanID
+	defer func() { s.losses.frozen = "" }()
 	s.restartControllers(func() { s.addPod() })
 	return s.rest()
 }
 
-// testQuarantinedRestart restarts the controllers while a route is served in an earlier revision.
-func (s *schedule) testQuarantinedRestart() bool {
+// testHeldRestart restarts the controllers while a route is served in an earlier revision.
+func (s *schedule) testHeldRestart() bool {
 	s.must(s.setRoute(tenantKeys[0], routeV1))
 	if !s.repair() {
 		return false
@@ -159,12 +155,12 @@ func (s *schedule) testStaleFollower() bool {
 	}
 	s.held = func(i *item) bool { return i.process != leader.name && strings.Contains(i.key, " event "+stalled) }
 	s.must(s.setRoute(tenantKeys[0], []string{routeV1, deleted}[s.livenessRNG.IntN(2)]))
-	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+	s.editTemplate(inputsGood)
 	if !s.converge(s.convergenceProblem) {
 		return false
 	}
-	s.serving.frozen = s.leases.intent().PlanID
-	defer func() { s.serving.frozen = "" }()
+	s.losses.frozen = s.leases.intent().PlanID
+	defer func() { s.losses.frozen = "" }()
 	s.must(s.stopNamed(leader.name))
 	s.settleUntil(func() bool { return s.leases.claimant != leader.name })
 	s.deliver(s.profile.checkDuration+restTime, never)
@@ -196,20 +192,26 @@ func (s *schedule) testBrokenTemplate() bool {
 	return len(s.currentViolations()) == 0
 }
 
-// testQuota lets the leader deploy a template that it cannot store. Its successor finds a typo and
-// changed objects. It must neither use an older template nor remove a route.
-func (s *schedule) testQuota() bool {
+// testUnwritableStore lets the leader deploy inputs while the quota for Secrets is full or writing them hangs. Its
+// successor finds a typo and changed objects. It must neither use older inputs nor remove a route.
+func (s *schedule) testUnwritableStore() bool {
 	if !s.repair() {
 		return false
 	}
-	s.note("the template cannot be stored")
-	s.quotaExceeded = true
-	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+	s.note("the inputs cannot be stored")
+	if s.livenessRNG.IntN(2) == 0 {
+		s.quotaFull.Store(true)
+	} else {
+		s.held = func(i *item) bool { return i.component == componentInputs && i.class == classWrite }
+	}
+	s.must(s.setRoute(tenantKeys[0], routeV1))
+	s.editTemplate(inputsGood)
 	deployed := s.converge(func() string {
 		plan := s.leases.intent().PlanID
 		return cmp.Or(s.staleInput(plan), s.podNotRunning(plan))
 	})
-	s.quotaExceeded = false
+	s.quotaFull.Store(false)
+	s.held = nil
 	if !deployed {
 		return false
 	}
@@ -229,86 +231,44 @@ func (s *schedule) testRecreation() bool {
 	return s.rest()
 }
 
-// testLocalDeletion breaks a route by deleting an object in its own namespace. Only that route may
-// be affected.
-func (s *schedule) testLocalDeletion() bool {
-	s.must(s.setRoute("n0/t0", routeLocal))
+// testHeldDeletion deletes a ConfigMap that a route needs, before or during a change of leader. The deletion must be
+// held, and other changes must continue.
+func (s *schedule) testHeldDeletion() bool {
+	s.must(errors.Join(s.setRoute("n0/t0", routeShared), s.setRoute("n0/t1", routeLocal)))
 	if !s.repair() {
 		return false
 	}
-	s.note("a deletion breaks its own namespace")
-	s.must(errors.Join(s.setRoute(settingsKey("n0/t0"), deleted), s.changeEndpoint("")))
-	return s.rest()
+	s.note("a required object is deleted")
+	s.must(s.setRoute([]string{sharedKey, settingsKey("n0/t1")}[s.livenessRNG.IntN(2)], deleted))
+	s.crashLeaderAfter(s.livenessRNG.IntN(maxCanaryDeliveries))
+	s.must(errors.Join(s.setRoute("n1/t0", routeV1), s.changeEndpoint("")))
+	return s.rest() && s.converge(s.deploymentProblem)
 }
 
-// testSharedDeletion breaks a route by deleting an object in another namespace, while a second
-// route in the first route's namespace becomes invalid or is deleted. The first route must still be
-// served.
-func (s *schedule) testSharedDeletion() bool {
-	s.must(s.setRoute("n0/t0", routeShared))
+// testRevocationWhileBlocked blocks the leader by deleting a Secret that another namespace needs. The report must name
+// the changes that wait. A new Secret of that name ends the outage, and must not get the deleted certificate.
+func (s *schedule) testRevocationWhileBlocked() bool {
+	s.must(errors.Join(s.renew(renewalValid), s.setRoute("n0/t0", routeKeyed)))
 	if !s.repair() {
 		return false
 	}
-	s.note("a shared object is deleted")
-	change := func() {
-		s.must(errors.Join(s.setRoute(sharedKey, deleted), s.setRoute("n0/t1", []string{routeBad, deleted}[s.livenessRNG.IntN(2)])))
-	}
+	s.note("a required Secret is deleted")
+	s.must(errors.Join(s.renew(deleted), s.setRoute("n1/t0", routeV1)))
 	if s.livenessRNG.IntN(2) == 0 {
-		s.restartControllers(change)
-	} else {
-		change()
+		s.restartControllers(func() {})
 	}
-	return s.rest()
-}
-
-// testSearch makes all tenants invalid at once. The search must end although the listed servers keep
-// changing, and those changes must then arrive.
-func (s *schedule) testSearch() bool {
-	// The term may be new, so make the leader deploy first.
-	s.must(s.changeEndpoint(""))
-	if !s.repair() {
-		return false
-	}
-	s.note("endpoint churn during a search")
-	s.setCheckDuration(slowCheck)
-	for _, key := range tenantKeys {
-		s.must(s.setRoute(key, routeBad))
-	}
-	first := s.endpoint
-	began := time.Now()
-	s.churning = true
-	s.endpointChanged = began
-	s.settle(takeoverLimit, func() bool {
-		due := first + int((time.Since(began)-maxSearchDelay)/churnInterval)
-		if o := s.output(s.proxies()[0].runningPlan()); o.endpoint < due {
-			s.violate(invariantSearch, "endpoint %d did not arrive within %s during a search; the pod has %v", due, maxSearchDelay, o)
+	reported := s.rest() && s.converge(func() string {
+		if waiting := fmt.Sprint(s.leases.report.Waiting); !strings.Contains(waiting, secretKey) || !strings.Contains(waiting, "n1/t0") {
+			return "the report names these waiting changes: " + waiting
 		}
-		return due > first+1
+		return ""
 	})
-	s.churning = false
-	defer s.setCheckDuration(s.profile.checkDuration)
-	return s.rest()
+	s.losses.revoked = s.objects.current(secretKey).serial
+	return reported && s.runRenewal(renewalMalformed, false)
 }
 
 func (s *schedule) setCheckDuration(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkDuration = d
-}
-
-// testConflict lets a new leader find two new objects that conflict. It must serve the older one.
-func (s *schedule) testConflict() bool {
-	// After a restore, resourceVersions no longer show what has changed.
-	if !s.repair() || s.restored {
-		return len(s.currentViolations()) == 0
-	}
-	s.note("conflict between leaders")
-	s.restartControllers(func() { s.must(s.createConflict("")) })
-	if !s.rest() {
-		return false
-	}
-	if o := s.output(s.leases.intent().PlanID); o.tenants[olderTenant] != s.objects.current(olderTenant) {
-		s.violate(invariantLiveness, "%s was created before %s, which conflicts with it, but the output is %v", olderTenant, newerTenant, o)
-	}
-	return len(s.currentViolations()) == 0
 }

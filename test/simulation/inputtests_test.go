@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -57,11 +58,11 @@ func TestLeaderChange_StaleCachesAreNotRendered(t *testing.T) {
 }
 
 func TestLeaderChange_UnstoredTemplateRemovesNoRoute(t *testing.T) {
-	runConverged(t, false, (*schedule).testQuota)
+	runConverged(t, false, (*schedule).testUnwritableStore)
 }
 
-func TestLeaderChange_QuarantinedRouteStays(t *testing.T) {
-	runConverged(t, false, (*schedule).testQuarantinedRestart)
+func TestLeaderChange_HeldRouteStays(t *testing.T) {
+	runConverged(t, false, (*schedule).testHeldRestart)
 }
 
 func TestInputSecrets_LostOnesAreRewritten(t *testing.T) {
@@ -76,22 +77,48 @@ func TestRecreation_DeletedRouteIsNotServed(t *testing.T) {
 	runConverged(t, false, (*schedule).testRecreation)
 }
 
-func TestLocalDeletion_BlocksNoOtherNamespace(t *testing.T) {
-	runConverged(t, false, (*schedule).testLocalDeletion)
+func runWithCertificates(t *testing.T, seed uint64, test func(*schedule) bool) {
+	t.Helper()
+	p := directedProfile(false)
+	p.certificates = true
+	runProfile(t, seed, p, test)
 }
 
-func TestLeaderChange_OlderObjectWinsConflict(t *testing.T) {
-	runConverged(t, false, (*schedule).testConflict)
+func TestSecretDeletion_HarmsOnlyItsNamespace(t *testing.T) {
+	runWithCertificates(t, 0, func(s *schedule) bool {
+		s.must(errors.Join(s.setRoute("n0/t0", routeV1), s.setRoute("n0/t1", routeV1), s.setRoute("n1/t0", routeKeyed)))
+		return s.rest() && s.runRenewal(deleted, false) && s.converge(s.deploymentProblem)
+	})
 }
 
-func TestSharedDeletion_RemovesNoRoute(t *testing.T) {
-	runConverged(t, false, (*schedule).testSharedDeletion)
+func TestSecretDeletion_IsReportedWhileBlocked(t *testing.T) {
+	for seed := range uint64(4) {
+		runWithCertificates(t, seed, (*schedule).testRevocationWhileBlocked)
+	}
+}
+
+func TestInstallation_UnloadableInputsAreRepairedWithoutRestart(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		p := directedProfile(strict)
+		p.warmStart = false
+		runProfile(t, 0, p, func(s *schedule) bool {
+			s.must(s.setInputState(inputsUnloadable))
+			for _, pod := range s.podNames() {
+				s.removePod(pod)
+			}
+			s.deliver(restTime, never)
+			s.addPod()
+			s.addPod()
+			s.deliver(20*time.Second, never)
+			return s.rest()
+		})
+	}
+}
+
+func TestHeldDeletion_RemovesNoRoute(t *testing.T) {
+	runConverged(t, false, (*schedule).testHeldDeletion)
 }
 
 func TestEndpoints_ArriveUnderBrokenTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testBrokenTemplate)
-}
-
-func TestEndpoints_ArriveDuringSearch(t *testing.T) {
-	runConverged(t, false, (*schedule).testSearch)
 }

@@ -34,8 +34,8 @@ type leaseHistory struct {
 	w        *world
 	election fencing.ElectionLease
 	intents  []recordedIntent
-	// rehearsal is the most recently stored result of the leader's dry run of recovery.
-	rehearsal *fencing.Rehearsal
+	// report is the last report that a leader has stored.
+	report fleetstatus.Report
 	// author is the process that recorded the intended output under the current claim.
 	author string
 	// claimant is the process that made the current claim.
@@ -75,7 +75,7 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		}
 		h.topEpoch = h.election.Epoch
 	case reportName:
-		h.rehearsal = fleetstatus.ReportOf(lease).Rehearsal
+		h.report = *fleetstatus.ReportOf(lease)
 	case retainedName:
 		if gone {
 			h.intents = append(h.intents, recordedIntent{})
@@ -84,7 +84,8 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		intent := convert.RetainedLease(lease).Intent.Intent
 		h.checkRecord(c.Client, intent)
 		held := h.election.Holder == intent.Holder && h.election.Epoch == intent.Epoch
-		h.intents = append(h.intents, recordedIntent{intent: intent, held: held})
+		withoutCheckpoint := intent.Claim != h.intent().Claim && !h.w.isRecoverable(intent)
+		h.intents = append(h.intents, recordedIntent{intent: intent, held: held, withoutCheckpoint: withoutCheckpoint})
 	}
 }
 

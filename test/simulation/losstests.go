@@ -11,12 +11,11 @@ import (
 const maxDelayByOthers = 30 * time.Second
 
 // maxDelayByTimeouts replaces maxDelayByOthers while the check of
-// another object hangs. The leader bisects after two timeouts, and may need three more to separate
-// three objects.
-const maxDelayByTimeouts = 5*checkTimeout + maxDelayByOthers
+// another object hangs. Each split of its batch costs a timeout, and so does a retry.
+const maxDelayByTimeouts = 3*checkTimeout + maxDelayByOthers
 
 // testWrongClass changes the template so that it selects no tenant. The checkers require that it is
-// refused outside strict mode, also by a leader that does not know the last known good template.
+// refused outside strict mode, also by a leader that does not know the proven template.
 func (s *schedule) testWrongClass() bool {
 	s.must(errors.Join(s.setRoute("n0/t0", routeV1), s.setRoute("n1/t0", routeV1)))
 	if !s.repair() {
@@ -112,7 +111,7 @@ func disturbances() []disturbance {
 	}
 }
 
-// testIsolation checks invariant 13 with a random disturbance.
+// testIsolation checks invariant 11 with a random disturbance.
 func (s *schedule) testIsolation() bool {
 	all := disturbances()
 	return s.runIsolation(all[s.livenessRNG.IntN(len(all))])
@@ -151,7 +150,7 @@ func (s *schedule) runIsolation(d disturbance) bool {
 			limit = maxDelayByTimeouts
 		}
 		if !s.settle(limit, func() bool { return s.podBehindOn("n0/t0", "n0/t1") == "" }) {
-			s.violate(invariantIsolation, "%s in n1 delayed a change in n0 for more than %s: %s", d.name, limit, s.podBehindOn("n0/t0", "n0/t1"))
+			s.violate(invariantSearch, "%s in n1 delayed a change in n0 for more than %s: %s", d.name, limit, s.podBehindOn("n0/t0", "n0/t1"))
 		}
 		if len(s.currentViolations()) > 0 {
 			return false
@@ -163,7 +162,7 @@ func (s *schedule) runIsolation(d disturbance) bool {
 // podBehindOn describes a pod that lacks the current endpoints or the current revision of one of the
 // tenants, or returns "".
 func (s *schedule) podBehindOn(keys ...string) string {
-	routes := s.objects.routes()
+	routes := s.objects.existing()
 	for _, a := range s.proxies() {
 		o := s.output(a.runningPlan())
 		if o == nil || s.staleEndpoints(o) != "" || slices.ContainsFunc(keys, func(key string) bool { return o.tenants[key] != routes[key] }) {

@@ -7,12 +7,10 @@ import (
 )
 
 func TestRenewal_UnusableCertificateKeepsServedOne(t *testing.T) {
-	for _, content := range []string{renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed} {
+	for _, content := range []string{renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed, renewalRecreated} {
 		for _, betweenLeaders := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, between leaders %t", content, betweenLeaders), func(t *testing.T) {
-				p := directedProfile(false)
-				p.certificates = true
-				runProfile(t, 0, p, func(s *schedule) bool {
+				runWithCertificates(t, 0, func(s *schedule) bool {
 					return s.runRenewal(content, betweenLeaders) && s.testRestart() && s.runRenewal(deleted, false)
 				})
 			})
@@ -46,12 +44,12 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testOverriddenTemplate)
 }
 
-func TestOverride_RemovesTheBackendThatTheRefusalNames(t *testing.T) {
-	runSeed(t, 0, false, func(s *schedule) bool { return s.runLargeTypo(true) && s.runOverride() })
-}
+
 
 func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
-	runConverged(t, false, (*schedule).testSpentOverride)
+	for seed := range uint64(4) {
+		runWithCertificates(t, seed, (*schedule).testSpentOverride)
+	}
 }
 
 func TestLeaderChange_InvalidChangeHarmsOnlyItsOwner(t *testing.T) {
@@ -64,7 +62,7 @@ func TestLeaderChange_InvalidChangeHarmsOnlyItsOwner(t *testing.T) {
 func TestTimeouts_RejectNothing(t *testing.T) {
 	runSeed(t, 0, false, func(s *schedule) bool {
 		s.must(s.hangChecks("3"))
-		s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+		s.editTemplate(inputsGood)
 		if !s.rest() {
 			return false
 		}
@@ -73,11 +71,9 @@ func TestTimeouts_RejectNothing(t *testing.T) {
 	})
 }
 
-// The renewal has no checkpoint yet, so the new leader can only take it from the Secret that it holds back.
+// The renewal has no checkpoint yet, so the new leader can only take it from the Secret.
 func TestTimeouts_NewLeaderKeepsServedRenewal(t *testing.T) {
-	p := directedProfile(false)
-	p.certificates = true
-	runProfile(t, 0, p, func(s *schedule) bool {
+	runWithCertificates(t, 0, func(s *schedule) bool {
 		served := s.leases.intent().PlanID
 		s.must(s.renew(renewalValid))
 		s.settleUntil(func() bool {

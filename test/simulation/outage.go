@@ -53,7 +53,7 @@ func (c *latchChecker) onChange(change fakeapi.Change) {
 		return
 	}
 	switch validated.Reason {
-	case string(render.ReasonInputUnavailable), build.ReasonCheckUnknown, core.ReasonLoadFailed, core.ReasonWouldRemoveRoutes:
+	case string(render.ReasonInputUnavailable), build.ReasonCheckUnfinished, core.ReasonLoadFailed, core.ReasonWouldRemoveRoutes:
 		return // These failures can end while the template stays the same.
 	}
 	if template.Spec.Recovery.Strict {

@@ -17,7 +17,7 @@ const routesMap = "routes.map"
 // output describes a rendered output. It is parsed from the files that HAProxy would read, so that
 // the checkers depend neither on the plan nor on the controller's routing table.
 type output struct {
-	// template and tenants are the inputs that the output was rendered from.
+	// template and tenants are the inputs that the output was rendered from. tenants has all ConfigMaps.
 	template inputs
 	tenants  map[string]revision
 	// routes holds the hosts that the map sends to a backend. The host of a tenant is its key.

@@ -3,7 +3,6 @@ package simulation
 import (
 	"errors"
 	"regexp"
-	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,8 +15,8 @@ var overrideCommand = regexp.MustCompile(regexp.QuoteMeta(v1alpha1.AnnotationOve
 
 // override is one use of the override annotation.
 type override struct {
-	// value is the annotation, and refusal the message that offered it.
-	value, refusal string
+	// value is the annotation.
+	value string
 	// template was the newest one at the time, and serial numbers the use among the input changes.
 	template inputs
 	serial   int
@@ -61,23 +60,11 @@ func (s *schedule) override(string) error {
 		return errors.New("the Validated condition offers no override")
 	}
 	s.note("    the override is now %s, for: %s", value, refusal)
-	s.overrides = append(s.overrides, &override{value: value, refusal: refusal, template: s.inputs, serial: s.serial})
+	s.overrides = append(s.overrides, &override{value: value, template: s.inputs, serial: s.serial})
 	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) {
 		metav1.SetMetaDataAnnotation(&t.ObjectMeta, v1alpha1.AnnotationOverride, value)
 	})
 	return nil
-}
-
-// confirmDeletions overrides the refusal of a good template by a leader that charges it with the
-// removals of tenants, as the operator would.
-func (s *schedule) confirmDeletions() {
-	if s.inputs.state != inputsGood || !s.isChargedWithLosses() {
-		return
-	}
-	value := s.offeredOverride()
-	if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
-		s.must(s.override(""))
-	}
 }
 
 // runOverride waits for a refusal, overrides it, and waits until the newest template is deployed.
@@ -111,25 +98,11 @@ func (s *schedule) testOverriddenTemplate() bool {
 	return s.rest() && s.runOverride()
 }
 
-// testSpentOverride overrides the loss of a route, and leaves the annotation in place. It must not
-// permit the same loss again, even under a new leader.
+// testSpentOverride overrides the loss of a route that needs a deleted Secret, and leaves the annotation in place. It
+// must not permit the same loss again, even under a new leader.
 func (s *schedule) testSpentOverride() bool {
-	s.must(s.setRoute("n0/t0", routeShared))
-	if !s.repair() {
-		return false
-	}
+	s.must(errors.Join(s.renew(renewalValid), s.setRoute("n0/t0", routeKeyed)))
 	s.note("the same refusal after an override")
-	s.must(s.setRoute(sharedKey, deleted))
-	if !s.rest() || !s.runOverride() {
-		return false
-	}
-	s.must(s.changeEndpoint(""))
-	if !s.repair() {
-		return false
-	}
-	if s.livenessRNG.IntN(2) == 0 {
-		s.restartControllers(func() {})
-	}
-	s.must(s.setRoute(sharedKey, deleted))
-	return s.rest()
+	return s.repair() && s.runRenewal(deleted, false) && s.runOverride() &&
+		s.runRenewal(renewalValid, false) && s.runRenewal(deleted, s.livenessRNG.IntN(2) == 0)
 }

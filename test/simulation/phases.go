@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"maps"
 	"slices"
 	"time"
 )
@@ -14,6 +13,7 @@ import (
 func (s *schedule) runLivenessPhase() {
 	s.note("faults stop")
 	s.crashRecoveryControllers() // the tests below expect that only controllers start pods
+	s.quotaFull.Store(false)
 	s.resumeAll()
 	if s.livenessRNG.IntN(3) == 0 && !s.testRehearsal() {
 		return
@@ -57,8 +57,7 @@ func (s *schedule) runLivenessPhase() {
 // takes too long. It returns false if any invariant was violated.
 func (s *schedule) converge(problem func() string) bool {
 	converged := s.settle(livenessLimit, func() bool {
-		s.editRejectedTemplate()
-		s.confirmDeletions()
+		s.actAsOperator()
 		return problem() == ""
 	})
 	if !converged {
@@ -107,7 +106,7 @@ func (s *schedule) repairDuringRecovery() {
 		return
 	}
 	s.note("repair during recovery")
-	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+	s.editTemplate(inputsGood)
 	s.held = (*item).isRecovery
 	s.deliver(repairLimit, func(bool) bool { return !recovering() })
 	s.held = nil
@@ -123,15 +122,13 @@ func (s *schedule) startOutage() {
 // replaceControllers breaks rendering, crashes all controllers and starts two new ones. It adds a
 // bootstrap pod and returns its agent.
 //
-// In the default mode, a broken template blocks rendering only if the last known good inputs are
+// In the default mode, a broken template blocks rendering only if the stored inputs are
 // lost too. testRestart and testBrokenTemplate cover the case in which they are not.
 func (s *schedule) replaceControllers() (added *agent) {
 	s.setInputs(inputs{version: s.inputs.version, state: []string{inputsBroken, inputsRefused}[s.step%2]})
 	s.restartControllers(func() {
 		if !s.strict {
-			for _, name := range slices.Sorted(maps.Keys(s.stored.secrets)) {
-				s.must(s.loseInputSecret("delete " + name))
-			}
+			s.loseStoredInputs()
 		}
 		added = s.addPod()
 	})
@@ -143,7 +140,7 @@ func (s *schedule) replaceControllers() (added *agent) {
 // deployment.
 func (s *schedule) changeBeforeStop() {
 	before := s.leases.intent().PlanID
-	s.setInputs(inputs{version: (s.inputs.version + 1) % s.profile.versions, state: inputsGood})
+	s.editTemplate(inputsGood)
 	stages := []func() bool{
 		func() bool { return s.leases.intent().PlanID != before },
 		func() bool { return s.leases.intent().PlanID != before && s.podsWithPlan(s.leases.intent().PlanID) > 0 },

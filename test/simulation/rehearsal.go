@@ -46,7 +46,7 @@ func (s *schedule) testRehearsal() bool {
 		return s.leases.election.Holder != "" && time.Since(since) > rehearsalSettleTime
 	}
 	responded := s.settle(livenessLimit, current)
-	result := s.leases.rehearsal
+	result := s.leases.report.Rehearsal
 	before := s.inputs
 	switch {
 	case len(s.currentViolations()) > 0:

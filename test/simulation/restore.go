@@ -66,7 +66,6 @@ func (s *schedule) restore(how string) error {
 	s.inputState = s.backup.state
 	s.noteMode()
 	s.objects = maps.Clone(s.objects)
-	clear(s.deletedUnder)
 	s.inputsChanged()
 	for _, p := range s.processes {
 		p.disturbed = true
@@ -123,7 +122,7 @@ func (s *schedule) restartFailed() {
 func (h *leaseHistory) onRestore() {
 	h.election = fencing.ElectionLease{}
 	h.topEpoch = 0
-	h.rehearsal = nil
+	h.report = fleetstatus.Report{}
 	h.author = ""
 	now := recordedIntent{restored: true}
 	for _, tree := range h.w.server.Objects("leases") {
@@ -134,7 +133,7 @@ func (h *leaseHistory) onRestore() {
 		case retainedName:
 			now.intent = convert.RetainedLease(lease).Intent.Intent
 		case reportName:
-			h.rehearsal = fleetstatus.ReportOf(lease).Rehearsal
+			h.report = *fleetstatus.ReportOf(lease)
 		}
 	}
 	h.intents = append(h.intents, now)

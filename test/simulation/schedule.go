@@ -93,9 +93,7 @@ type schedule struct {
 	held func(*item) bool
 	// clockAhead is the name of the process whose clock has jumped ahead, if any.
 	clockAhead string
-	// quotaExceeded makes every attempt to create an input Secret fail.
-	quotaExceeded bool
-	// rejectionsEdited counts the changes that editRejectedTemplate has made.
+	// rejectionsEdited counts the changes that actAsOperator has made.
 	rejectionsEdited int
 	// streamedMoves numbers the address of the streamed Service.
 	streamedMoves int
@@ -283,9 +281,6 @@ func (s *schedule) deliver(limit time.Duration, done func(quiet bool) bool) bool
 func (s *schedule) fateOf(i *item) string {
 	if i.process == s.clockAhead && i.target == readElection && !s.process(s.clockAhead).owns(s.leases.election.Holder) {
 		return fateExpired
-	}
-	if s.quotaExceeded && i.component == componentInputs && strings.HasPrefix(i.target, "create ") {
-		return fateDrop
 	}
 	return fateDeliver
 }

@@ -3,9 +3,11 @@ package simulation
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"reflect"
@@ -13,6 +15,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
@@ -21,17 +24,15 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// inputSecretKey is the key of the compressed content in a Secret with last known good inputs.
+// inputSecretKey is the key of the compressed content in a Secret with proven inputs.
 const inputSecretKey = "content.gz"
 
-// inputSecret is a Secret with last known good inputs.
+// inputSecret is a Secret with proven inputs.
 type inputSecret struct {
 	// reference is the SHA-256 of the content. It is empty if the content is damaged.
 	reference string
-	// revisions are the references that a quarantine list contains.
-	revisions map[string]string
-	// defaultMode is true unless the content is a template in strict mode.
-	defaultMode bool
+	// pieces are the references in an index.
+	pieces []string
 }
 
 // storedInputsChecker checks that the Secrets that the intent references exist, and that a claim
@@ -44,15 +45,13 @@ type storedInputsChecker struct {
 	// tampered holds the references of the Secrets that a fault has deleted.
 	tampered map[string]bool
 	intent   fencing.Intent
-	// complete is false if the current leader may have started without all of the stored inputs.
-	complete bool
-	// lostInTerm is true if the inputs were incomplete at any time since the current claim.
-	lostInTerm bool
-	// warmClaim is the claim of the last term that is known to have accepted an output.
-	warmClaim string
+	// incomplete is true if the inputs were incomplete at any time since the current claim.
+	incomplete bool
+	// provenBy is the claim of the last term whose own output a pod has loaded.
+	provenBy string
 }
 
-// isFileSecret reports whether a Secret stores a file of an output, as opposed to last known good
+// isFileSecret reports whether a Secret stores a file of an output, as opposed to proven
 // inputs or the signing key.
 func isFileSecret(raw []byte) bool {
 	return decode[corev1.Secret](raw).Labels[v1alpha1.LabelType] != ""
@@ -68,25 +67,15 @@ func parseInputSecret(raw []byte) inputSecret {
 		return inputSecret{}
 	}
 	content, err := io.ReadAll(r)
-	var list struct {
-		Revisions map[string]string
-		Recovery  v1alpha1.RecoverySettings
-	}
-	if err != nil || json.Unmarshal(content, &list) != nil {
+	if err != nil {
 		return inputSecret{}
 	}
 	sum := sha256.Sum256(content)
-	return inputSecret{hex.EncodeToString(sum[:]), list.Revisions, !list.Recovery.Strict}
-}
-
-// secretOf returns the Secret with a reference, or the zero value.
-func (c *storedInputsChecker) secretOf(reference string) inputSecret {
-	for _, secret := range c.secrets {
-		if secret.reference == reference {
-			return secret
-		}
+	secret := inputSecret{reference: hex.EncodeToString(sum[:])}
+	if json.Unmarshal(content, &secret.pieces) != nil {
+		secret.pieces = nil
 	}
-	return inputSecret{}
+	return secret
 }
 
 func (c *storedInputsChecker) onChange(change fakeapi.Change) {
@@ -101,15 +90,13 @@ func (c *storedInputsChecker) onChange(change fakeapi.Change) {
 func (c *storedInputsChecker) changedSecret(change fakeapi.Change) {
 	if change.Type != "DELETED" {
 		c.secrets[change.Name] = parseInputSecret(change.JSON)
-		c.complete = c.complete || change.Client == c.w.leases.claimant && c.isStored()
 		return
 	}
 	reference := c.secrets[change.Name].reference
 	delete(c.secrets, change.Name)
 	if change.Client == fakeapi.Admin {
-		c.lostInTerm = true
+		c.incomplete = true
 		c.tampered[reference] = true
-		c.complete = false
 	} else if slices.Contains(c.missing(), reference) && !c.w.restored {
 		c.w.violate(invariantInputs, "%s deleted Secret %s, which the intent references", change.Client, change.Name)
 	}
@@ -122,9 +109,9 @@ func (c *storedInputsChecker) changedIntent(process string) {
 	changed := !reflect.DeepEqual(before.Inputs, next.Inputs)
 	switch {
 	case next.Claim == "":
-		c.complete = false
+		c.incomplete = true
 	case next.Claim != before.Claim:
-		c.lostInTerm = !c.isStored()
+		c.incomplete = !c.isStored()
 		if changed && next.PlanID == before.PlanID {
 			c.w.violate(invariantInputs, "%s claimed the retained-state Lease with the inputs %+v instead of preserving %+v", process, next.Inputs, before.Inputs)
 		}
@@ -134,53 +121,51 @@ func (c *storedInputsChecker) changedIntent(process string) {
 				c.w.violate(invariantInputs, "%s recorded the reference %s, which no Secret has", process, reference)
 			}
 		}
-		c.complete = c.isStored()
-		c.warmClaim = next.Claim
-	case before.HMAC == "" && next.HMAC != "":
-		c.complete = c.isStored()
 	}
 }
 
 func (c *storedInputsChecker) onLoad(l load) {
 	if l.token.RenderSeq > 0 && !l.canary && l.term == c.intent.Claim {
-		c.warmClaim = l.term
+		c.provenBy = l.term
 	}
 }
 
 // missing returns the intent's references that have no intact Secret.
 func (c *storedInputsChecker) missing() []string {
-	wanted := []string{c.intent.Inputs.Template, c.intent.Inputs.Quarantine}
+	wanted := []string{c.intent.Inputs.Template, c.intent.Inputs.Index}
+	if proven := c.intent.Inputs.Proven; proven != nil {
+		wanted = append(wanted, proven.Template, proven.Index)
+	}
 	found := map[string]bool{"": true}
 	for _, secret := range c.secrets {
 		found[secret.reference] = true
-		if secret.reference == c.intent.Inputs.Quarantine {
-			wanted = slices.AppendSeq(wanted, maps.Values(secret.revisions))
+		if slices.Contains(wanted, secret.reference) {
+			wanted = append(wanted, secret.pieces...)
 		}
 	}
 	return slices.DeleteFunc(wanted, func(reference string) bool { return found[reference] })
 }
 
-// isStored reports whether a new leader could restore all last known good inputs. That requires a signed intent.
+// isStored reports whether a new leader could restore all proven inputs. That requires a signed intent.
 func (c *storedInputsChecker) isStored() bool {
-	return c.intent.HMAC != "" && c.intent.Inputs.Template != "" && c.intent.Inputs.ResourceVersions != nil && len(c.missing()) == 0
+	return c.intent.HMAC != "" && c.intent.Inputs.Template != "" && c.intent.Inputs.Index != "" && len(c.missing()) == 0
 }
 
-// isLost reports whether the current leader may lack the last known good inputs.
+// isLost reports whether the current leader may lack the proven inputs.
 func (c *storedInputsChecker) isLost() bool {
-	return !c.complete && c.warmClaim != c.intent.Claim || c.intent.Claim == ""
+	return c.incomplete && c.provenBy != c.intent.Claim || c.intent.Claim == ""
 }
 
 func (c *storedInputsChecker) onRestore() {
 	clear(c.secrets)
-	c.lostInTerm = true
+	c.incomplete = true
 	for _, tree := range c.w.server.Objects(resourceSecrets) {
 		if raw := encode(tree); isInputSecret(raw) {
 			c.secrets[decode[corev1.Secret](raw).Name] = parseInputSecret(raw)
 		}
 	}
 	c.intent = c.w.leases.intent()
-	c.complete = false
-	c.warmClaim = ""
+	c.provenBy = ""
 }
 
 // inputSecretFaults returns the subjects of the "lose inputs" fault: "delete NAME" or "damage NAME".
@@ -208,6 +193,24 @@ func (s *schedule) loseInputSecret(subject string) error {
 	secret.Data[inputSecretKey] = []byte("damaged")
 	_, err = client.Create(ctx, secret, metav1.CreateOptions{})
 	return err
+}
+
+func (s *schedule) loseStoredInputs() {
+	for _, name := range slices.Sorted(maps.Keys(s.stored.secrets)) {
+		s.must(s.loseInputSecret("delete " + name))
+	}
+}
+
+func (s *schedule) toggleQuota(string) error {
+	s.quotaFull.Store(!s.quotaFull.Load())
+	return nil
+}
+
+func (w *world) enforceQuota(_ context.Context, c fakeapi.Call) error {
+	if w.quotaFull.Load() && c.Verb == "create" && c.Resource == resourceSecrets && c.Client != fakeapi.Admin {
+		return apierrors.NewForbidden(corev1.Resource(resourceSecrets), c.Name, errors.New("exceeded quota"))
+	}
+	return nil
 }
 
 // installSigningKey stores a fixed key, so that signatures are the same in every run of a schedule.

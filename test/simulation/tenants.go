@@ -3,15 +3,11 @@ package simulation
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/holdfast-project/holdfast/internal/fencing"
 )
 
 // A tenant is a watched ConfigMap that describes one route. Its key is "namespace/name". The value
@@ -26,6 +22,8 @@ const (
 	routeLocal  = "local"
 	routeShared = "shared"
 	routeLegacy = "legacy" // Invalid after HAProxy was upgraded.
+	// routeKeyed needs the Secret, in schedules with certificates.
+	routeKeyed = "keyed"
 	// routeDormant has no effect while holderKey exists, and is invalid otherwise.
 	routeDormant = "dormant"
 	// routeUnloadable passes HAProxy's check, but no pod can load it, like a port that is in use.
@@ -43,7 +41,8 @@ const (
 var (
 	tenantKeys     = []string{"n0/t0", "n0/t1", "n1/t0", "n1/t1"}
 	dependencyKeys = []string{"n0/settings", "n1/settings", sharedKey, holderKey}
-	validRoutes    = []string{routeV1, routeV2, routeLocal, routeShared, routeLegacy}
+	validRoutes    = []string{routeV1, routeV2, routeLocal, routeShared, routeLegacy, routeKeyed}
+	configMapKeys  = slices.Concat(tenantKeys, dependencyKeys)
 )
 
 func settingsKey(tenant string) string {
@@ -84,27 +83,28 @@ func (o objects) after(key string, serial int) []revision {
 	return slices.DeleteFunc(slices.Clone(o[key]), func(r revision) bool { return r.serial <= serial })
 }
 
-// routes returns the current revision of each tenant that exists.
-func (o objects) routes() map[string]revision {
-	routes := map[string]revision{}
-	for _, key := range tenantKeys {
+// existing returns the current revision of each ConfigMap that exists.
+func (o objects) existing() map[string]revision {
+	revisions := map[string]revision{}
+	for _, key := range configMapKeys {
 		if o.exists(key) {
-			routes[key] = o.current(key)
+			revisions[key] = o.current(key)
 		}
 	}
-	return routes
+	return revisions
 }
 
-// isValid reports whether a template renders the tenants to an output that HAProxy accepts and loads
+// isValid reports whether a template renders the ConfigMaps to an output that HAProxy accepts and loads
 // now. It does not consider the endpoints.
 func (w *world) isValid(template inputs, tenants map[string]revision) bool {
+	has := func(key string) bool { return !isDeletion(tenants[key]) }
 	used := map[string]bool{}
 	for key, r := range tenants {
-		if template.ignores(r.route) || r.route == routeDormant && w.objects.exists(holderKey) {
+		if isDeletion(r) || r.route == noRoute || template.ignores(r.route) || r.route == routeDormant && has(holderKey) {
 			continue
 		}
 		used[r.route] = true
-		if template.breaks(r.route) || r.route == routeLocal && !w.objects.exists(settingsKey(key)) {
+		if template.breaks(r.route) || r.route == routeLocal && !has(settingsKey(key)) {
 			return false
 		}
 	}
@@ -112,7 +112,8 @@ func (w *world) isValid(template inputs, tenants map[string]revision) bool {
 	case template.state == inputsBroken, template.state == inputsRefused, template.state == inputsUnloadable:
 	case used[routeBad], used[routeDormant], used[routeUnloadable], used[routeSlow]:
 	case used[routeLeft] && used[routeRight]:
-	case used[routeShared] && !w.objects.exists(sharedKey):
+	case used[routeShared] && !has(sharedKey):
+	case used[routeKeyed] && w.profile.certificates && !w.objects.exists(secretKey):
 	case used[routeLegacy] && w.upgraded > 0:
 	default:
 		return true
@@ -169,38 +170,13 @@ func (s *schedule) setRoute(key, route string) error {
 	var err error
 	switch {
 	case route == deleted:
-		s.deletedUnder[key] = s.stored.warmClaim
 		err = client.Delete(ctx, name, metav1.DeleteOptions{})
 	case existed:
-		object, err = client.Update(ctx, object, metav1.UpdateOptions{})
+		_, err = client.Update(ctx, object, metav1.UpdateOptions{})
 	default:
-		object, err = client.Create(ctx, object, metav1.CreateOptions{})
+		_, err = client.Create(ctx, object, metav1.CreateOptions{})
 	}
-	if err != nil || route == deleted {
-		return err
-	}
-	version, err := strconv.ParseUint(object.ResourceVersion, 10, 64)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.resourceVersions[serial] = version
 	return err
-}
-
-// isProven reports whether the resourceVersions of an intent cover a revision of a tenant.
-func (w *world) isProven(r revision, intent fencing.Intent) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.resourceVersions[r.serial] <= intent.Inputs.ResourceVersions["tenants"]
-}
-
-// unprovenTenant describes a tenant that a new leader would take for changed, or returns "".
-func (w *world) unprovenTenant() string {
-	for _, key := range tenantKeys {
-		if !w.restored && !w.isProven(w.objects.current(key), w.leases.intent()) {
-			return "the intent's resourceVersions do not cover " + key
-		}
-	}
-	return ""
 }
 
 // addRevision notes a change of an object, and returns the serial number of the new revision.
@@ -219,14 +195,9 @@ func (s *schedule) toggleDependency(key string) error {
 	return s.setRoute(key, noRoute)
 }
 
-// The "conflict" fault creates these tenants in this order, which is not the order of their keys.
-const olderTenant, newerTenant = "n1/t0", "n0/t1"
-
 // createConflict recreates two tenants in different namespaces with routes that conflict.
 func (s *schedule) createConflict(string) error {
-	return errors.Join(
-		s.setRoute(olderTenant, deleted), s.setRoute(newerTenant, deleted),
-		s.setRoute(olderTenant, routeLeft), s.setRoute(newerTenant, routeRight))
+	return errors.Join(s.setRoute("n1/t0", deleted), s.setRoute("n0/t1", deleted), s.setRoute("n1/t0", routeLeft), s.setRoute("n0/t1", routeRight))
 }
 
 // repairObjects does what the owners of the objects would do: it recreates deleted dependencies and
@@ -240,10 +211,15 @@ func (s *schedule) repairObjects() {
 			s.must(s.setRoute(key, noRoute))
 		}
 	}
-	routes := s.objects.routes()
-	for _, key := range slices.Sorted(maps.Keys(routes)) {
-		if routes[key].route == routeRight || routes[key].route == routeDormant || !s.isValid(inputs{state: inputsGood}, map[string]revision{key: routes[key]}) {
+	for _, key := range tenantKeys {
+		switch r := s.objects.current(key); r.route {
+		case routeLocal, routeShared:
+		case routeRight:
 			s.must(s.setRoute(key, routeV1))
+		default:
+			if !s.isValid(inputs{state: inputsGood}, map[string]revision{key: r}) {
+				s.must(s.setRoute(key, routeV1))
+			}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,11 +76,8 @@ type world struct {
 	// serial is the serial number of the last input change, and upgraded that of the HAProxy
 	// upgrade, if any.
 	serial, upgraded int
-	// deletedUnder maps each deleted object to the claim of the term that is known to have seen the
-	// deletion.
-	deletedUnder map[string]string
-	// resourceVersions holds those of the tenants' revisions, by serial number.
-	resourceVersions map[int]uint64
+	// quotaFull makes the API server refuse the Secrets that controllers create.
+	quotaFull atomic.Bool
 	// outputs is keyed by plan ID.
 	outputs map[string]*output
 	// checks counts the configuration checks since the last input change. lastActivity is the time
@@ -89,10 +87,8 @@ type world struct {
 	checkDuration time.Duration
 	// hangingChecks is the number of upcoming checks that time out.
 	hangingChecks int
-	// timedOut holds the tenants of the outputs whose checks have timed out.
-	timedOut []revision
-	repaired time.Time // When the inputs were last repaired.
-	profile  profile
+	repaired      time.Time // When the inputs were last repaired.
+	profile       profile
 	// step counts decisions and deliveries.
 	step       int
 	violations []string
@@ -100,7 +96,6 @@ type world struct {
 	leases     *leaseHistory
 	pointers   *pointerChecker
 	drains     *drainChecker
-	serving    *servingChecker
 	losses     *lossChecker
 	stored     *storedInputsChecker
 	verdicts   *verdictChecker
@@ -110,6 +105,8 @@ type world struct {
 // inputState describes the inputs in the store.
 type inputState struct {
 	inputs inputs
+	// templateHash is the reference that an intent has to the newest template.
+	templateHash string
 	// strict is spec.recovery.strict.
 	strict  bool
 	objects objects
@@ -124,13 +121,12 @@ func newWorld(t testing.TB, verbose bool) *world {
 	w := &world{
 		t: t, server: fakeapi.New(fakeapi.Options{TrackFromApply: true}), network: newNetwork(), verbose: verbose,
 		history: history{start: time.Now()}, fleet: map[string]*agent{}, starts: map[string]int{},
-		inputState: inputState{objects: objects{}}, deletedUnder: map[string]string{}, outputs: map[string]*output{},
-		resourceVersions: map[int]uint64{},
+		inputState: inputState{objects: objects{}}, outputs: map[string]*output{},
 	}
 	w.core = kubernetes.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
 	w.haptic = versioned.NewForConfigOrDie(w.server.Config(fakeapi.Admin))
 	w.installSigningKey()
-	w.server.Hooks(fakeapi.Hooks{Event: w.parkEvent})
+	w.server.Hooks(fakeapi.Hooks{Before: w.enforceQuota, Event: w.parkEvent})
 	w.checkers = newCheckers(w)
 	w.server.Observe(w.onChange)
 	w.network.onSend = w.onSend
@@ -198,11 +194,11 @@ func leaseText(c fakeapi.Change) string {
 		return fmt.Sprintf(": holder %q epoch %d", l.Holder, l.Epoch)
 	}
 	if r := fleetstatus.ReportOf(lease); r != nil {
-		return fmt.Sprintf(": rendering %s serving %s generation %s", r.Rendering.Reason, r.Serving.Reason, r.InUse.Reason)
+		return fmt.Sprintf(": rendering %s serving %s generation %s held %v waiting %v: %s", r.Rendering.Reason, r.Serving.Reason, r.InUse.Reason, r.Held, r.Waiting, r.Rendering.Message)
 	}
 	r := convert.RetainedLease(lease).Intent.Intent
-	return fmt.Sprintf(": epoch %d plan %s holder %s active %v template %.6s quarantine %.6s versions %v canary %+v",
-		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Quarantine, r.Inputs.ResourceVersions, r.Canary)
+	return fmt.Sprintf(": epoch %d plan %s holder %s active %v template %.6s index %.6s unproven %t canary %+v",
+		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Index, r.Inputs.Proven != nil, r.Canary)
 }
 
 // onSend passes a request to the checkers. It needs a lock, because a process can send concurrent

@@ -4,7 +4,7 @@ pods: 2
 steps:
 - until: rest
 - fault: outage
-- when: "fleet get leases web-leader #2"
+- when: "recovery get leases web-leader #2"
 - fault: overtake
   subject: follower
 - for: 60s

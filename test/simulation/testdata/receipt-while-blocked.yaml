@@ -7,7 +7,10 @@ steps:
 - fault: change inputs
   subject: "1"
 - until: new intent
+- hold: agent apply
 - fault: break inputs
+- for: 2s
+- hold: nothing
 - for: 10s
 - fault: change inputs
   subject: "2"

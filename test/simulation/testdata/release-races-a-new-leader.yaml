@@ -3,12 +3,10 @@ about: A stopping leader's release of the Lease is delayed until another replica
 pods: 1
 steps:
 - until: rest
-- hold: nothing
 - fault: stop
   subject: leader
 - when: election update leases web-leader
-- hold: election update leases web-leader
+- fault: overtake
+  subject: follower
 - for: 5s
-- hold: nothing
-- until: ended
 - until: rest

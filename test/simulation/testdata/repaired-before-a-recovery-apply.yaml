@@ -4,8 +4,8 @@ pods: 2
 steps:
 - until: rest
 - fault: outage
-- when: "fleet get leases web-leader #2"
-- hold: "fleet get leases web-leader #2"
+- when: "recovery get leases web-leader #2"
+- hold: "recovery get leases web-leader #2"
 - fault: change inputs
   subject: "1"
 - until: new intent

@@ -1,0 +1,125 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+)
+
+// staleInput describes an input that is outdated in the plan, or returns "". Every change must be merged, unless it
+// fails on top of the plan's inputs and is reported as held.
+func (s *schedule) staleInput(plan string) string {
+	o := s.output(plan)
+	switch {
+	case o == nil:
+		return fmt.Sprintf("plan %q was never deployed", plan)
+	case !s.isValid(o.template, o.tenants):
+		return fmt.Sprintf("the served output %v is no longer valid", o)
+	case o.template == s.inputs:
+	case s.strict, s.acceptsTemplate(o.tenants) && !s.removesTooMuch(o):
+		return fmt.Sprintf("the template %v is not used in %v", s.inputs, o)
+	case s.heldReason(core.TemplateName) == "":
+		return "the template is neither used nor reported as held"
+	}
+	for _, key := range configMapKeys {
+		was, isUsed := o.tenants[key]
+		switch current := s.objects.existing()[key]; {
+		case current == was:
+		case isUsed && !slices.Contains(s.objects.sinceCreation(key), was) && s.isValidWith(o, key, revision{}):
+			return fmt.Sprintf("the deleted object %s is in %v", key, o)
+		case s.isValidWith(o, key, current):
+			return fmt.Sprintf("the valid object %s %v is not in %v", key, current, o)
+		case s.heldReason(key) == "":
+			return fmt.Sprintf("the change of %s is neither merged nor reported as held", key)
+		}
+	}
+	return cmp.Or(s.staleEndpoints(o), s.staleCertificate(o))
+}
+
+// isValidWith reports whether an output stays valid if one object gets another revision.
+func (w *world) isValidWith(o *output, key string, r revision) bool {
+	changed := maps.Clone(o.tenants)
+	changed[key] = r
+	return w.isValid(o.template, changed)
+}
+
+// heldReason returns the reason with which the leader reports a change as held, or "".
+func (w *world) heldReason(key string) string {
+	for _, held := range w.leases.report.Held {
+		if strings.HasSuffix(held.Input, key) {
+			return held.Reason
+		}
+	}
+	return ""
+}
+
+// acceptsTemplate reports whether the newest template works with the objects and the current endpoints.
+func (s *schedule) acceptsTemplate(objects map[string]revision) bool {
+	return s.isValid(s.inputs, objects) && s.rendersEndpoints(s.inputs) && !s.newestIsRejected()
+}
+
+// removesTooMuch reports whether the gate must refuse the newest template in place of that of the output. The fleet is
+// so small that the percentage allows no more than the single removal that is always allowed.
+func (s *schedule) removesTooMuch(o *output) bool {
+	removed := 0
+	for key, r := range o.tenants {
+		if o.routes[key] && s.inputs.ignores(r.route) {
+			removed++
+		}
+	}
+	return removed > 1 || s.inputs.state == inputsWrongClass && len(o.certificates) > 0
+}
+
+// mayBeBlocked reports whether the leader may have no usable output. That takes a faulty input in the cluster, and
+// proven inputs that cannot be used in its place.
+func (s *schedule) mayBeBlocked() bool {
+	if s.acceptsTemplate(s.objects.existing()) && (s.strict || !s.inputs.ignores(routeV2)) {
+		return false
+	}
+	if !s.leases.intent().HasPlan() && s.counter.Loads == 0 {
+		return !s.acceptsTemplate(nil) // The base of a first installation is the template alone.
+	}
+	return s.baseMayFail()
+}
+
+// baseMayFail reports whether the inputs of the intended output may be lost, forbidden or invalid.
+func (s *schedule) baseMayFail() bool {
+	intent := s.leases.intent()
+	o := s.output(intent.PlanID)
+	return o == nil || s.stored.isLost() || s.strict && intent.Inputs.Template != s.templateHash || !s.isValid(o.template, o.tenants)
+}
+
+// reportsBlocked reports whether the current leader says that it has no usable output.
+func (w *world) reportsBlocked() bool {
+	r := w.leases.report
+	blocked := r.Source == fleetstatus.SourceCheckpoint || r.Source == fleetstatus.SourceLastOutput
+	return blocked && r.Rendering.Status == metav1.ConditionFalse && strings.HasPrefix(w.leases.election.Holder, r.Holder)
+}
+
+// actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
+// a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
+func (s *schedule) actAsOperator() {
+	if s.inputs.state == inputsGood && string(s.leases.report.Rendering.Reason) == core.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
+		value := s.offeredOverride()
+		if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
+			s.must(s.override(""))
+		}
+	}
+	if s.rejectionsEdited == maxRejectionsEdited {
+		return
+	}
+	if s.inputs.state != inputsHarmful && s.inputs.state != inputsUnloadable && s.newestIsRejected() {
+		s.rejectionsEdited++
+		s.editTemplate(s.inputs.state)
+	}
+}
+
+// maxRejectionsEdited keeps actAsOperator from hiding a canary that always fails.
+const maxRejectionsEdited = 3
