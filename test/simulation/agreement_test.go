@@ -56,7 +56,7 @@ func TestRecovery_LaggingPodBlocks(t *testing.T) {
 
 func TestRecovery_PodAheadOfRestoredStoreBlocks(t *testing.T) {
 	runConverged(t, false, func(s *schedule) bool {
-s.repair()
+		s.repair()
 		// The backup has a broken template without a fallback, so that no render follows the restore.
 		before := s.inputs
 		s.replaceControllers()

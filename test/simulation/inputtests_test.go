@@ -122,3 +122,16 @@ func TestHeldDeletion_RemovesNoRoute(t *testing.T) {
 func TestEndpoints_ArriveUnderBrokenTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testBrokenTemplate)
 }
+
+func TestLeaderChange_LostInputSecretRemovesNoRoute(t *testing.T) {
+	for n, total := 0, 1; n < total; n++ {
+		runSeed(t, 0, false, func(s *schedule) bool {
+			s.restartControllers(func() {
+				subjects := s.inputSecretFaults()
+				total = len(subjects)
+				s.must(errors.Join(s.loseInputSecret(subjects[n]), s.setRoute("n1/t0", routeBad)))
+			})
+			return s.rest()
+		})
+	}
+}

@@ -44,8 +44,6 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testOverriddenTemplate)
 }
 
-
-
 func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
 	for seed := range uint64(4) {
 		runWithCertificates(t, seed, (*schedule).testSpentOverride)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ func writeOverlay(root, dir string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	var mismatches []error
 	texts := map[string]string{}
 	for _, m := range mutants {
 		for _, e := range m.edits {
@@ -29,7 +31,7 @@ func writeOverlay(root, dir string) (map[string]string, error) {
 				text = string(raw)
 			}
 			if n := strings.Count(text, e.old); n != 1 {
-				return nil, fmt.Errorf("mutant %q: the text to replace occurs %d times in %s, want exactly once", m.name, n, e.file)
+				mismatches = append(mismatches, fmt.Errorf("mutant %q: the text to replace occurs %d times in %s, want exactly once", m.name, n, e.file))
 			}
 			on := fmt.Sprintf("(chosenMutant == %q)", m.name)
 			texts[e.file] = strings.Replace(text, e.old, strings.ReplaceAll(e.new, "MUTANT", on), 1)
@@ -58,5 +60,5 @@ func writeOverlay(root, dir string) (map[string]string, error) {
 			return nil, err
 		}
 	}
-	return overlay, nil
+	return overlay, errors.Join(mismatches...)
 }
